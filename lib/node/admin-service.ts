@@ -57,8 +57,8 @@ export class AdminService implements AdminApi {
     // Search the followers too. A follower that has never confirmed a write is not a member yet, but the
     // operator can still remove it with `forget`.
     const matches = [...members.all, ...(generation.downstream?.followers.all ?? [])].filter(isMatch);
-    // Two entries can match, because a wiped node keeps its name under a new id. Prefer the stale entry,
-    // which is the one that is not streaming.
+    // A node that restarts with an empty data directory gets a new id but keeps its name. So a name can match
+    // two entries. Prefer the old entry, which is the one that is not receiving the log.
     const node = matches.find(({ nodeId }) => !facts.isStreamingTo(nodeId)) ?? matches[0];
     if (node === undefined) {
       throw new ShiplogError('not-found', `no other member or follower is called ${nodeIdOrName}`);

@@ -1,7 +1,8 @@
 /**
- * Creates the parts that make a node a member of a cluster, and gives each part the others that it needs. A
- * part refers only to parts created before it; the few calls in the other direction are callbacks, which do
- * not run until all parts exist.
+ * Creates and connects the parts that make a node a member of a cluster.
+ *
+ * Each part is given only parts that were created before it. A part that must call a later one gets a
+ * callback. No callback runs until all parts exist.
  */
 import { Broadcast } from '../base/async/broadcast.ts';
 import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
@@ -78,8 +79,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     'start-receiver': () => {
       if (generation.engine !== undefined) upstream.start(upstreamAddress.url!, generation.engine);
     },
-    // Do not wait for the log receiver to stop, because fencing a node must take effect at once. Other role
-    // changes need no wait either: the receiver has already ended, or the caller has stopped it.
+    // Stop receiving the log, but do not wait for that: fencing a node must take effect at once. In any other
+    // role change, receiving has already been stopped.
     'stop-receiver': () => void upstream.stop(),
     'drop-followers': () => generation.dropFollowers('this node is not the primary any more'),
     bootstrap: () => replacement.begin(),
@@ -187,7 +188,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     keepsStep,
   });
 
-  // ——— what decides on those changes ———
+  // ——— what decides when the role changes ———
 
   const deferredSaves = new DeferredSaves({ directory, members, role, upstream });
   const dropMember = async (nodeId: string): Promise<void> => {
@@ -206,8 +207,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     replacement,
     dropMember,
     onTick: () => deferredSaves.retry(),
-    // Adopt a peer's cluster time (the clock for key expiry) until this node knows that time itself. This
-    // machine's clock is less reliable, because it may have been changed while the node was down.
+    // If this node does not know the cluster time (the clock for key expiry) yet, take it from a peer. That
+    // is safer than this machine's clock, which may have been changed while the node was down.
     onPeerTime: (timeMs) => {
       if (!time.isKnown) time.syncTo(timeMs);
     },

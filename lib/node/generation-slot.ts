@@ -1,6 +1,6 @@
 /**
- * Opens, holds and closes the node's current generation: its database and the log that continues it.
- * Installing a snapshot replaces the generation with a new one.
+ * Opens, holds and closes the node's current generation. A generation is a database plus the log of later
+ * writes. Installing a snapshot starts a new generation.
  */
 import { ShiplogError, assert } from '../base/errors.ts';
 import type { CurrentGeneration } from '../cluster/current-generation.ts';
@@ -13,10 +13,7 @@ import type { Engine } from '../storage/engine.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
 import { OpenGeneration, type OpenGenerationOptions } from './open-generation.ts';
 
-/**
- * The options of `OpenGeneration` that `GenerationSlot` supplies itself, from the role and the data
- * directory.
- */
+/** The options of `OpenGeneration` that `GenerationSlot` fills in itself. */
 type DerivedOption = 'onSecond' | 'mayCommit' | 'keepsLog' | 'isEnding' | 'onFailed' | 'onTableMoved';
 
 export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, DerivedOption> {
@@ -25,9 +22,9 @@ export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, Deriv
 }
 
 /**
- * The node saves the offset between this machine's clock and the cluster time (the shared clock for key
- * expiry). It saves the offset again only after a change of at least this much. After a restart, the node's
- * cluster time may therefore be off by up to this much.
+ * The clock offset is saved again only when it has changed by at least this much. The offset is the
+ * difference between this machine's clock and the cluster time, the shared clock for key expiry. A smaller
+ * change is lost in a restart.
  */
 const CLOCK_SAVE_THRESHOLD_MS = 1_000;
 
@@ -63,8 +60,8 @@ export class GenerationSlot implements CurrentGeneration {
       ...this.#options,
       onSecond: () => this.#saveClockOffset(),
       mayCommit: () => this.#mayCommit(),
-      // Keep the log while the node is starting or fenced. It may be a former primary whose log holds the
-      // only copy of some writes.
+      // Delete no log while the node is starting or fenced. The node may be a former primary, and its log may
+      // hold the only copy of some writes.
       keepsLog: () => role.state === 'starting' || directory.identity.fence !== null,
       isEnding: () => isEnding(role.state),
       onFailed: (error) => role.fail(error),
@@ -88,10 +85,7 @@ export class GenerationSlot implements CurrentGeneration {
     );
   }
 
-  /**
-   * Saves a mark that identifies the SQLite file on disk, so that the next start notices if the file was
-   * replaced.
-   */
+  /** Records which file on disk holds the SQLite database, so that the next start notices a swapped file. */
   async #saveTableFileMark(): Promise<void> {
     const { node, directory, fullDisk } = this.#options;
     const tableFile = node.stores.fileMarkOf(directory.current!.generation.databasePath);
@@ -133,8 +127,8 @@ export class GenerationSlot implements CurrentGeneration {
     const generation = this.#open;
     if (generation === undefined) return;
     await generation.finish(reason);
-    // Fail the writes that wait for replicas before the engine closes. Their errors contain log positions,
-    // which come from the open engine.
+    // Fail the writes that still wait for replicas. Do this first, because building their errors needs log
+    // positions from the open engine.
     this.releaseWaiters(
       'ack-timeout',
       'stored by this node, which ends before enough replicas have confirmed it',
@@ -143,7 +137,10 @@ export class GenerationSlot implements CurrentGeneration {
     await generation.engine.close();
   }
 
-  /** Records a clean stop, so that a copy of the data directory made afterwards needs no integrity check. */
+  /**
+   * Records that the database was closed cleanly. A later copy of the data directory is then known to be
+   * consistent, and can start without an integrity check.
+   */
   async saveCleanStop(): Promise<void> {
     const { node, directory, role, fullDisk } = this.#options;
     if (role.state !== 'stopping' || this.#open !== undefined || directory.current === undefined) return;

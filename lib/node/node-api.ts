@@ -35,9 +35,9 @@ export interface PeerApi {
   /** Serves `GET /wal`, the endless stream of the log. */
   serveLog(request: TransportRequest): Promise<TransportResponse>;
   /**
-   * Serves `GET` and `HEAD /snapshot`. Without `min`, the snapshot contains every write that is readable now.
-   * @param min if given, the snapshot only has to contain the writes through this position. The caller must
-   * first wait until this position is readable.
+   * Serves `GET` and `HEAD /snapshot`. By default, the snapshot contains every write that is readable now.
+   * @param min allows an older snapshot, as long as it reaches this position. Wait until the position is
+   * readable before calling.
    */
   serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse>;
   /** Serves `POST /peer/writes`, the lasting connection on which a replica forwards its clients' writes. */
@@ -59,8 +59,9 @@ export interface AdminApi {
    */
   forget(nodeIdOrName: string): Promise<void>;
   /**
-   * Lets a diverged node move the operations that the primary lacks to a salvage file, and follow again. On a
-   * replica with a damaged table, it replaces the data with a snapshot.
+   * Repairs a node so that it can follow the primary again:
+   * - A diverged node moves the operations that the primary lacks to a salvage file.
+   * - A replica with a damaged table replaces its data with a snapshot.
    * @throws ShiplogError `bad-request` if the node is neither diverged nor damaged.
    */
   rejoin(): Promise<void>;
@@ -74,8 +75,8 @@ export interface ReportApi {
   /** Checks that the node has recovered, has a sound log, and serves reads. */
   health(): Verdict;
   /**
-   * Checks that the node is healthy, and at most `lagMsMax` (by default its configured bound) behind the
-   * primary.
+   * Checks that the node is healthy and not too far behind the primary.
+   * @param lagMsMax the lag that is allowed. It defaults to the node's configured limit.
    */
   readiness(lagMsMax?: number): Verdict;
   metricsText(): Promise<{ readonly contentType: string; readonly text: string }>;

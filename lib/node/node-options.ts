@@ -11,8 +11,8 @@ export interface NodeOptions extends ClusterOptions {
   readonly checkpointOperations: number;
   readonly checkpointIntervalMs: number;
   /**
-   * The pause between two scrubs, the background integrity checks of log and table. 0 disables them, and also
-   * the running checksum of the table's content.
+   * The pause between two scrubs. A scrub checks the log and the table for damage in the background. With 0,
+   * the node runs no scrubs and keeps no running checksum of the table.
    */
   readonly scrubIntervalMs: number;
   readonly retention: {

@@ -302,8 +302,8 @@ export class NodeReport {
   }
 
   /**
-   * Returns the gauges of all followers. A primary also lists, as disconnected, the members that have not
-   * connected since it started or became the primary.
+   * Returns the gauges of all followers. On a primary, a member that has not connected to it yet is included
+   * too, and shown as disconnected.
    */
   #followerGauges(): readonly FollowerGauges[] {
     const { members, directory } = this.#options;
@@ -313,8 +313,8 @@ export class NodeReport {
       nodeId !== ownId && !followers.some((follower) => follower.nodeId === nodeId);
     const absent = this.role === 'primary' ? members.all.filter(isAbsent) : [];
     const names = [...followers, ...absent].map(({ name }) => name);
-    // Append part of the node id to a name that occurs twice, so that metric labels stay unique. A
-    // replacement node often has its predecessor's name, and both are members until one is removed.
+    // Metric labels must be unique, so add part of the node id if two nodes have the same name. That is
+    // common when a node has been replaced, and the old one is still a member.
     const labelOf = ({ name, nodeId }: Pick<Member, 'name' | 'nodeId'>): string =>
       names.indexOf(name) === names.lastIndexOf(name) ? name : `${name}-${nodeId.slice(0, 8)}`;
     return [

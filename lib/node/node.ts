@@ -40,9 +40,9 @@ import { Recovery } from './recovery.ts';
 import { RestoredPrimary } from './restored-primary.ts';
 
 /**
- * While a starting primary suspects that another process runs with its id, it takes no writes and checks
- * again at this interval. The suspicion can be false: replicas may still report this node's previous process
- * as their primary.
+ * How often a starting primary checks again whether another process runs with its id. It takes no writes
+ * until that is ruled out. A false alarm is possible just after a restart, while replicas still report this
+ * node's previous process as their primary.
  */
 const CLONE_RETRY_MS = 200;
 
@@ -93,8 +93,9 @@ export class Node implements NodeApi {
       members,
       book,
       live,
-      // When disk space is low, delete unused snapshots before any log that replicas need. A replica that has
-      // just installed a snapshot needs the log after it, or it would have to fetch another snapshot.
+      // When disk space is low, delete unused snapshots first, to spare the log that replicas need. A replica
+      // that has just installed a snapshot needs the log from there on. Without that log, it would have to
+      // fetch another snapshot.
       freeBytes: () => this.#snapshots.reclaimSpace(LIMITS.diskFreeBytesMin),
     });
     const { role, generation, upstream, upstreamAddress, readGate, step, acknowledgements } = this.#cluster;
@@ -212,8 +213,9 @@ export class Node implements NodeApi {
    */
   static async start(options: NodeOptions): Promise<Node> {
     const { environment, logger, dataDirectory, isNewCluster, follow, peers } = options;
-    // Refuse to found a new cluster if a loss mark records that a data directory vanished from this path.
-    // Check this before creating a new directory, so that an operator can still move the old one back.
+    // If this node's data directory has vanished, refuse to found a new cluster in its place. A `LossMark`
+    // records such a loss. Check before creating a new directory, so that an operator can still move the old
+    // one back.
     const wouldFound = !isNewCluster && follow === undefined && peers.length === 0;
     if (wouldFound && !(await environment.disk.exists(dataDirectory))) {
       await new LossMark(environment.disk, dataDirectory).refuseEmptyPlace();
@@ -248,8 +250,10 @@ export class Node implements NodeApi {
   }
 
   /**
-   * Completes the start, once other nodes can reach this one. Before a primary accepts writes, it asks the
-   * members whether it has been replaced. Members that do not answer delay this briefly.
+   * Completes the start. Call it once other nodes can reach this one.
+   *
+   * A primary first asks the other members whether it has been replaced, and only then accepts writes. It
+   * waits only briefly for their answers.
    */
   async takeUpRole(): Promise<void> {
     const { role, failover, fullDisk } = this.#cluster;
@@ -267,8 +271,8 @@ export class Node implements NodeApi {
     } else if (this.#firstEvent !== 'recovered-as-primary') role.apply(this.#firstEvent);
     else await this.#beginAsPrimary();
     if (isEnding(this.#state)) return;
-    // Record that the data directory belongs to this node, so that later starts do not treat it as a fresh
-    // copy. This must not happen earlier: a copy first has to check whether the original node still runs.
+    // Record that the data directory belongs to this node. If it is a copy, later starts no longer treat it
+    // as one. So this step must come after the check whether the original node still runs.
     await fullDisk.trySave('note that this data directory is in use', () =>
       directory.own(this.#options.environment.clock.wallMs()),
     );
@@ -290,9 +294,9 @@ export class Node implements NodeApi {
       }
       if (this.#state !== 'starting') return;
       for (const peer of answers) {
-        // Normally this node is fenced if a replica is ahead of it. Make an exception if another process runs
-        // with this node's id. This node is then probably a copy of the primary, and a copy is expected to
-        // lag behind the original's replicas.
+        // Normally a primary is fenced if a replica is ahead of it. Skip that if another process runs with
+        // this node's id. This node is then probably a copy of the real primary, so the real primary's
+        // replicas are bound to be ahead.
         const isRival =
           peer.nodeId !== own.nodeId && (clone === undefined || judgePeer(own, peer).kind !== 'ahead');
         if (isRival && failover.judgeRival(peer)) return;
@@ -329,9 +333,10 @@ export class Node implements NodeApi {
   }
 
   /**
-   * Resolves once this node has proved to a watchdog that it works. A node that appends to its log must
-   * complete a disk write. A node that is fenced, diverged or without data only has to be running: it writes
-   * nothing, and a restart would not change its state.
+   * Resolves once this node has shown that it still works. The watchdog uses this check.
+   * - A node that appends to its log must complete a disk write.
+   * - A node that is fenced, diverged or without data passes at once. It writes nothing, and a restart would
+   *   not help it.
    */
   async proveAlive(): Promise<void> {
     const state = this.#state;
@@ -346,8 +351,8 @@ export class Node implements NodeApi {
   beginStop(): void {
     if (this.#state !== 'stopping') this.#cluster.role.apply('stop-requested');
     this.#cluster.generation.downstream?.close('the node is stopping');
-    // Writes at `ack=step` wait for every replica that holds a read lease. Give up the lease now, so that
-    // they do not wait for this replica while it finishes its requests.
+    // Tell the primary that writes at `ack=step` need not wait for this replica any more. They would
+    // otherwise be held up while the replica finishes its requests.
     void this.#cluster.upstream.leaveStep();
   }
 
@@ -368,8 +373,7 @@ export class Node implements NodeApi {
       () => this.#cluster.replacement.stop(),
       () => this.#cluster.upstream.stop(),
       () => this.#data.routing.close(),
-      // Close the log before the snapshots. Waiting for a large snapshot can take so long that the process is
-      // killed, and the log should be closed by then.
+      // Close the log first. Closing the snapshots can take so long that the process is killed meanwhile.
       () => this.#cluster.generation.close('the node is stopping'),
       () => this.#snapshots.close(),
       () => this.#writeProbe.close(),

@@ -1,6 +1,6 @@
 /**
- * Connects the storage engine of one generation (a database and the log that continues it) to the rest of the
- * node. Clients' writes go into the engine, and its log goes out to the followers.
+ * Connects one generation's storage engine to the rest of the node. A generation is a database plus the log
+ * of later writes. Clients' writes go into the engine, and the engine's log goes out to the followers.
  */
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import { Downstream } from '../cluster/replication/downstream.ts';
@@ -25,7 +25,8 @@ export interface OpenGenerationOptions {
   /** Holds the writes that wait for confirmations from replicas. */
   readonly acknowledgements: Acknowledgements;
   /**
-   * Is called when a replica has applied more of the log, or when writes at `ack=step` no longer wait for it.
+   * Called when a waiting write may be able to finish. Either a replica has applied more of the log, or
+   * writes at `ack=step` have stopped waiting for a replica.
    */
   readonly onConfirmed: () => void;
   /** Exchanges states with the other members, and waits only briefly for their answers. */
@@ -36,13 +37,13 @@ export interface OpenGenerationOptions {
   readonly mayCommit: () => boolean;
   readonly queueBytesMax: () => number;
   /**
-   * Returns true if this node is configured for `ack=step`. At that level, a write waits until every replica
-   * with a read lease has applied it. The lease lets a replica treat its own reads as up to date.
+   * Returns true if this node is configured for `ack=step`. Such a write waits until it is readable on every
+   * replica that holds a read lease. A read lease permits a replica to treat its data as up to date.
    */
   readonly keepsStep: () => boolean;
   /**
-   * Returns the free disk space. If space is low, it first deletes snapshots that are not in use, so that
-   * less of the log has to be deleted.
+   * Returns the free disk space. If space is low, it first deletes unused snapshots. The caller then has to
+   * delete less of the log to make room.
    */
   readonly freeBytes: () => Promise<number>;
   readonly keepsLog: () => boolean;
@@ -53,7 +54,7 @@ export interface OpenGenerationOptions {
   readonly onTableMoved: () => Promise<void>;
 }
 
-/** Tells log retention to delete nothing. It is used while it is unknown how much log the followers need. */
+/** Keeps the whole log. This applies until the node knows how much log its followers need. */
 const KEEP_ALL: LogNeeds = { neededAfterLsn: 0, readAfterLsn: null };
 
 export class OpenGeneration {
@@ -94,8 +95,8 @@ export class OpenGeneration {
    * @throws ShiplogError as `Engine.open` does.
    */
   static async open(options: OpenGenerationOptions): Promise<OpenGeneration> {
-    // These two callbacks begin as placeholders. `Engine.open` may call them while it replays the log, before
-    // the `OpenGeneration` that implements them exists.
+    // These two callbacks need the `OpenGeneration`, which does not exist until the engine is open. But
+    // `Engine.open` may already call them, so they get temporary implementations.
     let logNeeds = (): LogNeeds => KEEP_ALL;
     let noteApplied = (): void => {};
     const engine = await Engine.open({
@@ -116,7 +117,7 @@ export class OpenGeneration {
     return opened;
   }
 
-  /** Returns the part that serves the followers, or undefined once the generation has begun to close. */
+  /** Sends the log to this node's followers. Undefined once the generation has begun to close. */
   get downstream(): Downstream | undefined {
     return this.#downstream;
   }
@@ -148,9 +149,8 @@ export class OpenGeneration {
       heartbeat: () => this.#heartbeat(),
       visibleWriteLevel: () => this.engine.table.writeLevel,
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
-      // Read the role from node.json, not from the role state machine. A promotion first updates node.json,
-      // then calls `Downstream.beginTerm`, and updates the state machine last. This must already return true
-      // during `beginTerm`.
+      // Read the role from node.json, not from the role state machine. During a promotion,
+      // `Downstream.beginTerm` needs `isPrimary` to be true. At that point, only node.json has been updated.
       isPrimary: () => directory.identity.role === 'primary',
       onConfirmed: () => {
         acknowledgements.noteChange();
@@ -190,9 +190,10 @@ export class OpenGeneration {
         neededAfterLsn: this.#logNeeds.neededAfterLsn ?? wal.end.lsn,
       };
     }
-    // A replica relays the primary's last heartbeat, however old it is. `path` lists the nodes that the
-    // heartbeat has passed through, so the replica appends its own id. A replica that has no heartbeat from
-    // the primary sends its own position with an empty `path`.
+    // A replica relays the primary's last heartbeat, however old it is. It adds its own id to `path`, the
+    // list of nodes that the heartbeat has passed through.
+    // If no heartbeat has come from the primary, the replica sends its own position. An empty `path` marks
+    // such a heartbeat.
     const last = this.#options.lastHeartbeat();
     return last === undefined || last.path.length === 0
       ? own
@@ -200,7 +201,8 @@ export class OpenGeneration {
   }
 
   /**
-   * Returns how much log must be kept. A replica keeps what the primary keeps, because it may be promoted.
+   * Returns how much log must be kept. A replica also keeps the log that the primary's followers need,
+   * because they will follow this replica if it is promoted.
    */
   get #logNeeds(): LogNeeds {
     if (this.#downstream === undefined) return KEEP_ALL;

@@ -53,7 +53,7 @@ export class PeerService implements PeerApi {
       if (downstream === undefined) throw this.#parts.readGate.notReady();
       return downstream.confirmations.serve(request);
     }
-    // A replica that has forwarded writes to this node uses this route to check that the node is still alive.
+    // A liveness check. Replicas send it while they forward writes to this node.
     if (path === '/peer/writes' && request.method === 'GET') {
       return { status: 200, headers: {}, body: bodyOf() };
     }

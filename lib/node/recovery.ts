@@ -37,7 +37,7 @@ export interface RecoveryOptions {
   readonly epochs: Pick<EpochChanges, 'commitEpochBegin' | 'becomePrimary'>;
   readonly idChange: NodeIdChange;
   readonly fullDisk: FullDiskPolicy;
-  /** The URL that this node had in its previous run, or undefined if its URL has not changed. */
+  /** This node's previous URL, if the URL has changed since the last run. */
   readonly formerUrl: string | undefined;
 }
 
@@ -52,8 +52,8 @@ export class Recovery {
 
   /**
    * Opens the existing data, founds a cluster, or prepares to join one.
-   * @returns the event that gives the node its first role, such as `recovered-as-replica`. The caller passes
-   * it to the role state machine once other nodes can reach this one.
+   * @returns the event that sets the node's first role, such as `recovered-as-replica`. Apply the event only
+   * once other nodes can reach this one.
    */
   async run(): Promise<RoleEvent> {
     const begin = await this.#begin();
@@ -89,8 +89,8 @@ export class Recovery {
     switch (plan.kind) {
       case 'open-primary': {
         const begin = await this.#openAsPrimary();
-        // Warn that a primary ignores the option `follow`. A primary restored from a backup gets no warning
-        // here, because it does check `follow` once its port is open.
+        // Warn that a primary ignores the option `follow`. A primary restored from a backup is an exception:
+        // `RestoredPrimary` contacts the node at `follow` later, and gives its own warning.
         if (plan.isFollowIgnored && !isRestoredWithFollow(this.#options)) {
           logger.warn("this data directory is a primary's: follow in the configuration is ignored");
         }
@@ -117,10 +117,11 @@ export class Recovery {
   /**
    * Continues the start of a node without data, once its port is open.
    *
-   * It checks whether the upstream's address leads to this node itself. That happens on the first primary if
-   * all nodes share one configuration file. The node may then be new, or it may have lost its disk while its
-   * cluster lives on. It therefore founds a cluster only if `newCluster` is set, or if its peers report that
-   * no cluster exists.
+   * The upstream's address may lead to this node itself. That happens on the first primary if all nodes share
+   * one configuration file. Such a node may be new, or it may have lost its disk while its cluster lives on.
+   * So it founds a cluster only if:
+   * - `newCluster` is set, or
+   * - its peers report that no cluster exists.
    * @throws ShiplogError `bad-config`, `no-primary`.
    */
   async beginWithoutData(): Promise<RoleEvent> {
@@ -166,8 +167,8 @@ export class Recovery {
   }
 
   /**
-   * Checks a copied or restored directory, and returns a description of any damage. A copy of a running node
-   * may mix files from different moments. The check is skipped if the files' timestamps show a clean stop.
+   * Checks a copied or restored directory, and describes any damage. A copy taken from a running node may mix
+   * files from different moments. No check is needed if the database is unchanged since a clean stop.
    */
   async #findCopyDamage(): Promise<string | undefined> {
     const { node, directory } = this.#options;
@@ -191,7 +192,10 @@ export class Recovery {
     return node.stores.findDamage(node.environment.disk, current);
   }
 
-  /** Replaces a damaged copy with a snapshot from the upstream, or throws if the node has no upstream. */
+  /**
+   * Handles a data directory that was copied and is damaged: the node fetches a snapshot from its upstream
+   * instead. Throws if the node has no upstream.
+   */
   async #replaceCopy(plan: StartPlan, damage: string): Promise<RoleEvent> {
     const { path } = this.#options.directory;
     if (plan.kind !== 'open-replica' && plan.kind !== 'open-seeded') {
@@ -209,7 +213,9 @@ export class Recovery {
     return this.#join(plan.upstreamUrl, false);
   }
 
-  /** Founds a new cluster. The empty database is durable before the file CURRENT names it. */
+  /**
+   * Founds a new cluster. It makes the empty database durable first, and then points the file CURRENT at it.
+   */
   async #found(): Promise<RoleEvent> {
     const { node, directory } = this.#options;
     if (!node.isNewCluster) await this.#lossMark.refuseEmptyPlace();
@@ -233,14 +239,14 @@ export class Recovery {
     if (directory.identity.role === null) await directory.setIdentity({ role: 'primary' });
     await generation.open();
     const { wal } = generation.engine!;
-    // Open the first epoch if the log holds no record yet. The existence of a segment file proves nothing,
-    // because a crash can leave an empty one.
+    // Open the first epoch if the log holds no record yet. Compare LSNs instead of looking for a log file,
+    // because a crash can leave an empty file.
     if (wal.end.lsn === directory.current!.base.lsn) await this.#openFirstEpoch();
     const currentEpochId = wal.history.current!.id;
     const term = termOf(directory.identity);
     const opened = term.lastEpochId;
-    // Refuse to start if the log lacks the last epoch that this node opened. New writes would otherwise go
-    // into an outdated epoch and be lost.
+    // The data directory records the last epoch that this node began as a primary. Refuse to start if the log
+    // lacks that epoch. New writes would otherwise go into an older epoch and be lost.
     if (opened !== null && wal.history.find(opened) === undefined) {
       throw new ShiplogError(
         'log-damaged',
@@ -270,16 +276,17 @@ export class Recovery {
       { number: (wal.history.current?.number ?? 0) + 1, id: randomId(node.environment.random) },
       0,
     );
-    // Wait until SQLite has applied the epoch-begin record, so that every snapshot of it belongs to an epoch.
+    // Wait until SQLite has applied the epoch-begin record. A snapshot taken earlier would have no epoch.
     await Promise.race([table.appliedThrough(wal.end.lsn), failed]);
   }
 
   async #openAsReplica(upstreamUrl: string): Promise<RoleEvent> {
     const { node, directory, book, fencing, upstreamAddress, generation, epochs, fullDisk } = this.#options;
     const { fence, configuredFollow } = directory.identity;
-    // A node whose log differs from its upstream's is fenced (barred from the cluster). Let it try again if
-    // the operator has changed `follow`, or if the cause was an upstream from another cluster. This is safe,
-    // because the replication handshake checks the history and the cluster again.
+    // Lift the fence (the bar from the cluster) of a diverged node in two cases:
+    // - The operator has changed `follow`.
+    // - The node was fenced only because its upstream belonged to another cluster.
+    // This is safe, because the replication handshake checks the history and the cluster again.
     if (
       fence?.kind === 'diverged' &&
       (fence.isForeign === true || (node.follow ?? null) !== configuredFollow)
@@ -295,17 +302,17 @@ export class Recovery {
     if (own === undefined) return begin;
     // This node has voted for itself, so a crash interrupted its promotion. The log shows how far it got:
     // - The new epoch has begun: complete the promotion.
-    // - The old primary has ended its epoch in favour of this node, but the new epoch has not begun: leave
-    // the decision to `Failover`, which asks the peers first.
-    // - Neither: abandon the promotion.
+    // - The old primary has handed over to this node, but no more: let `Failover` ask the peers and decide.
+    // - Neither has happened: abandon the promotion.
     const { wal } = generation.engine!;
     if (wal.history.current?.id === own.epoch.id) {
       await epochs.becomePrimary(own.epoch);
       return 'recovered-as-primary';
     }
     if (wal.ended?.nextEpoch.id === own.epoch.id) return begin;
-    // Withdraw this node's vote for its own promotion. If the disk is too full for that, start in the state
-    // `promised`, which serves reads but does not replicate. `Failover` retries the withdrawal every second.
+    // Abandon the promotion by withdrawing this node's vote for itself. If the disk is too full to save that,
+    // the vote still binds the node. It then serves reads but does not replicate, until `Failover` manages to
+    // withdraw the vote. `Failover` tries every second.
     return (await fullDisk.trySave('give up an interrupted promotion', () => book.withdraw(own.epoch.id)))
       ? begin
       : 'recovered-promised';
@@ -317,8 +324,8 @@ export class Recovery {
   }
 
   /**
-   * Returns whether this replica should switch to the new primary after a failover. That setting is stored
-   * together with the upstream's URL. If `upstreamUrl` is a different URL, the result is false.
+   * Returns the stored setting `followsPrimary`: whether this replica switches to the new primary after a
+   * failover. The setting applies only to the upstream that it was stored with, so any other URL gives false.
    */
   #storedFollowsPrimary(upstreamUrl: string): boolean {
     const { identity } = this.#options.directory;

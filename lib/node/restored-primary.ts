@@ -2,9 +2,10 @@
  * Decides what a primary that was restored from a backup does if the option `follow` names another node.
  *
  * Every restore creates a separate cluster. If one backup is restored on two nodes, both are primaries, and
- * neither fences the other. So this node asks what runs at the address in `follow`, and acts as follows:
+ * neither fences the other. So this node asks what runs at the address in `follow`. What it does next depends
+ * on the answer, and on whether this node already has writes or replicas:
  *
- *   at the address in `follow`        this node is unused       this node has writes or replicas
+ *   at the address in `follow`        no writes, no replicas    writes or replicas
  *   a cluster from the same backup    becomes its replica       exits, and keeps its data
  *   any other cluster                 refuses to start          is the primary
  *   no answer                         is the primary            is the primary
@@ -40,7 +41,8 @@ export interface RestoredPrimaryOptions {
 }
 
 /**
- * Returns true if the node is the primary of the first epoch after a restore and `follow` names another node.
+ * Returns true if this node is a restored primary whose option `follow` names another node. A primary counts
+ * as restored during the first epoch after it was restored from a backup.
  */
 export function isRestoredWithFollow({
   node,
@@ -51,8 +53,8 @@ export function isRestoredWithFollow({
 }): boolean {
   const { identity, current } = directory;
   if (node.follow === undefined || node.follow === node.advertiseUrl) return false;
-  // Exclude a promoted replica, whose epoch may also begin right after a snapshot. Unlike a restored node, it
-  // has a stored value of `follow` from its time as a replica.
+  // A promoted replica can look like a restored node, because its epoch may also begin right after a
+  // snapshot. `configuredFollow` tells them apart: only a former replica has it set.
   if (identity.role !== 'primary' || identity.configuredFollow !== null) return false;
   if (current === undefined || current.base.lsn === 0) return false;
   return generation.engine?.history.current?.firstLsn === current.base.lsn + 1;
@@ -91,7 +93,10 @@ export class RestoredPrimary {
     return false;
   }
 
-  /** Keeps polling the node at `follow` in the background, if this node is a restored primary. */
+  /**
+   * Starts polling the node at `follow` in the background, to detect a second node that was restored from the
+   * same backup. Does nothing unless `isRestoredWithFollow` is true.
+   */
   start(): void {
     this.#polling = this.#poll().catch((error: unknown) => {
       if (!this.#stopping.signal.aborted) this.#options.role.fail(error);
@@ -120,7 +125,10 @@ export class RestoredPrimary {
     }
   }
 
-  /** Returns the state of the node at `follow` if that node belongs to another cluster that has a primary. */
+  /**
+   * Asks the node at `follow` for its state. Returns the state only if that node is in a different cluster,
+   * and either is a primary or follows one.
+   */
   async #findOtherCluster(): Promise<PeerState | undefined> {
     const { node, generation, failover } = this.#options;
     const { engine } = generation;
@@ -131,9 +139,10 @@ export class RestoredPrimary {
   }
 
   /**
-   * Returns true if the peer's cluster was restored from the same backup as this node. That is the case if,
-   * in the peer's history, the backup's last epoch ends exactly where the backup does: at the same LSN and
-   * with the same chain (rolling checksum).
+   * Returns true if the peer's cluster was restored from the same backup as this node.
+   *
+   * A restore ends the backup's last epoch. So the peer's history must show that epoch ending where this
+   * node's backup ends, at the same LSN and rolling checksum.
    */
   #hasSameBackup({ history }: PeerState): boolean {
     const backup = this.#options.directory.current!;
@@ -158,9 +167,10 @@ export class RestoredPrimary {
   /**
    * Returns how many polls in a row must find the other restored primary before this node steps down.
    *
-   * Two nodes may name each other in `follow`, but only one of them may step down. They therefore get
-   * different counts. A node without writes or replicas gets the lower count. If the nodes are alike in that
-   * respect, the one with the greater cluster id gets it.
+   * Two nodes may name each other in `follow`, and they must not both step down. So one needs fewer polls,
+   * and steps down first:
+   * - the node without writes or replicas, if only one has none
+   * - otherwise, the node with the greater cluster id
    */
   #sightingsBeforeYielding(other: PeerState): number {
     const hasGreaterId = this.#options.generation.engine!.clusterId > other.clusterId!;
@@ -171,14 +181,17 @@ export class RestoredPrimary {
     if (!this.#isLeading) return;
     if (!this.#isUnused) throw this.#twoPrimariesError();
     this.#options.role.apply('superseded');
-    // Wait for writes that are still being synced. `#becomeReplica` checks that no client has written
-    // anything before it drops the data, and that check must see these writes too.
+    // Wait for writes that are still being synced. `#becomeReplica` refuses to drop data that clients have
+    // written, but it can't see a write that is still in progress.
     await this.#options.generation.untilIdle();
     await this.#becomeReplica();
     if (!isEnding(this.#options.role.state)) this.#options.role.apply('reseed');
   }
 
-  /** Drops the restored data. Nothing is lost, because the other cluster began with the same backup. */
+  /**
+   * Drops the restored data, so that this node can follow the node at `follow`. Nothing is lost: that node
+   * was restored from the same backup, and this one has taken no writes.
+   */
   async #becomeReplica(): Promise<void> {
     if (!this.#isUnused) throw this.#twoPrimariesError();
     const { node, directory, members } = this.#options;

@@ -9,7 +9,7 @@ export interface StartFacts {
   /** The role that is recorded in the data directory, or null before the first start. */
   readonly storedRole: NodeRole | null;
   readonly storedUpstreamUrl: string | null;
-  /** The value that the option `follow` had when the stored upstream was chosen. */
+  /** The value of the option `follow` at the time when `storedUpstreamUrl` was chosen. */
   readonly storedFollow: string | null;
   readonly follow: string | undefined;
   /** Other nodes reach this node at this URL. */
@@ -36,8 +36,8 @@ export function planStart(facts: StartFacts): StartPlan {
   // Ignore the option `follow` if it names this node itself. That happens on the first primary when all nodes
   // share one configuration file.
   const follow = facts.follow === facts.advertiseUrl ? undefined : facts.follow;
-  // A copy of a primary's directory starts as a new replica if the operator has set a new `follow`. An
-  // unchanged `follow` does not count, because it may be left over from before the node was promoted.
+  // A copy of a primary's directory starts as a new replica if the operator has changed the option `follow`.
+  // An unchanged value may just be left over from the time when that primary was a replica.
   if (
     facts.hasData &&
     facts.storedRole === 'primary' &&
@@ -47,13 +47,13 @@ export function planStart(facts: StartFacts): StartPlan {
   ) {
     return { kind: 'open-seeded', upstreamUrl: follow };
   }
-  // Start as a primary unless the stored role is `replica`. Data can also lack a stored role: after a
-  // restore, or after a crash in the last step of founding a cluster. Such a node starts as a primary too.
+  // A node with data starts as a primary unless its stored role is `replica`. That includes data with no
+  // stored role, which is left by a restore or by a crash while founding a cluster.
   if (facts.hasData && facts.storedRole !== 'replica') {
     return { kind: 'open-primary', isFollowIgnored: follow !== undefined };
   }
-  // If the option `follow` is unchanged, prefer the stored upstream, because `follow` may name a former
-  // primary. If the operator has changed `follow`, use the new value.
+  // Choose the upstream. The stored one normally wins, because the option `follow` may still name a former
+  // primary. `follow` wins if the operator has changed it.
   const isUnchanged = facts.storedFollow !== null && facts.storedFollow === facts.follow;
   const upstreamUrl =
     (isUnchanged ? facts.storedUpstreamUrl : undefined) ?? follow ?? facts.storedUpstreamUrl ?? undefined;
@@ -73,9 +73,9 @@ export function planStart(facts: StartFacts): StartPlan {
     };
   }
   if (upstreamUrl !== undefined) return { kind: 'join', upstreamUrl };
-  // Here `follow` is this node's own address. Plan a join anyway, and do not found a cluster yet. Once the
-  // port is open, `Recovery.beginWithoutData` finds that the address leads to this node, however the address
-  // is spelled. It then decides whether to found a cluster.
+  // If `follow` is set at this point, it is this node's own address. The node may be new, or it may have lost
+  // its disk, so do not found a cluster yet. Plan a join instead. `Recovery.beginWithoutData` decides whether
+  // to found a cluster once the port is open.
   if (facts.follow !== undefined && !facts.isNewCluster && facts.storedRole === null) {
     return { kind: 'join', upstreamUrl: facts.follow };
   }

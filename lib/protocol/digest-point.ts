@@ -8,8 +8,9 @@ export interface DigestPoint {
 }
 
 /**
- * The result of checking a table for damage. If the table is sound, `lsn` is the last LSN at which it was
- * found sound. Otherwise it is the first LSN at which it was found damaged.
+ * The result of checking a table for damage. `lsn` is one of:
+ * - for an intact table, the LSN of the latest check
+ * - for a damaged table, the LSN of the first check that found the damage
  */
 export interface TableFinding {
   readonly isSound: boolean;

@@ -1,8 +1,9 @@
 /**
- * The epoch history says which epoch owns which LSNs. It is never trimmed, and is stored in the log (as
- * epoch-begin records), in SQLite and in every snapshot. Only the epoch history decides where two logs
- * diverge. Deciding that by a high watermark can lose data or leave logs different: see Kafka's KIP-101 and
- * KIP-279.
+ * The epoch history records which LSNs were written in which epoch. It is never trimmed. It is stored in the
+ * log (as epoch-begin records), in SQLite and in every snapshot.
+ *
+ * Always use the history to find where two logs diverge. Relying on the highest committed LSN instead can
+ * lose data or leave the logs different: see Kafka's KIP-101 and KIP-279.
  */
 import { assert } from '../base/errors.ts';
 import { isId } from '../base/id.ts';
@@ -124,9 +125,10 @@ export class EpochHistory {
 }
 
 /**
- * Returns the last LSN that two histories share, or 0 if they share no epoch. It finds the newest epoch that
- * both have, and takes the smaller of that epoch's two end LSNs. If the epoch is still open in a history,
- * `ownEndLsn` or `otherEndLsn` serves as its end there.
+ * Returns the last LSN that two histories share, or 0 if they share no epoch.
+ *
+ * That LSN is in the newest epoch that both have, at the point where the shorter copy of the epoch ends. An
+ * epoch that is still open ends where its log ends: at `ownEndLsn` or `otherEndLsn`.
  */
 export function forkPoint(
   own: EpochHistory,

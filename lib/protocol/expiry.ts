@@ -4,7 +4,8 @@ import { ShiplogError, unexpectedText } from '../base/errors.ts';
 import { kindOf } from './json-document.ts';
 
 /**
- * A time to live, or `keep` to retain the key's deadline. A write without an expiry makes its key permanent.
+ * How a write sets its key's deadline: from a time to live, or `keep` to leave it unchanged. A write that
+ * gives neither removes the deadline.
  */
 export type Expiry = { readonly ttlMs: number } | 'keep';
 

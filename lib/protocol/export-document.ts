@@ -1,10 +1,12 @@
 /**
- * A table as lines of JSON, for `GET /export` and `POST /import`:
+ * The format of `GET /export` and `POST /import`: a header, one line of JSON per row, and a footer.
  *
  *   {"type":"header","format":1,"clusterId":"…","position":"1.c04d-42","keys":2}
- *   {"key":"a","value":"1"}                  in the order of the keys' bytes
- *   {"key":"b","value":"2"}                  protocol/row.ts defines the fields
+ *   {"key":"a","value":"1"}
+ *   {"key":"b","value":"2"}
  *   {"type":"footer","count":2,"position":"1.c04d-42"}
+ *
+ * The rows are sorted by the bytes of their keys. protocol/row.ts defines their fields.
  *
  * An export without its footer is incomplete. An aborted export ends with `{"type":"failed", …}` or a partial
  * line.

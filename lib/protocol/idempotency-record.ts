@@ -1,7 +1,9 @@
 /**
  * An idempotency record stores the outcome of a request with an idempotency key, so that a retry gets the
- * same response. In the log, the record comes right after the request's writes. Their LSNs can therefore be
- * computed from the record's LSN. The outcome is one of:
+ * same response. The record does not store the LSNs of the request's writes. They can be computed, because
+ * the writes come right before the record in the log.
+ *
+ * The outcome is one of:
  *
  *   ''                          A put or a delete was written.
  *   {"count":"5"}               An increment was written, and its result was 5.

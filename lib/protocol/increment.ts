@@ -14,8 +14,8 @@ export interface Increment {
   /** The TTL of the key if this increment creates it. Later increments keep the deadline. */
   readonly ttlMs?: number | undefined;
   /**
-   * The length of the counter's time window, as for a rate limit. Like `ttlMs`, it sets the TTL of a new key.
-   * In addition, an existing counter that never expires restarts from 0 and gets this TTL.
+   * The time after which the counter resets, as for a rate limit. It works like `ttlMs`, with one difference:
+   * an existing counter without a deadline restarts from 0 and gets this TTL.
    */
   readonly windowMs?: number | undefined;
 }
@@ -42,7 +42,7 @@ export function parseCount(text: string): bigint | undefined {
 export const WINDOW_EXPECTED = 'a duration from 1ms to 36500d, like 30s, 5min or 7d';
 
 /**
- * Parses the length of a counter's window into ms.
+ * Parses the time after which a counter resets, such as `1min` for a rate limit. Returns milliseconds.
  * @param name names the parameter in error messages.
  * @throws ShiplogError `bad-request`.
  */
@@ -51,15 +51,14 @@ export function parseWindow(name: string, text: string): number {
     const expiry = parseTtl(name, text);
     if (typeof expiry === 'object') return expiry.ttlMs;
   } catch (error) {
-    // Throw the error below instead. The error from `parseTtl` suggests `keep` and `never`, which are not
-    // valid for a window.
+    // Drop the error from `parseTtl`. Its message suggests `keep` and `never`, which a window can't be.
     if (!isShiplogError(error, 'bad-request')) throw error;
   }
   throw unexpectedText(name, text, WINDOW_EXPECTED);
 }
 
 /**
- * Computes the put that an increment results in, or the reason for refusing it.
+ * Turns an increment into a put of the new count, or returns why the increment is refused.
  * @param present the key's current row. A missing key counts from 0.
  */
 export function incremented(
@@ -73,8 +72,10 @@ export function incremented(
     return { code: 'not-a-number', message };
   }
   const deadlineMs = present?.expiresAtMs ?? undefined;
-  // Count from 0 if the key is missing. Also do so if the request has a time window but the stored counter
-  // has no expiry. That counter would never be reset, so it could stay at `max` forever.
+  // Count from 0 in two cases:
+  // - The key is missing.
+  // - The request has a time window, but the stored counter never expires. Such a counter would otherwise
+  //   stay at `max` forever.
   const startsAnew = present === undefined || (windowMs !== undefined && deadlineMs === undefined);
   const before = startsAnew ? 0n : stored;
   const after = before + by;

@@ -16,12 +16,14 @@ export interface DocumentShape {
 }
 
 /**
- * Parses a JSON document that must be an object. `what` names it in error messages.
+ * Parses a JSON document that must be an object.
  *
- * Unless the document is short, it is checked against `shape` before it is parsed. Otherwise a few megabytes
- * of brackets could become hundreds of megabytes of objects. A document with too many entries is refused. An
- * array or object that is nested too deeply is only emptied, so that the caller can still report that this
- * value has the wrong type.
+ * A long document is first checked against `shape`, because a few megabytes of brackets could parse into
+ * hundreds of megabytes of objects:
+ * - A document with too many entries is refused.
+ * - An array or object that is nested too deeply is emptied. The caller can then still report that the value
+ *   has the wrong type.
+ * @param what names the document in error messages.
  * @throws ShiplogError `bad-utf8`, `bad-json`.
  */
 export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShape): JsonObject {
@@ -138,9 +140,8 @@ const CLOSING_BRACKET = 0x5d;
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 /**
- * Limits the bytes outside JSON strings: digits, white space and punctuation. A document gets this many for
- * each field or array element that it may have. Without the limit, parsing 100 MB of digits or white space
- * would block the event loop.
+ * Limits the bytes outside JSON strings, such as digits and white space. A document's limit is this number
+ * times its `entriesMax`. Without a limit, parsing 100 MB of digits would block the event loop.
  */
 const LOOSE_BYTES_PER_ENTRY = 128;
 /**
@@ -150,8 +151,9 @@ const LOOSE_BYTES_PER_ENTRY = 128;
 const NEAR_BYTES = 64;
 
 /**
- * Returns the document with too deeply nested values emptied, or undefined if it exceeds the other limits.
- * Invalid JSON may pass, because the parser rejects it afterwards.
+ * Applies a shape's limits to a document. Arrays and objects that are nested too deeply are emptied. This
+ * does not check that the JSON is valid.
+ * @returns undefined if the document has too many entries, or too many bytes outside strings.
  */
 function withinShape(bytes: Buffer, { depthMax, entriesMax }: DocumentShape): Buffer | undefined {
   const kept: Buffer[] = [];

@@ -8,13 +8,16 @@ export interface KeyRange {
   readonly before?: string;
 }
 
-/** The range of one page. `after` is the last key of the previous page, in the listing's direction. */
+/**
+ * The range of one page of a listing. The page continues from `after`, the last key of the previous page. In
+ * a reverse listing, it continues with smaller keys.
+ */
 export interface PageRange extends KeyRange {
   readonly after?: string;
   readonly isReverse?: boolean;
   /**
-   * Groups keys like directories, as in S3. Keys that are equal up to the first delimiter after the prefix
-   * are listed as one entry, which ends with that delimiter.
+   * Groups keys like directories, as in S3. With prefix `a/` and delimiter `/`, the keys `a/b/1` and `a/b/2`
+   * are listed as the single entry `a/b/`.
    */
   readonly delimiter?: string;
 }
@@ -23,8 +26,8 @@ export interface PageRange extends KeyRange {
 export type KeyDetail = 'key' | 'position' | 'value';
 
 /**
- * A key range as bytes. A bound may end in the byte 0xff, which is invalid UTF-8, so that it sorts after all
- * keys with a given prefix.
+ * A key range as bytes. A bound need not be valid UTF-8: a prefix plus the byte 0xff sorts after every key
+ * with that prefix.
  */
 export interface KeyBounds {
   /** The inclusive lower bound. */
@@ -55,8 +58,8 @@ export function boundsOf({
 }
 
 /**
- * Returns the entry under which a listing groups this key: the key up to and including the first delimiter
- * after the prefix. Returns undefined if the key is listed by itself.
+ * Returns the "directory" under which a listing groups this key, or undefined if the key is not grouped. With
+ * prefix `a/` and delimiter `/`, the key `a/b/c` gives `a/b/`.
  */
 export function foldedKey(key: string, prefix: string, delimiter: string | undefined): string | undefined {
   if (delimiter === undefined || !key.startsWith(prefix)) return undefined;
@@ -64,7 +67,7 @@ export function foldedKey(key: string, prefix: string, delimiter: string | undef
   return index === -1 ? undefined : key.slice(0, index + delimiter.length);
 }
 
-/** Returns a bound that sorts directly after all keys that start with `text`. */
+/** Returns an exclusive upper bound for the keys that start with `text`. */
 export function upperBoundOf(text: string): Buffer {
   return Buffer.concat([Buffer.from(text), NEVER_IN_UTF8]);
 }

@@ -1,7 +1,8 @@
 /**
- * Encodes and decodes operations as the payload of a frame; lib/storage/wal/FORMAT.md shows the layout. The
- * log, replication and the in-memory rows that SQLite does not have yet all use this encoding. They decode it
- * to objects only on demand.
+ * Encodes and decodes the operations in a log frame. lib/storage/wal/FORMAT.md shows the layout.
+ *
+ * Replication uses the same encoding, and so do writes that wait in memory for SQLite. Operations are decoded
+ * into objects only on demand.
  */
 import { isUtf8 } from 'node:buffer';
 import { assert, unreachable } from '../base/errors.ts';
@@ -212,7 +213,10 @@ export function encodePut(
   return keyStart + keyBytes + valueBytes;
 }
 
-/** Writes only the header of a put without a deadline. Its key and value must already follow in `target`. */
+/**
+ * Writes only the header of a put without a deadline. The caller must already have placed the key and value
+ * in `target`, right after the space for the header.
+ */
 export function encodePutHeader(target: Buffer, offset: number, keyBytes: number, valueBytes: number): void {
   encodeDataHeader(target, offset, { kind: KIND_PUT, flags: 0, keyBytes, valueBytes });
 }
@@ -240,8 +244,8 @@ function encodeDataHeader(
 }
 
 /**
- * Data up to these lengths is processed in a JavaScript loop. For longer data, a native call is faster. The
- * first limit counts bytes, and the second counts characters.
+ * A JavaScript loop is faster than a native call for short data. Short means at most `SHORT_BYTES_MAX` bytes,
+ * or `SHORT_TEXT_MAX` characters.
  */
 const SHORT_BYTES_MAX = 64;
 const SHORT_TEXT_MAX = 12;
@@ -366,10 +370,7 @@ export class OperationCursor {
     );
   }
 
-  /**
-   * The lowest write level (the version of the set of write features that a node supports) that can apply
-   * this operation. See `write-level.ts`.
-   */
+  /** The write level that a node needs in order to apply this operation. See `write-level.ts`. */
   get writeLevel(): number {
     if (this.isIdempotencyRecord) return WRITE_KINDS.answers.level;
     return (this.flags & FLAG_EXPIRY) === 0 ? FIRST_WRITE_LEVEL : WRITE_KINDS.expiry.level;
@@ -388,8 +389,9 @@ export class OperationCursor {
 
 /**
  * Checks that a payload consists of exactly `count` valid operations.
- * @returns the control record, if the payload is one. A control record is always alone.
- * @throws OperationFormatError also for unknown kinds and flags.
+ * @returns the record that begins or ends an epoch, if the payload holds one. Such a record is always alone
+ * in its payload.
+ * @throws OperationFormatError if the check fails. An unknown kind or flag fails it too.
  */
 export function checkOperations(payload: Buffer, count: number): ControlOperation | undefined {
   const cursor = new OperationCursor(payload);

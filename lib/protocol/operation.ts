@@ -19,8 +19,8 @@ export interface DeleteOperation {
 }
 
 /**
- * The all-zero request id. A delete with this id means that the key expired. Older releases can still read
- * such a delete: they see an ordinary request id, and ignore it.
+ * The all-zero request id, which marks a delete as caused by expiry. Older releases treat such a delete as an
+ * ordinary one.
  */
 export const NO_REQUEST = '0'.repeat(32);
 
@@ -47,7 +47,7 @@ export interface EpochBeginOperation {
   readonly epoch: EpochRef;
   /** The epoch that this one continues, or null for the first of a cluster. */
   readonly parent: EpochRef | null;
-  /** The end of the parent epoch: the LSN just before this record, and the chain at that LSN. */
+  /** Where the parent epoch ends: the LSN just before this record, and the log's rolling checksum there. */
   readonly parentEnd: LogPoint;
   /** How many operations the operator allowed a forced promotion to lose. Null means an unknown number. */
   readonly acceptedLoss: number | null;

@@ -1,4 +1,4 @@
-/** Errors as RFC 9457 documents, for both ends of the wire. */
+/** Converts errors to and from problem documents, the JSON error format of RFC 9457. */
 import { ERROR_KINDS, ShiplogError, isErrorCode } from '../base/errors.ts';
 
 /** Formats an error as one line of JSON. Pass `detail` if clients must not see the error's message. */
@@ -15,8 +15,8 @@ export function problemText(error: ShiplogError, detail: string = error.message)
 }
 
 /**
- * Converts a peer's error response into an error. If the body is no problem document or has an unknown code,
- * the result is `peer-protocol`, with the status in `extra`.
+ * Converts a peer's error response into an error. An unrecognized body or error code gives a `peer-protocol`
+ * error, with the HTTP status in `extra`.
  * @param retryAfter the response's Retry-After header.
  */
 export function errorFromProblem(status: number, body: Uint8Array, retryAfter?: string): ShiplogError {

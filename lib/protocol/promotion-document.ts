@@ -3,20 +3,18 @@ import type { EpochRef } from './epoch-history.ts';
 import { ShiplogError } from '../base/errors.ts';
 
 export interface PromoteOptions {
-  /** If true, the promotion overrides the checks that would refuse a failover, within `acceptLoss`. */
+  /**
+   * If true, the promotion proceeds even if a safety check fails. `acceptLoss` still limits the data loss.
+   */
   readonly force: boolean;
   /**
-   * The maximum number of operations that the promotion may lose. The loss is measured against the highest
-   * position that any node announced. If it can't be measured, the promotion proceeds only if `acceptLoss` is
-   * `'unknown'`.
+   * The most operations that the promotion may lose, counted back from the highest position that any node
+   * announced. Null accepts no loss. `'unknown'` accepts any loss, even one that can't be measured.
    */
   readonly acceptLoss: number | 'unknown' | null;
   /** If true, the node only reports the plan and changes nothing. */
   readonly isDryRun: boolean;
-  /**
-   * The kind of promotion that the operator confirmed. A riskier kind is refused. Without this field, every
-   * kind is allowed.
-   */
+  /** The riskiest kind of promotion that the operator has agreed to. By default, every kind is allowed. */
   readonly expectKind?: PromotionKind | undefined;
 }
 

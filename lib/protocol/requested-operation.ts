@@ -10,7 +10,10 @@ import { type JsonObject, kindOf } from './json-document.ts';
 import type { DataOperation, PutOperation } from './operation.ts';
 import type { RowContent } from './row.ts';
 
-/** A put whose deadline depends on the time of execution, or on the key's current deadline. */
+/**
+ * A put whose deadline is not known until it executes. It either has a TTL, which counts from then, or keeps
+ * the key's current deadline.
+ */
 export interface TimedPut {
   readonly kind: 'timed-put';
   readonly key: string;
@@ -30,13 +33,12 @@ export type DerivedOperation = Increment | TimedPut | Touch;
 export type RequestedOperation = DataOperation | DerivedOperation;
 
 /**
- * A request whose idempotency key can be written in two ways (see http/request/idempotency-key.ts). An
- * earlier attempt may have used the other spelling, so both must be looked up.
+ * A request with an idempotency key. A client may send the same key bare (abc) or quoted ("abc"), and the two
+ * spellings give different request ids. The search for an earlier attempt must try both ids.
  */
 export interface AliasedRequest extends IdempotentRequest {
   /**
-   * The request id derived from the other spelling of the idempotency key. It is only used to look for an
-   * earlier attempt, and is never stored.
+   * The request id for the spelling that the client did not use this time. It is looked up, but never stored.
    */
   readonly aliasId?: string | undefined;
 }
@@ -57,9 +59,11 @@ export function setsDeadline(operation: RequestedOperation): boolean {
 }
 
 /**
- * Computes the put that a derived operation writes to the log.
+ * Turns an increment, a timed put or a touch into the plain put that goes into the log.
  * @param present returns the key's current row.
- * @returns the put, a refusal of an increment, or undefined for a touch of a missing key.
+ * @returns the put, except that:
+ * - a refused increment returns the reason
+ * - a touch of a missing key returns undefined
  */
 export function derive(
   wanted: DerivedOperation,
@@ -95,7 +99,7 @@ export const EXPIRY_FIELDS = ['ttl', 'expires'] as const;
 
 /**
  * Builds a put with the expiry from a JSON object's `ttl` or `expires` field.
- * @param where prefixes the field names in error messages, and ends with a dot.
+ * @param where the object's path for error messages, including a final dot.
  * @throws ShiplogError `bad-request`.
  */
 export function putIn(
@@ -126,8 +130,10 @@ export function putIn(
 }
 
 /**
- * Returns a placeholder for estimating the encoded size of an operation before it is executed. The estimate
- * is too small for a touch (a change of expiry only), which rewrites a value that is not known yet.
+ * Returns a stand-in for an operation that has not executed yet, for estimating its encoded size.
+ *
+ * The estimate is too small for a touch, which changes only a key's expiry. A touch writes the key's value
+ * again, and that value is not known yet.
  */
 export function sizePlaceholderOf(wanted: RequestedOperation): DataOperation {
   if (!isDerived(wanted)) return wanted;

@@ -1,11 +1,13 @@
 /**
  * Defines a row of the table. All code that stores, copies, compares or prints whole rows uses this file.
  *
- *   field         in the log (storage/wal/FORMAT.md)   column          in exports and salvage files
- *   key           key                          key             "key"
- *   value         value                        value           "value"
- *   lsn           implied by the put's order   lsn
- *   expiresAtMs   expiry, absent = never       expires_at_ms   "expires":"2026-12-23T10:30:00.000Z", absent = never
+ *   field         in the log     SQLite column   in exports and salvage files
+ *   key           key            key             "key"
+ *   value         value          value           "value"
+ *   lsn           (not stored)   lsn             (not stored)
+ *   expiresAtMs   expiry         expires_at_ms   "expires", as an ISO 8601 time
+ *
+ * In the log (storage/wal/FORMAT.md), a put's place determines its LSN. A row without an expiry is permanent.
  *
  * Four other modules encode a row's fields: protocol/operation-codec (log), storage/table/row-cache (memory),
  * storage/table/table-digest (SHA-256) and storage/sqlite/schema (SQLite).
@@ -26,8 +28,8 @@ export interface KeyedRow extends StoredRow {
 }
 
 /**
- * A row that is being written. A long value may stay UTF-8 bytes, which saves decoding it. `mixText` gives
- * the same hash for both forms.
+ * A row that is being written. A long value may be left as UTF-8 bytes, which saves decoding it. The row's
+ * hash is the same either way.
  */
 export type WrittenRow = Omit<KeyedRow, 'value'> & { readonly value: string | Uint8Array };
 
@@ -54,18 +56,19 @@ export function columnsOf({
 }
 
 /**
- * Returns a 32-bit hash of a row that is never 0. Nodes of different releases compare sums of these hashes,
- * so the function must never change.
+ * Returns a row's nonzero 32-bit hash. This function must never change, because nodes of different releases
+ * compare sums of these hashes.
  */
 export function digestOfRow({ key, value, lsn, expiresAtMs }: WrittenRow): number {
   const ofLsn = mixNumber(lsn, lsn / 2 ** 32);
   const ofKey = mixNumber(mixText(ofLsn, key), key.length);
   const ofValue = mixText(ofKey, value);
-  // Mix in the expiry time only if the row has one. Other rows must hash the same as in releases without
-  // expiry.
+  // A row without a deadline must keep the hash that it had in releases before keys could expire. So mix in
+  // the deadline only if there is one.
   const ofAll =
     expiresAtMs === null ? ofValue : mixNumber(mixNumber(ofValue, expiresAtMs), expiresAtMs / 2 ** 32);
-  // Scatter the bits. A table's digest is the sum of its row hashes, so similar rows must not hash similarly.
+  // Give similar rows very different hashes. A table's digest adds up its row hashes, and small differences
+  // could cancel out in that sum.
   return scatter(ofAll) || 1;
 }
 

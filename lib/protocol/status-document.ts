@@ -14,9 +14,7 @@ export interface NodeStatus {
   readonly name: string;
   readonly nodeId: string;
   readonly version: string;
-  /**
-   * The role is `primary` only if the node accepts writes, or holds them back while it hands its role over.
-   */
+  /** `primary` only while the node accepts writes, or has paused them to hand over to a new primary. */
   readonly role: NodeRole;
   /** The current state of the state machine that manages the node's role, as one word. */
   readonly state: string;
@@ -43,16 +41,16 @@ export interface NodeStatus {
   readonly followers: readonly FollowerStatus[];
   /** Long work that is under way: bootstrap, snapshot, replay. */
   readonly tasks: readonly TaskStatus[];
-  /** The vote that this node has durably cast for a promotion that has not finished yet. */
+  /** This node's vote in an unfinished promotion, if any. The vote is saved on disk. */
   readonly promise: VoteStatus | null;
   /**
-   * Why this node is fenced (barred from the cluster) or its log has diverged. Null if neither applies. Such
-   * a node takes no part in the cluster until it has rejoined.
+   * Why this node is fenced, or null if it is not. A fenced node takes no part in the cluster until it
+   * rejoins. A node whose log has diverged also counts as fenced.
    */
   readonly fence: FenceStatus | null;
   /** Whether the table's rows match what the log has written. */
   readonly table: TableStatus & { readonly reason: string | null };
-  /** The names of salvage files: operations that a failover set aside for an operator to review. */
+  /** The names of the salvage files. They hold writes that a failover set aside for an operator to review. */
   readonly salvage: readonly string[];
   readonly log: { readonly segments: number; readonly bytes: number; readonly firstLsn: number };
   readonly disk: DiskStatus;
@@ -70,7 +68,7 @@ export interface DiskStatus {
 export interface TableStatus {
   /** `unchecked` means that no check has finished yet. It does not imply that the table is sound. */
   readonly verdict: 'sound' | 'damaged' | 'unchecked';
-  /** The last position at which the table was sound, or the first at which it was damaged. */
+  /** The position of the latest check. For a damaged table, that of the first check that found the damage. */
   readonly position: string | null;
 }
 
@@ -92,8 +90,8 @@ export interface FenceStatus {
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
   /**
-   * True if this node was fenced because its upstream belongs to another cluster. In that case, none of this
-   * node's operations are set aside in a salvage file.
+   * True if this node was fenced because its upstream belongs to another cluster. Such a node keeps all its
+   * operations, and moves none to a salvage file.
    */
   readonly isForeign?: boolean;
 }
@@ -113,7 +111,7 @@ export interface MemberStatus {
   readonly nodeId: string;
   readonly name: string;
   readonly url: string;
-  /** True once every replica knows this member. From then on it counts for acknowledgements. */
+  /** True once every replica knows this member. Only then do its confirmations count for ack levels. */
   readonly isSettled?: boolean;
 }
 

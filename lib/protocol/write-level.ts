@@ -1,7 +1,7 @@
 /**
- * The kinds of writes that earlier releases don't know or would misread. Each kind has a write level, which
- * works like a version number. A node announces its own level to its peers, and supports all kinds up to that
- * level. The format numbers of the SQLite table are the same levels (storage/sqlite/schema).
+ * The kinds of writes that older releases don't know or would misread. Each kind has a write level, which
+ * works like a version number: a node at level 3 supports every kind up to level 3. Nodes announce their
+ * level to their peers. The SQLite table uses the same numbers as its format version (storage/sqlite/schema).
  */
 export const WRITE_KINDS = {
   /** Puts with a deadline. A node at level 1 would accept such a put, but keep the key forever. */
@@ -19,7 +19,7 @@ export type WriteKind = keyof typeof WRITE_KINDS;
 export const FIRST_WRITE_LEVEL = 1;
 export const OWN_WRITE_LEVEL: number = Math.max(...Object.values(WRITE_KINDS).map(({ level }) => level));
 
-/** Names the kinds of writes above level `known` and up to `needed`, for use in messages. */
+/** Lists, for a message, the kinds of writes that level `needed` supports and level `known` does not. */
 export function writesBetween(known: number, needed: number): string {
   return Object.values(WRITE_KINDS)
     .filter(({ level }) => level > known && level <= needed)

@@ -14,9 +14,10 @@ export interface WantedPort {
 }
 
 /**
- * Returns the port on which the node will listen after recovery, and checks that it is free. The check
- * connects to the configured port instead of binding it. If it bound the port briefly, a client could
- * connect, be cut off, and not know whether its write happened.
+ * Returns the port on which the node will listen after recovery, and checks that it is free.
+ *
+ * The check tries to connect to the port, and does not bind it. During even a brief bind, a client could
+ * connect and be cut off. That client would not know whether its write happened.
  * @throws ShiplogError `port-in-use`, or `no-such-address` if the host is not an address of this machine.
  */
 export async function findPort({ host, port, clock, logger }: WantedPort): Promise<number> {

@@ -157,8 +157,8 @@ function waitForStopRequest(
       ? []
       : [
           new Promise<string>((resolve) => {
-            // Treat any end of the pipe as a request to stop. The parent process holds the other end, which
-            // closes when the parent closes it or dies.
+            // Stop when the pipe closes or fails. Either the parent process has closed it, or the parent has
+            // died.
             parentPipe.once('error', () => resolve('the parent process is gone'));
             parentPipe.once('close', () => resolve('the parent process closed the line'));
             parentPipe.once('end', () => resolve('the parent process closed the line'));

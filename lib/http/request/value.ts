@@ -51,8 +51,8 @@ export function bodyKindOf(headers: IncomingHttpHeaders): BodyKind {
 }
 
 /**
- * The size limit of a request body in each format: the longest body that can hold a value of the maximum
- * size. JSON takes up to six bytes for one byte of the value (`\u0000`), and a form up to three (`%00`).
+ * The size limit of a request body in each format. Each limit fits the largest value even if every byte is
+ * escaped. An escaped byte takes up to six bytes in JSON (`\u0000`), and three in a form (`%00`).
  */
 export const VALUE_BOUNDS: Readonly<Record<BodyKind, BodyBounds>> = {
   text: { bytesMax: LIMITS.valueBytesMax, tooLarge: valueTooLarge },

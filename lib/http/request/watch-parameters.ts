@@ -11,8 +11,8 @@ import { Query } from './query.ts';
 export interface WatchParameters extends WatchRequest {
   readonly freshness: Freshness;
   /**
-   * The response ends once it has sent this many changes, but never in the middle of an atomic batch. It may
-   * be Infinity.
+   * The response ends after this many changes, or at the end of the atomic batch that reaches this number.
+   * Infinity means no limit.
    */
   readonly limit: number;
   /** The response ends when no change has arrived for this long. It may be Infinity. */

@@ -1,6 +1,6 @@
 /**
- * Adds the Koa routes for `/get`, `/set` and the other data calls. They serve the requests that the fast path
- * (http/connection) leaves to Koa, with the same handlers in http/data.
+ * Adds the Koa routes for `/get`, `/set` and the other data calls. Most such requests bypass Koa and are
+ * served by http/connection; these routes serve the rest. Both use the handlers in http/data.
  */
 import type { Router } from '@koa/router';
 
@@ -40,8 +40,8 @@ export function addDataRoutes(
         if (answer.memory === undefined) show(ctx, answer);
         else await sendLarge(ctx, answer, new ResponseWriter(ctx.res, { clock, stallMs }));
       } finally {
-        // Release the request body's share of the memory budget only after the response, because the values
-        // from the body stay in memory until then.
+        // Release the memory reserved for the request body only now. The body's values stay in memory until
+        // the response is done.
         reservation.release();
       }
     });

@@ -1,6 +1,6 @@
 /**
- * Executes the writes that replicas forward over persistent connections. Each write is authorized as if its
- * client had sent it here: by the client's access token, and by the certificate of the connection.
+ * Executes the client writes that replicas forward to this node. A write must be allowed both by the client's
+ * access token and by the certificate of the replica's connection.
  */
 import type { Scope } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -25,8 +25,8 @@ export class ForwardedWrites {
   readonly options: RouteOptions;
   #inFlightCount = 0;
   /**
-   * Caches the parsed head of the previous write. Most writes repeat that head, and then skip parsing and
-   * validation.
+   * The parsed method, URL and headers of the previous write. The next write usually has the same ones, so
+   * they need not be parsed and validated again.
    */
   #last: { readonly headers: ReceivedWrite['headers']; readonly head: RequestHead } | undefined;
 
@@ -102,7 +102,7 @@ export class ForwardedWrites {
   }
 }
 
-/** Represents the forwarding replica as the requester of one write. */
+/** Stands in for the client of one forwarded write. The real client is connected to the replica. */
 class Replica implements Requester {
   readonly #writes: ForwardedWrites;
   readonly #sender: ForwardedWriteSender;
@@ -116,7 +116,7 @@ class Replica implements Requester {
     return !this.#sender.isAwaited;
   }
 
-  /** Does nothing. Callers need no notification, because they check `isGone` again after each wait. */
+  /** Never reports that the replica is gone. Callers find out by checking `isGone` after each wait. */
   onGone(): () => void {
     return () => {};
   }
@@ -139,9 +139,7 @@ class Replica implements Requester {
   }
 }
 
-/**
- * Converts a response for the replica, without the headers that the replica adds to every response itself.
- */
+/** Converts the response to a forwarded write. It omits the standard headers, which the replica adds. */
 function responseOf({ status, headers, body }: DataAnswer): ForwardedResponse {
   const own: Record<string, string> = {};
   for (const name in headers) {

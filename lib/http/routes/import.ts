@@ -1,7 +1,8 @@
 /**
- * `POST /import` stores any number of JSON lines. The response streams progress while the body is read. The
- * last line of the response has a field `lines`. If it is n, exactly the first n lines of the body were
- * stored. `GET /import?id=…` reports that outcome again.
+ * `POST /import` stores any number of JSON lines. The response streams progress while the body is read.
+ *
+ * The response's last line gives the outcome. For example, `"lines":500` means that exactly the first 500
+ * lines were stored. `GET /import?id=…` reports the outcome again.
  */
 import type { Router } from '@koa/router';
 

@@ -33,9 +33,8 @@ export function requestOf(
 }
 
 /**
- * Works like `requestOf`, but is for routes that write their own response. It also arranges for the
- * `Shiplog-Step` header, which warns that the data may be stale. The header is added when the response's head
- * is sent, even if the response is an error.
+ * Like `requestOf`, for routes that write their own response. If the data may be stale, the response gets a
+ * `Shiplog-Step` header as a warning. Error responses get the header too.
  */
 export function stampedRequestOf(
   ctx: HttpContext,

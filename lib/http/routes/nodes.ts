@@ -19,9 +19,8 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
     const freshness = request.head.reading;
     await untilShown(request, node, freshness);
     verifyStep(request, node);
-    // With `read=step`, the client asks to see every acknowledged write, so the snapshot must reach this
-    // node's current position. The client's `min` is not enough: it could allow an older snapshot file that
-    // lacks the latest writes.
+    // A client that sends `read=step` must see every acknowledged write. So require this node's current
+    // position. The client's own `min` could be satisfied by an older snapshot file.
     const min = freshness.isSure ? node.reads.visiblePosition() : freshness.min;
     await transportRoute(options, (request) => node.peers.serveSnapshot(request, min))(ctx);
   });

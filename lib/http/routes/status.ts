@@ -54,10 +54,7 @@ function showText(ctx: HttpContext, status: number, text: string): void {
   ctx.body = text;
 }
 
-/**
- * Parses the query of a readiness probe. Without `max_lag`, `lagMsMax` is undefined and the node's own bound
- * applies.
- */
+/** Parses the query of a readiness probe. Without `max_lag`, the node's configured lag limit applies. */
 function demandsOf(ctx: HttpContext): {
   readonly lagMsMax: number | undefined;
   readonly mustBeInStep: boolean;

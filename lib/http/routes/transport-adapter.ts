@@ -1,9 +1,9 @@
 /**
  * Adapts Koa to `TransportRequest` and `TransportResponse`, the types with which a node serves other nodes.
  *
- * This module does not limit the size or idle time of a response. The code that sends the response has its
- * own rules for that, such as heartbeats. Nor does it limit the request bodies in which a replica streams its
- * confirmations or forwarded writes. Any other request body must be small and arrive in time.
+ * A request body must be small and arrive in time. This module sets no size or time limit on:
+ * - the request bodies in which a replica streams confirmations or forwarded writes
+ * - responses, whose senders detect a stalled connection themselves, for example with heartbeats
  */
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
@@ -20,7 +20,7 @@ import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
  *
  *   whole     It is read completely, within its limits, before the handler is called.
  *   endless   It is streamed to the handler.
- *   writes    It is streamed too, and carries forwarded writes. A shutdown ends these streams first.
+ *   writes    Like `endless`, for forwarded writes. A shutdown ends it before the other streams.
  */
 export type RequestBodyKind = 'whole' | 'endless' | 'writes';
 

@@ -17,7 +17,7 @@ import { type WatchParameters, watchParametersOf } from '../request/watch-parame
 import { stampedRequestOf } from './koa-request.ts';
 
 /**
- * Each watching client may have this many unsent bytes for free. A larger chunk of output counts against the
+ * The size of each watching client's own output buffer. A chunk of output that is larger counts against a
  * memory budget that all watching clients share.
  */
 const OWN_BYTES = 16 * KIB;
@@ -56,8 +56,8 @@ class WatchAnswer {
   readonly #writer: ResponseWriter;
   #changeCount = 0;
   /**
-   * The time when the last change was sent or, before any change, when the first line was sent. The `wait`
-   * timeout of a long poll counts from here.
+   * The time at which a long poll's `wait` timeout began. It begins with the first line of the response, and
+   * begins again with each change that is sent.
    */
   #activeMs: number | undefined;
   #isOver = false;
@@ -71,8 +71,8 @@ class WatchAnswer {
   async send(watch: Watch): Promise<void> {
     const { format, logger } = this.#options;
     try {
-      // Pass the events on with `then` instead of storing them in a variable. Events refer to whole batches
-      // of writes. A variable would keep those batches in memory while this loop waits for a slow client.
+      // Do not store the events in a variable. Events refer to whole batches of writes, and a variable would
+      // keep those in memory while this loop waits for a slow client.
       while (!this.#isOver) {
         await watch
           .next(Math.min(LIMITS.watchHeartbeatMs, this.#quietLeftMs))
@@ -97,8 +97,8 @@ class WatchAnswer {
    */
   #write(events: readonly WatchEvent[]): Promise<unknown> | undefined {
     const { largePieces } = this.#options;
-    // Check the memory budget before building the text. Thousands of clients may watch one large value, and
-    // each would otherwise build its own copy only to be refused.
+    // Check the memory budget before building the text. If thousands of clients watch one large value, this
+    // avoids building thousands of copies that the budget has no room for.
     const valueBytes = events.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
     if (valueBytes > OWN_BYTES && largePieces.usedBytes + valueBytes > LIMITS.watchPiecesBytesMax) {
       throw overloaded();
@@ -112,8 +112,8 @@ class WatchAnswer {
   }
 
   /**
-   * Formats events. A long poll ends only at an event with a position, so that the next poll can resume
-   * there.
+   * Formats events, and decides whether a long poll is over. A poll may end only at an event that carries a
+   * position, because the client needs a position to start its next poll.
    */
   #textOf(events: readonly WatchEvent[]): string {
     const { asked, format, node, clock } = this.#options;

@@ -34,8 +34,8 @@ export function decodeConfigFile(path: string, bytes: Buffer): string {
       `${path} is longer than ${BYTES_MAX / MIB} MiB: it is no file of a configuration`,
     );
   }
-  // Detect UTF-16 by its byte order mark, or by the zero byte beside the first character, which is always
-  // ASCII.
+  // Detect UTF-16 by its byte order mark, or by a zero in the first two bytes. A configuration file starts
+  // with an ASCII character, and UTF-16 pads that with a zero byte.
   const isUtf16 = /^(fffe|feff|00..|..00)/.test(bytes.toString('hex', 0, 2));
   if (isUtf16) throw new ShiplogError('bad-config', `${path} is UTF-16 text: save it as UTF-8`);
   return bytes.toString('utf8');

@@ -1,8 +1,9 @@
 /**
- * Reports a file's content whenever it changes. Events from the file watcher (chokidar) are only hints: they
- * can be lost or duplicated, and editors replace files in several steps. After each event, and every ten
- * seconds without one, the reloader reads the file until two reads in a row agree. It reports the content if
- * that differs from what it last reported.
+ * Reports a file's content whenever it changes.
+ *
+ * The reloader reads the file after each event from the file watcher (chokidar). Events can be lost, so it
+ * also reads the file after ten seconds without one. An editor may save a file in several steps, so the
+ * reloader repeats the read until two in a row agree.
  */
 import { basename, dirname, resolve } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
@@ -43,8 +44,7 @@ export class FileReloader {
     this.#watcher = watch(directory, {
       depth: 0,
       persistent: false,
-      // Ask for an initial event, or a change between loading the file and starting the watcher would be
-      // missed.
+      // Ask for an event as soon as the watcher starts. The file may have changed since it was first loaded.
       ignoreInitial: false,
       ignored: (path) => path !== directory && basename(path) !== name,
     });

@@ -42,8 +42,8 @@ export interface LoadedConfig {
 }
 
 /**
- * The log message that lists the `SHIPLOG_*` variables that were ignored because Kubernetes or Docker set
- * them.
+ * The log message for ignored environment variables. Kubernetes and Docker set `SHIPLOG_*` variables for a
+ * service named shiplog, and those are not meant as options.
  */
 export const IGNORED_VARIABLES_MESSAGE =
   'passed over variables that Kubernetes or Docker set for a service of this name';
@@ -131,8 +131,9 @@ function readEnvironment(variables: readonly (readonly [name: string, value: str
 }
 
 /**
- * Validates the values of one source. In error messages, `where` names an option, and `prefix` precedes an
- * unknown name.
+ * Validates the values from one source, such as the file or the flags.
+ * @param where returns how error messages refer to an option.
+ * @param prefix is put before an unknown name in error messages, such as `--` for a flag.
  */
 function readLayer(
   source: ConfigSource,

@@ -12,8 +12,8 @@ const REPEATED_SHOWN_MAX = 5;
 
 export function parseOptions(path: string, text: string): ParsedOptions {
   const refused = (problem: string): ParsedOptions => ({ options: {}, problems: [problem] });
-  // Refuse a file with invalid UTF-8, which decoding has turned into U+FFFD. A path with that character would
-  // silently name a different, empty directory.
+  // Refuse invalid UTF-8, which shows up here as U+FFFD. A garbled `dataDir` would otherwise start the node
+  // in a new, empty directory.
   const wrongIndex = text.indexOf(REPLACEMENT);
   if (wrongIndex >= 0) {
     const before = text.slice(0, wrongIndex);

@@ -9,8 +9,8 @@
  */
 const BY_NAME = /^SHIPLOG_(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_\w+)?|ENV_\w+)$/;
 /**
- * `SHIPLOG_PORT` and `SHIPLOG_NAME` are also real options, so the name alone does not show who set them. Such
- * a variable is attributed to Kubernetes or Docker only if its value also has the form that they use.
+ * Variables that must be recognized by their value, because their names are also real options. For example,
+ * `SHIPLOG_PORT=4455` is an option, but `SHIPLOG_PORT=tcp://…` comes from Kubernetes or Docker.
  */
 const BY_VALUE: readonly (readonly [name: RegExp, value: RegExp])[] = [
   [/^SHIPLOG_(\w+_)?PORT$/, /^(tcp|udp|sctp):\/\//],

@@ -63,8 +63,8 @@ export function parseTokens(file: string, text: string): readonly AccessToken[] 
 }
 
 /**
- * Returns the token that a client should send: the admin token if the file has one, else the first. A
- * client's file may also hold one token without a scope.
+ * Returns the token that a client should send: the file's admin token, or else its first token. The file may
+ * also consist of just one secret, without a scope.
  * @throws ShiplogError `bad-config` if the file is invalid or has no token.
  */
 export function parseClientToken(file: string, text: string): string {

@@ -18,15 +18,15 @@ export interface TrialOptions {
   /** The URL at which other nodes reach this node. */
   readonly url: string;
   /**
-   * Returns true if the client's certificate grants the scopes that a peer needs. It is called only if client
-   * certificates are required.
+   * Returns true if the client's certificate permits what a node does: replicating and forwarding writes.
+   * Called only if client certificates are required.
    */
   readonly allowsNode: (client: TLSSocket) => boolean;
 }
 
 /**
- * Returns why other nodes would refuse this node's certificate, or undefined if they would accept it. It
- * tests the certificate both as a server certificate and as a client certificate.
+ * Returns why other nodes would refuse this node's certificate, or undefined if they would accept it. The
+ * certificate is tested for use by a server and by a client.
  */
 export async function refusalOf({
   identity,
@@ -46,7 +46,8 @@ export async function refusalOf({
     socket: near,
     host,
     servername: serverNameOf(host),
-    // Without a caFile, the CAs that other nodes trust are unknown, so trust the certificate's own chain.
+    // Without a `caFile`, this node can't know which CAs the other nodes trust. Assume that they trust the
+    // certificates in this node's `certFile`.
     secureContext: createSecureContext({
       ...shown,
       ca: [...getCACertificates('system'), serverCas ?? identity.certificates],

@@ -11,13 +11,15 @@ interface OwnNode extends Pick<Replica, 'url' | 'failed' | 'close'> {
 }
 
 /**
- * A client that reads single keys directly from the replica in this process. All other calls use HTTP. A read
- * also uses HTTP if the replica is behind the latest position that this client has seen.
+ * A client that reads single keys directly from the replica in this process. All other calls use HTTP. So
+ * does a read while the replica lacks a write that this client has already seen.
  */
 export class Replica extends Client implements AsyncDisposable {
   /** The URL at which this replica listens. */
   readonly url: string;
-  /** Resolves with the error if the replica fails. Calls then go to the node that it followed. */
+  /**
+   * Resolves with the error if the replica fails. This client then sends its calls to the replica's upstream.
+   */
   readonly failed: Promise<Error>;
   /** Stops the replica cleanly and keeps its data. */
   readonly close: () => Promise<void>;

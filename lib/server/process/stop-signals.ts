@@ -1,7 +1,9 @@
 /**
- * Turns SIGINT and SIGTERM into two events: the first signal requests a clean stop, and a second one requests
- * an immediate exit. A signal that closely follows the first is ignored, because one Ctrl-C can arrive twice:
- * the terminal signals the whole process group, and npm also forwards the signal to its child.
+ * Handles SIGINT and SIGTERM. The first signal requests a clean stop, and a second requests an immediate
+ * exit.
+ *
+ * A signal right after the first is ignored, because one Ctrl-C can arrive twice. The terminal sends it to
+ * the whole process group, and npm also forwards it to its child.
  */
 import type { EventEmitter } from 'node:events';
 import type { Clock } from '../../env/time/clock.ts';

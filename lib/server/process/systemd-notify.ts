@@ -1,10 +1,11 @@
 /**
- * Reports the service's state to systemd (Type=notify), and does nothing without NOTIFY_SOCKET.
+ * Reports the service's state to systemd (Type=notify). Does nothing without NOTIFY_SOCKET.
  *
- * Node.js can't create the Unix datagram socket that this needs, but it can write to an inherited one. So
- * `bin/shiplog`, or systemd itself (OpenFile=), connects the socket and passes it to this process. Each
- * message then comes from the main process, as NotifyAccess=main requires. The connection survives an upgrade
- * of systemd.
+ * The messages go over a Unix datagram socket. Node.js can't create such a socket, but it can write to an
+ * inherited one. So this process inherits a connected socket, from `bin/shiplog` or from systemd (OpenFile=).
+ *
+ * This way, each message comes from the main process, as NotifyAccess=main requires. The connection also
+ * survives an upgrade of systemd.
  */
 import { write } from 'node:fs';
 import { messageOf } from '../../base/errors.ts';
