@@ -11,8 +11,8 @@ import { judgePosition } from './judge-position.ts';
 import type { EngineSource } from './engine-source.ts';
 
 /**
- * `#untilChanged` waits for the first of two events, and then aborts the other wait with this error. The
- * error is shared, because creating one each time would cost more than all the other work per change.
+ * The abort reason for a wait that is no longer needed. One shared error is used, because creating an error
+ * for every change would cost more than handling the change.
  */
 const CHANGED = new Error('something has changed');
 
@@ -94,8 +94,9 @@ export class AwaitedPositions {
   }
 
   /**
-   * Checks the waiters whose LSN has become visible. The other waiters, which may be hundreds, are checked
-   * only if the epoch history has changed or the node has stopped serving reads.
+   * Checks the requests that wait for a position. There may be hundreds, so it normally checks only those
+   * whose LSN is now visible. It checks them all if the epoch history has changed, or if the node no longer
+   * serves reads.
    */
   #checkWaiters(): void {
     const engine = servesReads(this.#host.state()) ? this.#host.engine() : undefined;

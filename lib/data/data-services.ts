@@ -8,8 +8,8 @@ import { type RoutingHost, WriteRouter } from './write-router.ts';
 import { type WriteHost, WriteService } from './write-service.ts';
 
 /**
- * Everything that the data services need from the node. Each service declares its own part of this type, and
- * sees only that part.
+ * Everything that the data services need from the node. It combines the interfaces that the individual
+ * services declare.
  */
 export type DataHost = PositionsHost & ReadHost & RoutingHost & WriteHost & WatchHost;
 

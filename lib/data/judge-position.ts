@@ -24,9 +24,9 @@ export function judgePosition(
   if (position.lsn === 0) return 'reached';
   const own = history.epochs.find((epoch) => epoch.number === position.epochNumber);
   if (own === undefined) return position.epochNumber > (history.current?.number ?? 0) ? 'possible' : 'lost';
-  // The position's epoch and this node's epoch have the same number but different ids, so they are rival
-  // histories. While this node's epoch is still open, a later promotion may continue either history. Once it
-  // has ended, the log has continued from this node's history, and the position is lost.
+  // The position is from a rival epoch, which has the same number as this node's epoch but a different id. If
+  // this node's epoch is still open, a later promotion may yet choose the rival. If this node's epoch has
+  // ended, the log has continued without the rival, so the position is lost.
   if (!own.id.startsWith(position.epochTag)) return own.lastLsn === null ? 'possible' : 'lost';
   if (position.lsn < own.firstLsn) return 'lost';
   if (own.lastLsn !== null && position.lsn > own.lastLsn) return 'lost';

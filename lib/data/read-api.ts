@@ -28,10 +28,10 @@ export interface Reads {
   hotReads(): HotReads | undefined;
 
   /**
-   * Lists keys as of the visible position, or a later one. A page with large values may have fewer than
-   * `limit` entries.
-   * @throws ShiplogError `not-ready`, `disk-full`, or `position-not-reached` if SQLite lags far behind the
-   * log.
+   * Lists one page of keys. The page reflects at least every write that is visible to reads now. If the
+   * values are large, it may have fewer than `limit` entries.
+   * @throws ShiplogError `position-not-reached` if SQLite lags far behind the log. Also `not-ready` or
+   * `disk-full`.
    */
   listKeys(request: KeyListRequest): Promise<KeyList>;
 
@@ -48,9 +48,11 @@ export interface Reads {
   exportTable(): Promise<TableExport>;
 
   /**
-   * Resolves once reads on this node show `position`, even if the epoch changes meanwhile.
-   * @throws ShiplogError `position-lost` if a failover discarded the position, `position-not-reached` after
-   * `waitMs`, `not-ready` while the node has no consistent state; the signal's reason if it aborts.
+   * Resolves once `position` is visible to reads on this node. The wait continues across epoch changes.
+   * @throws the signal's reason if it aborts, or a ShiplogError:
+   * - `position-lost`: a failover discarded the position.
+   * - `position-not-reached`: `waitMs` has passed.
+   * - `not-ready`: the node has no consistent state.
    */
   waitFor(position: Position, waitMs: number, signal?: AbortSignal): Promise<void>;
 }

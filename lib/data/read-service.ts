@@ -82,9 +82,9 @@ export class ReadService implements Reads {
   }
 
   /**
-   * Returns the storage engine once SQLite has applied every write that is visible to reads now. The timeout
-   * is the longest that any request may have, because under heavy writes SQLite can be hundreds of thousands
-   * of rows behind.
+   * Waits until SQLite has applied every write that is visible to reads now, and returns the storage engine.
+   * Under heavy writes SQLite can be hundreds of thousands of rows behind, so this uses the longest timeout
+   * that a request is allowed.
    */
   async appliedEngine(): Promise<Engine> {
     const engine = this.#host.readableEngine();
@@ -96,8 +96,8 @@ export class ReadService implements Reads {
     const engine = await this.appliedEngine();
     const opened = await this.#exports.open(engine.store);
     const { clusterId, rowCount } = opened;
-    // Judge expiry by one fixed time, the start of the export. A key that expires during the download is
-    // still exported, because it existed at the export's position.
+    // Compare all expiry times with the time at which the export started. A key that expires during the
+    // download is still exported, because it existed when the table was copied.
     const nowMs = engine.table.nowMs();
     const rows = (prefix: string): AsyncIterable<RowContent> =>
       engine.table.writeLevel < WRITE_KINDS.expiry.level
@@ -114,8 +114,10 @@ export class ReadService implements Reads {
 
   /**
    * Resolves once SQLite has applied the log through `lsn`.
-   * @throws ShiplogError `position-not-reached` after `waitMs`, `disk-full` if SQLite has no space to catch
-   * up, or `not-ready`.
+   * @throws ShiplogError with one of these codes:
+   * - `position-not-reached`: `waitMs` has passed.
+   * - `disk-full`: SQLite has no space to catch up.
+   * - `not-ready`: the node serves no reads.
    */
   async untilApplied(lsn: number, waitMs: number): Promise<void> {
     const { history, table } = this.#host.readableEngine();

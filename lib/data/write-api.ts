@@ -25,9 +25,10 @@ export interface Writes {
   execute(write: WriteRequest): void;
 
   /**
-   * Deletes the keys that are in the range now, in key order and in many batches. Keys that are written
-   * meanwhile stay. The iterator yields the progress after each batch. If the caller stops iterating, the
-   * deletion ends within a few batches.
+   * Deletes the keys that are in the range now. Keys that are written during the deletion are kept.
+   *
+   * It deletes in key order, in batches, and yields the progress after each batch. If the caller stops
+   * iterating, the deletion ends within a few batches.
    * @throws ShiplogError with the codes of `execute` and `Reads.listKeys`. Earlier batches stay deleted.
    */
   deleteKeys(range: KeyRange, durability?: WriteDurability): AsyncIterable<KeyRemoval>;
@@ -43,10 +44,13 @@ export interface WriteRouting {
   writeRoute(): WriteRoute | Promise<WriteRoute>;
 
   /**
-   * Forwards a client's write to the primary, and calls the listener once the write is visible on this node
-   * too. If the primary changes meanwhile, the write waits for the next primary. It is resent only when there
-   * is no risk of executing it twice. The caller must not change the body until the listener is called.
-   * @param durability extends the timeout by the time that replicas may take to confirm the write.
+   * Forwards a client's write to the primary. The listener is called once the write is visible on this node
+   * too. Until then, the caller must not change the write's body.
+   *
+   * If the primary changes meanwhile, the write waits for the new primary. It is sent again only if that
+   * can't execute it twice.
+   * @param durability says how long replicas may take to confirm the write. That time is added to the
+   * timeout.
    */
   forward(
     primaryUrl: string,
@@ -72,7 +76,7 @@ export interface PlainSet extends PlainSetCommit {
  * throw, and must return quickly.
  */
 export interface PlainSetListener extends SyncListener {
-  /** Called when the write succeeds at any level but `ack=local`. At that level, `onSynced` is called. */
+  /** Called when the write succeeds. Exception: a write at `ack=local` calls `onSynced` instead. */
   onResult(result: WriteResult): void;
 }
 
@@ -112,7 +116,10 @@ export interface BatchWrite {
 export interface WriteCondition {
   /** The write happens only if the key's position is one of these. */
   readonly ifMatch?: '*' | readonly Position[];
-  /** The write happens only if the key's position is none of these. */
+  /**
+   * Refuses the write if the key was last written at one of these positions. With `*`, refuses it if the key
+   * exists.
+   */
   readonly ifNoneMatch?: '*' | readonly Position[];
 }
 
@@ -128,8 +135,9 @@ export interface WriteDurability {
 }
 
 /**
- * The result of a write of one key. `count` is the new value after an increment. `isReplayed` means that the
- * request was a retry with a known idempotency key, and got the stored result of the first attempt.
+ * The result of writing one key.
+ * - `count` is the new value after an increment.
+ * - `isReplayed` marks the stored result of an earlier request with the same idempotency key.
  */
 export type WriteResult =
   /** `position` is null at `ack=memory`, because the write has no LSN yet. */
@@ -147,8 +155,10 @@ export type WriteResult =
 
 export type BatchResult =
   /**
-   * The batch succeeded. `position` is that of its last operation. If the batch changed nothing, it is the
-   * log position at which the batch was evaluated. At `ack=memory` it is null.
+   * The batch succeeded. `position` is:
+   * - normally, the position of the batch's last operation;
+   * - if the batch changed nothing, the log position at which it was evaluated;
+   * - at `ack=memory`, null.
    */
   | {
       readonly outcome: 'written';
@@ -171,14 +181,15 @@ export type BatchWriteOutcome =
   | { readonly outcome: 'absent' };
 
 /**
- * Details of a write that was refused, for example because its condition failed. A refusal is reported only
- * after the earlier writes that caused it are acknowledged. Newer writes may become visible during that
- * delay.
+ * Details of a refused write, such as one whose condition failed.
+ *
+ * A refusal can be out of date when the client gets it. It is held back until the earlier writes that caused
+ * it are acknowledged, and newer writes may become visible meanwhile.
  */
 export interface Refused {
   /**
-   * The log position at which the write was evaluated and refused. It is absent if no newer write has become
-   * visible since.
+   * The log position at which the write was refused. Present only if newer writes became visible before the
+   * refusal was reported.
    */
   readonly decidedAt?: Position;
   readonly isReplayed?: true;

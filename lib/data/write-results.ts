@@ -107,11 +107,11 @@ function writtenAt(position: Position | null, count: string | undefined): BatchW
 }
 
 /**
- * Returns the details of a refused write. If newer writes have become visible since the refusal, the details
- * include the position at which the write was refused.
+ * Returns the details of a refused write. They include the position of the refusal if newer writes have
+ * become visible since then.
  *
- * A client that failed to take a lock needs that position, to watch the lock's key from there. A watch that
- * started later could miss the lock's release.
+ * For example, a client tries to take a lock by creating a key, and is refused. It then watches the key from
+ * that position. If it started any later, it could miss the release of the lock.
  */
 function refusalOf(
   result: { readonly restsOnLsn: number; readonly isReplayed?: true },
@@ -131,7 +131,7 @@ function replayOf({ isReplayed }: { readonly isReplayed?: true }): { readonly is
 
 /**
  * Returns the error for a refused increment.
- * @param extra names the operation if it is part of a batch.
+ * @param extra the increment's index and key, if it is part of a batch.
  */
 export function notCounted(
   { code, message, retryAfterS }: CountRefusal,
@@ -155,8 +155,8 @@ export interface AwaitedAck {
   readonly level: AckLevel;
   readonly timeoutMs: number;
   /**
-   * False if the write was refused. The response then waits for replicas to confirm the earlier writes that
-   * caused the refusal.
+   * False if the write was refused. A refusal waits for replicas too: they must confirm the earlier writes
+   * that caused it.
    */
   readonly isWritten: boolean;
 }

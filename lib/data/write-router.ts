@@ -1,6 +1,4 @@
-/**
- * Decides which node executes a write, forwards writes to the primary, and receives forwarded writes there.
- */
+/** Routes writes to the primary. A replica uses this to forward writes, and the primary to receive them. */
 import type { Broadcast } from '../base/async/broadcast.ts';
 import { ShiplogError, expectedError, isShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -83,15 +81,15 @@ export class WriteRouter implements WriteRouting {
   }
 
   /**
-   * Returns true while the primary is changing. A replica that follows no node counts too: it is about to be
-   * promoted.
+   * True while a new primary is taking over. That includes the time when this replica follows no node,
+   * because it is then about to be promoted.
    */
   get isPrimaryChanging(): boolean {
     const state = this.#host.state();
     return isChanging(state) || (state === 'following' && this.#host.upstreamUrl() === null);
   }
 
-  /** Resolves when the change of the primary has ended, or after `forwardTimeoutMs` at the latest. */
+  /** Waits while a new primary is taking over, but for at most `forwardTimeoutMs`. */
   async untilRoleSettled(): Promise<void> {
     const { changes, clock, settings } = this.#host;
     const deadline = deadlineAfter(clock, settings().forwardTimeoutMs, () => new Error('the deadline'));
@@ -130,9 +128,8 @@ export class WriteRouter implements WriteRouting {
     }
     switch (replicaWrites) {
       case 'forward':
-        // `path` lists the nodes that the log passes on its way here. With only one, this replica follows the
-        // primary directly, so forward to `upstreamUrl`, which is known to work. The URL that the primary
-        // advertises may be unreachable from here.
+        // If this replica follows the primary directly (`path` has one node), use the URL that it follows.
+        // That URL is known to work, while the one that the primary advertises may be unreachable from here.
         return { kind: 'forward', primaryUrl: path.length === 1 ? upstreamUrl! : primaryUrl };
       case 'redirect':
         return { kind: 'redirect', primaryUrl };
@@ -199,8 +196,10 @@ export class WriteRouter implements WriteRouting {
   }
 
   /**
-   * Waits until the route no longer leads to `formerUrl` or the epoch has changed, and returns the new route.
-   * Returns undefined once `forwardTimeoutMs` has passed since `sentMs`, or if this node refuses writes.
+   * Waits for a new primary, and returns the route to it. A primary is new if its URL differs from
+   * `formerUrl` or its epoch differs from `epochId`.
+   *
+   * Returns undefined if this node refuses writes, or at the deadline, `sentMs + forwardTimeoutMs`.
    */
   async #routeAfter(
     formerUrl: string,

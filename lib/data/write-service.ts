@@ -56,9 +56,10 @@ export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'> {
   /** Returns the open storage engine and its group commit queue, or undefined while the node has no data. */
   readonly target: () => WriteTarget | undefined;
   /**
-   * Checks that every member's version can read a kind of log record: `expiry` for keys that expire, or
-   * `answers` for idempotency records.
-   * @throws ShiplogError `outdated-member` otherwise.
+   * Checks that every member is new enough to read this kind of log record:
+   * - `expiry`: a key that expires.
+   * - `answers`: the stored result of a request with an idempotency key.
+   * @throws ShiplogError `outdated-member` if a member is too old.
    */
   readonly requireSupport: (kind: 'expiry' | 'answers') => void;
 }
@@ -113,7 +114,7 @@ export class WriteService implements Writes {
     target.groupCommit.execute(level === 'local' ? write : new ReplicatedSet(host, level, write));
   }
 
-  /** Does the work of `#executeSingle` without promises, for a write at `ack=local` on the primary. */
+  /** Executes a write of one key at `ack=local` on the primary. For speed, it uses no promises. */
   #executeSingleLocally({ operation, condition, request, onResult, onFailed }: SingleWrite): void {
     try {
       const { engine, groupCommit } = this.#writable([operation], request);
@@ -162,8 +163,8 @@ export class WriteService implements Writes {
   }
 
   async #executeBatch({ writes: batch, durability, awaitsSync, request }: Batch): Promise<BatchResult> {
-    // A batch with `awaitsSync` comes from an import. If writes are being throttled, it waits here, before it
-    // enters the commit queue. Waiting inside the queue would hold up other clients' writes.
+    // Throttle imports here, before they enter the commit queue, where waiting would hold up other clients'
+    // writes. Only imports set `awaitsSync`.
     const throttled = awaitsSync ? this.#host.engine()?.throttle.waitForBulk() : undefined;
     if (throttled !== undefined) await throttled;
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
@@ -237,8 +238,9 @@ export class WriteService implements Writes {
   }
 
   /**
-   * Checks that this node may write these operations, and returns its storage engine and group commit queue.
-   * @throws ShiplogError `not-primary`, or `outdated-member` if a member is too old to read the operations.
+   * Returns the storage engine and group commit queue, if this node may write these operations.
+   * @throws ShiplogError `not-primary` if this node is not the primary.
+   * @throws ShiplogError `outdated-member` if a member's version is too old to read the operations.
    */
   #writable(operations: readonly RequestedOperation[], request: IdempotentRequest | undefined): WriteTarget {
     const target = this.#host.target();
@@ -251,8 +253,8 @@ export class WriteService implements Writes {
   }
 
   /**
-   * Returns the ack level for an import or a range delete, and checks that the cluster can reach it. `memory`
-   * is raised to `local`, because these operations may report only progress that is synced to disk.
+   * Returns the ack level for an import or a range delete, after checking that the cluster can reach that
+   * level. These operations may only report progress that is on disk, so `memory` becomes `local`.
    */
   #admitSynced({ ack }: WriteDurability): AckLevel {
     const settings = this.#host.settings();
@@ -260,8 +262,8 @@ export class WriteService implements Writes {
   }
 
   /**
-   * Waits until enough replicas have confirmed the log through `lsn` to satisfy the ack level. The log must
-   * already be synced on this node.
+   * Waits until as many replicas as `level` requires have confirmed the write at `lsn`. Call this only after
+   * the write is synced on this node.
    */
   #acknowledged(
     lsn: number,
@@ -278,8 +280,8 @@ export class WriteService implements Writes {
 }
 
 /**
- * Converts a `PlainSet`, whose key and value are bytes, into a general write with strings. This is needed
- * when the fast path does not apply: at `ack=memory`, or when this node is not the primary.
+ * Converts a fast-path write (`PlainSet`) into an ordinary write, with strings instead of bytes. The fast
+ * path can't be used at `ack=memory`, or when this node is not the primary.
  */
 function singleWriteOf({ key, value, ttlMs, durability, listener }: PlainSet): SingleWrite {
   const text = { key: textOf(key), value: textOf(value) };
@@ -295,9 +297,11 @@ function singleWriteOf({ key, value, ttlMs, durability, listener }: PlainSet): S
 }
 
 /**
- * An unconditional set that waits for replicas after its local sync. To save allocations, this one object has
- * three roles: the request to the group commit, the listener for the sync, and the waiter for the replicas'
- * confirmations.
+ * An unconditional write of one key that needs confirmation from replicas. To save allocations, this one
+ * object serves all three stages of the write:
+ * 1. It is the request to the group commit.
+ * 2. It listens for the local sync.
+ * 3. It waits for the replicas' confirmations.
  */
 class ReplicatedSet implements PlainSetCommit, SyncListener, AcknowledgementWaiter {
   readonly kind = 'plain-set';

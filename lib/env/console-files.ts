@@ -1,7 +1,8 @@
 /**
- * Loads the web console's page and the modules that it imports, keyed by their paths below `/console/`. In a
- * git checkout the TypeScript types are stripped here, so no build step is needed. Requests are served only
- * from the returned map, so a request can never make the node read another file.
+ * Loads the web console's page and modules into a map, keyed by their paths below `/console/`. Requests are
+ * served only from this map, so a request can never make the node read another file.
+ *
+ * In a git checkout the modules are TypeScript. Their types are stripped here, so no build step is needed.
  */
 import { readFile } from 'node:fs/promises';
 import { createRequire, stripTypeScriptTypes } from 'node:module';

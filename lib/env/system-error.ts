@@ -36,8 +36,8 @@ export function describeSystemError(cause: NodeJS.ErrnoException, action: string
 }
 
 /**
- * Works like `describeSystemError`, but never returns a DiskFullError. After any failed sync the kernel has
- * dropped written data, so a retry is unsafe even when space is free again.
+ * Wraps the error of a failed sync. It never returns a DiskFullError, because callers retry those. A failed
+ * sync is never safe to retry: the kernel has already dropped the written data.
  */
 export function describeSyncError(cause: NodeJS.ErrnoException, path: string): Error {
   return new SystemError(`can not sync ${path}: ${reasonOf(cause)}`, cause, path);

@@ -15,9 +15,9 @@ import { STEP_LAG_MS_MAX, type StepPace } from './step-pace.ts';
 export interface LeaseStream {
   readonly nodeId: string | undefined;
   readonly pace: StepPace;
-  /** A lease grant that the sender has yet to write to this stream. */
+  /** The primary's reply to a lease request, while that reply waits to be sent on this stream. */
   pendingGrant: StepGrant | undefined;
-  /** The last value of `minAppliedLsn` (the LSN that all lease holders have applied) sent on this stream. */
+  /** The last `minAppliedLsn` sent to the replica. All lease holders had applied the log through it. */
   readonly announcedLsn: number;
   /** Wakes the stream's send loop, because there is something new to send. */
   wake(): void;
@@ -43,8 +43,8 @@ export class LeaseGranter {
   readonly #leases: GrantedLeases;
   #minAppliedLsn = Number.POSITIVE_INFINITY;
   /**
-   * True if no replica holds a lease any more, and this node has since checked with the other members that
-   * none of them has replaced it as the primary.
+   * True once this node has asked the other members whether it is still the primary. It asks when no replica
+   * holds a lease. The flag is cleared as soon as one holds a lease again.
    */
   #hasCheckedRole = false;
   #isCheckingRole = false;
@@ -65,8 +65,9 @@ export class LeaseGranter {
   }
 
   /**
-   * True if this node is certainly still the primary: it is the only member, or a replica has recently
-   * confirmed a lease from it. Otherwise another node may have become the primary and acknowledged writes.
+   * True if this node is certainly still the primary. That is so if it is the only member, or if a replica
+   * has recently confirmed a lease from it. If false, another node may have taken over and acknowledged
+   * writes.
    */
   get isFollowed(): boolean {
     return this.#options.members.all.length <= 1 || this.#leases.isFollowed;
@@ -77,11 +78,11 @@ export class LeaseGranter {
   }
 
   /**
-   * Returns true if the current `minAppliedLsn` still has to be sent to the stream's replica. Only lease
-   * holders need it.
+   * Returns true if the current `minAppliedLsn` still has to be sent to this replica. Only lease holders need
+   * it.
    *
-   * A cluster of two never sends it. There, the only other node that the replica's reads could wait for is
-   * the primary, and the primary has already applied everything that it sends.
+   * In a cluster of two it is never sent. The replica's reads could only wait for the primary, which has
+   * already applied every write that it sends.
    */
   mustAnnounce({ nodeId, announcedLsn }: LeaseStream): boolean {
     return (
@@ -94,8 +95,8 @@ export class LeaseGranter {
   }
 
   /**
-   * Assumes that every disconnected member holds a lease. After a restart or a promotion, this node cannot
-   * know which leases were granted before, so writes must wait until all of them have expired.
+   * Assumes that every disconnected member holds a lease. After a restart or a promotion, this node can't
+   * know which leases are still running. So writes must wait until any such lease would have expired.
    */
   presumeLeases(): void {
     const { keepsStep, membership, followers } = this.#options;
@@ -107,8 +108,8 @@ export class LeaseGranter {
   }
 
   /**
-   * Handles the lease fields of a confirmation, the message in which a replica reports its progress. The
-   * caller must first record that progress in the follower table.
+   * Handles the lease fields in a replica's progress report (`Confirmation`). Store the report in the
+   * follower table before calling this.
    */
   noteConfirmation(nodeId: string, stream: LeaseStream, { leaseRequest, receivedGrant }: Confirmation): void {
     if (receivedGrant !== undefined) this.#leases.noteReceived(nodeId, receivedGrant);
@@ -130,8 +131,8 @@ export class LeaseGranter {
     const { wal, clock, membership, followers, keepsStep } = this.#options;
     if (request === RELEASE_REQUEST) {
       this.revoke(nodeId);
-      // Acknowledge the release of the lease. The replica stays connected until it gets this reply, because
-      // closing the connection earlier could discard its release request.
+      // Reply to the release. The replica waits for this reply before it disconnects, because disconnecting
+      // sooner could lose its release request.
       stream.pendingGrant = { ask: request, lsn: 0 };
       return stream.wake();
     }
@@ -152,7 +153,7 @@ export class LeaseGranter {
     stream.wake();
   }
 
-  /** Recomputes `minAppliedLsn`, and notifies the replicas and the writes that wait for it. */
+  /** Recomputes `minAppliedLsn`. Then wakes the streams that must send it, and the waiting writes. */
   #publish(): void {
     this.#updateMinAppliedLsn();
     for (const stream of this.#options.streams()) if (this.mustAnnounce(stream)) stream.wake();
@@ -162,9 +163,9 @@ export class LeaseGranter {
   /**
    * Recomputes the LSN that all lease holders have applied.
    *
-   * If no replica holds a lease, the cause may be that this node was frozen or cut off, and that another node
-   * is now the primary. The LSN is then set to -1, which blocks writes at `ack=step`, until this node has
-   * asked the other members who the primary is.
+   * Having no lease holders is suspicious: another node may have become the primary while this one was frozen
+   * or cut off. So this node asks the other members who the primary is. Meanwhile the LSN is -1, which blocks
+   * writes at `ack=step`.
    */
   #updateMinAppliedLsn(): void {
     const { followers, membership, keepsStep } = this.#options;

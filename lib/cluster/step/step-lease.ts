@@ -1,21 +1,23 @@
 /**
  * Implements the leases behind `ack=step`. A replica is "in step" while it holds a lease. The primary
- * acknowledges a step write only after every lease holder has applied it, so a client finds an acknowledged
- * write on any replica that is in step.
+ * acknowledges a write at `ack=step` only after every lease holder has applied it. A client can therefore
+ * read the write from any replica that is in step.
  *
- *   replica   requests ─────▶            ─────▶ holds the lease until LEASE_MS after its request
- *   primary               grants, and makes writes wait for the replica until LEASE_MS after the grant
+ * How a lease works:
+ * 1. The replica requests a lease. It will rely on the lease until LEASE_MS after this request.
+ * 2. The primary grants the lease. Writes wait for the replica until LEASE_MS after this grant.
+ * 3. The replica confirms that it has received the grant.
  *
- * The request precedes the grant, so the lease always expires on the replica first, however long messages
- * take. Safety depends only on the rates of the two clocks, never on their time of day.
+ * Why this is safe:
+ * - The lease always expires on the replica first, because the request comes before the grant. Message delays
+ *   don't matter. The two clocks must run at nearly the same rate, but need not show the same time.
+ * - A confirmation proves that the replica still followed this primary at the time of the grant. A new
+ *   primary first waits for all earlier leases to expire. So no other node can acknowledge a write until
+ *   LEASE_MS after that grant.
  *
- * The replica reports each grant that it receives. The primary then knows that the replica still followed it
- * at the time of that grant. No other node can acknowledge writes until LEASE_MS after that time, because a
- * new primary first waits for all earlier leases to expire.
- *
- * Lease holders apply a write at slightly different times. A client must not read the new value on one node
- * and then the old value on another. A read that finds a write above `minAppliedLsn` therefore waits until
- * all holders have applied it. The primary announces `minAppliedLsn` to the replicas.
+ * Lease holders apply a write at slightly different times, yet a client must not read the new value on one
+ * node and then the old value on another. So the primary announces `minAppliedLsn`, the LSN that all holders
+ * have applied. A read that sees a later write waits until `minAppliedLsn` reaches that write.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { SharedTimer, type TimedWaiter } from '../../env/time/shared-timer.ts';
@@ -24,16 +26,16 @@ import { SharedTimer, type TimedWaiter } from '../../env/time/shared-timer.ts';
 export const LEASE_MS = 600;
 export const LEASE_RENEWAL_MS = 150;
 /**
- * On the primary, a lease lasts longer than on the replica by this fraction, in case their clocks run at
- * different rates. The margin is a hundred times the drift of a quartz clock.
+ * The primary lets a lease last 1% longer than the replica does, in case their clocks run at different rates.
+ * That is a hundred times the drift of a quartz clock.
  */
 const DRIFT_MAX = 0.01;
-/** A replica sends this value instead of a request number to release its lease. */
+/** A replica gives up its lease by sending a lease request with this number. Real requests start at 1. */
 export const RELEASE_REQUEST = 0;
 
 /**
- * The message that grants a lease. Every write that the primary acknowledged before this grant has an LSN of
- * at most `lsn`.
+ * The message in which the primary grants a lease. The replica must apply the log through `lsn` before it
+ * uses the lease, because writes up to there may already have been acknowledged.
  */
 export interface StepGrant {
   /** The number of the lease request that this grant answers. */
@@ -42,11 +44,12 @@ export interface StepGrant {
 }
 
 /**
- * The start of a lease, read from both the monotonic clock and the wall clock. The monotonic clock alone is
- * not enough, because it stops while a machine is suspended.
+ * The time at which a lease starts, on both the monotonic clock and the wall clock. The wall clock is needed
+ * because the monotonic clock stops while a machine is suspended.
  *
- * The lease ends as soon as `LEASE_MS` has passed on either clock. Setting the wall clock back therefore
- * cannot extend a lease. Setting it forward only leaves a gap until the next renewal.
+ * The lease ends as soon as `LEASE_MS` has passed on either clock. So setting the wall clock back can't
+ * extend a lease. Setting it forward can end a lease early, which is harmless: the next renewal starts a new
+ * one.
  */
 interface LeaseStart {
   readonly monotonicMs: number;
@@ -68,13 +71,13 @@ function isRunning(start: LeaseStart | undefined, clock: Clock): boolean {
 interface GrantedLease extends TimedWaiter {
   readonly nodeId: string;
   /**
-   * The replica starts to use the lease only after it has applied this LSN. It is -1 for a lease that this
-   * node only assumes to exist, after a restart or a promotion (see `presume`).
+   * The replica must apply the log through this LSN before it uses the lease. The value is -1 if this node
+   * did not grant the lease, but only assumes that it exists (see `presume`).
    */
   readonly joinLsn: number;
-  /** Maps each recent request number to the time at which the primary granted the request. */
+  /** When the primary granted each of the replica's recent lease requests, keyed by request number. */
   readonly grants: Map<number, LeaseStart>;
-  /** The time of the last grant that the replica has reported as received. */
+  /** The start of the latest lease that the replica has confirmed receiving. */
   received: LeaseStart | undefined;
 }
 
@@ -119,7 +122,7 @@ export class GrantedLeases {
   }
 
   /**
-   * True while a replica holds a lease that it has reported as received. During that time, no other node can
+   * True if a replica has confirmed a lease that is still running. While that lease runs, no other node can
    * have acknowledged a write as the primary.
    */
   get isFollowed(): boolean {
@@ -144,7 +147,10 @@ export class GrantedLeases {
     });
   }
 
-  /** Assumes that a replica holds a lease from a former primary, or from before this node restarted. */
+  /**
+   * Records a lease that the replica might hold. A former primary may have granted one, or this node may have
+   * before it restarted.
+   */
   presume(nodeId: string): void {
     this.#set({ nodeId, joinLsn: -1, grants: new Map(), received: undefined });
   }
@@ -156,8 +162,8 @@ export class GrantedLeases {
   }
 
   /**
-   * Records that the replica has received a grant. This proves that the replica still followed this primary
-   * when the grant was made.
+   * Records that the replica has received the lease it asked for in request number `request`. This proves
+   * that the replica still followed this primary when that lease was granted.
    */
   noteReceived(nodeId: string, request: number): void {
     const lease = this.#leases.get(nodeId);
@@ -176,22 +182,20 @@ export class GrantedLeases {
 
 const NO_HOLDERS: readonly string[] = [];
 
-/**
- * Tracks a replica's lease. A lease belongs to one stream, so a replica that reconnects starts without one.
- */
+/** The replica's side of a lease. A replica that reconnects to the primary starts again without a lease. */
 export class HeldLease {
   readonly #clock: Clock;
   #requestCount = 0;
-  /** Maps each request that may still be granted to the time at which the replica sent it. */
+  /** When this replica sent each of its recent lease requests, keyed by request number. */
   readonly #requests = new Map<number, LeaseStart>();
   #lastRequestMs = Number.NEGATIVE_INFINITY;
   /** A granted lease that takes effect once this node has applied `lsn`. */
   #pending: { readonly start: LeaseStart; readonly lsn: number } | undefined;
   #start: LeaseStart | undefined;
   #isReleased = false;
-  /** The number of the last lease request that the primary granted. */
+  /** Lease requests are numbered. This is the number of the last one that the primary granted. */
   #grantedRequest = 0;
-  /** The last value of `#grantedRequest` that this replica has reported to the primary as received. */
+  /** The request number of the last lease that this replica has confirmed to the primary. */
   #reportedRequest = 0;
 
   constructor(clock: Clock) {
@@ -225,7 +229,8 @@ export class HeldLease {
   }
 
   /**
-   * Returns the number of a received grant that has not been reported to the primary yet, if there is one.
+   * The replica confirms each lease that it receives by sending its request number back to the primary.
+   * Returns the number to send now, or undefined if there is nothing new to confirm.
    */
   nextReceipt(): number | undefined {
     if (this.#grantedRequest === this.#reportedRequest) return undefined;

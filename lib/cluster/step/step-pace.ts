@@ -1,7 +1,7 @@
 /**
- * Decides whether a follower is fast enough to hold a lease. Any replica is late occasionally, but a replica
- * that is late repeatedly would keep delaying writes. After three strikes it gets no lease until it has kept
- * up for a while.
+ * Decides whether a follower is fast enough to hold a lease. An occasional delay is normal, but repeated
+ * delays would keep slowing down writes. Each delay counts as a "strike". After three strikes, the follower
+ * gets no lease until it has kept up for a while.
  */
 import type { Follower } from '../replication/follower.ts';
 import { LEASE_MS } from './step-lease.ts';
@@ -19,8 +19,7 @@ export class StepPace {
   #strikeCount = 0;
   #lateMs = Number.NEGATIVE_INFINITY;
   /**
-   * The last LSN that the follower applied late. It is remembered so that one long delay raises
-   * `#strikeCount` only once.
+   * The last LSN that the follower was late with. It keeps one long delay from being counted several times.
    */
   #lateLsn = -1;
   #leasedUntilMs = Number.NEGATIVE_INFINITY;
@@ -34,8 +33,8 @@ export class StepPace {
   }
 
   /**
-   * Counts a strike if the follower applied the log late. After too many strikes its lease is not renewed.
-   * Pass the follower's record as it was before this confirmation updated it.
+   * Checks whether a follower's progress report is late, and counts it if so. Call this before the report is
+   * stored in the `Follower`.
    */
   noteConfirmation({ appliedLsn, awaitedLsn, awaitedSinceMs }: Follower, nowMs: number): void {
     if (nowMs - this.#lateMs > STRIKE_RESET_MS) this.#strikeCount = 0;

@@ -23,10 +23,10 @@ export interface StepReadsApi {
   untilSure(waitMs: number, signal?: AbortSignal): Promise<void>;
   notSure(): ShiplogError;
   /**
-   * Waits until the primary and every replica with a lease have applied the write that a read has found. A
-   * later read on another node then cannot return an older value. Returns undefined if no wait is needed.
-   * @param lsn is the LSN of the row, or undefined if the key does not exist.
-   * @param key is the key that was read.
+   * Delays a read until the primary and all lease holders have applied the write that the read saw. This
+   * keeps a later read on another node from returning an older value.
+   * @param lsn the LSN of the key's last write, or undefined if the key does not exist.
+   * @returns undefined if no wait is needed.
    */
   untilEverywhere(lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined;
 }

@@ -1,7 +1,9 @@
 /**
- * Makes reads agree on all nodes that are "in step": the primary and the replicas that hold a lease (see
- * step-lease.ts). Every read is served locally. A read waits only if its result depends on a write that
- * another of these nodes may not have applied yet.
+ * Makes reads agree across the primary and all replicas that hold a lease (see step-lease.ts). These nodes
+ * are called "in step".
+ *
+ * Each node answers reads from its own data. If a read sees a write that another node in step may still lack,
+ * the read waits until that node has applied the write.
  */
 import type { Broadcast } from '../../base/async/broadcast.ts';
 import { ShiplogError, expectedError } from '../../base/errors.ts';
@@ -16,8 +18,8 @@ import { LEASE_MS } from './step-lease.ts';
 import type { StepReadsApi } from './step-reads-api.ts';
 
 /**
- * A read waits at most this long for the other lease holders to apply the write that it found. A replica that
- * has not answered by then has lost its lease, so the read no longer needs to wait for it.
+ * The longest time that a read waits for other nodes to apply the write it is about to return. This is longer
+ * than a lease, so a replica that stays silent for this long has lost its lease and can be ignored.
  */
 const APPLY_TIMEOUT_MS = 1.1 * LEASE_MS;
 const POLL_INTERVAL_MS = 10;
@@ -112,7 +114,8 @@ export class StepReads implements StepReadsApi {
     try {
       while (lsn > this.minAppliedLsn && this.isInStep) await this.minAppliedChanges.next(deadline.signal);
     } catch {
-      // A replica that was silent until the deadline has lost its lease, so the read need not wait for it.
+      // The wait timed out. Any replica that is still behind has lost its lease by now, so the read can go
+      // on.
     } finally {
       deadline.cancel();
     }

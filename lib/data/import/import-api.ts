@@ -25,15 +25,12 @@ export interface RunningImport {
    * count too.
    */
   readonly durableLines: number;
-  /**
-   * The log position of the last operation that the import has stored on this node, even if too few replicas
-   * have confirmed it.
-   */
+  /** The position of the import's last write on this node. Replicas may not have confirmed that write. */
   readonly position: Position;
   /**
-   * Resolves when the import has ended and none of its batches is still being committed. The result is
-   * undefined if the whole body is durable. Otherwise it is an error that says how many lines are durable.
-   * The promise never rejects.
+   * Resolves when the import has ended and no batch is still being committed. It never rejects.
+   * - If the whole body is durable, it resolves to undefined.
+   * - Otherwise it resolves to an error that says how many lines are durable.
    */
   readonly ended: Promise<ShiplogError | undefined>;
   /**
@@ -48,8 +45,8 @@ export interface ImportAccount {
   readonly lines: number;
   readonly position: string;
   /**
-   * The last line of a batch whose commit was not confirmed. The first `lines` lines are certainly stored.
-   * The following ones, through this line, may or may not be.
+   * Set if a batch may or may not have been stored. For example, if `lines` is 100 and this is 150, lines 1
+   * to 100 are stored and lines 101 to 150 are uncertain.
    */
   readonly uncertainThroughLine?: number;
 }

@@ -18,8 +18,8 @@ import { EXPIRY_FIELDS, type RequestedOperation, putIn } from '../../protocol/re
 
 const EXPECTED = '{"key":"…","value":"…"} or {"del":"…"}';
 /**
- * Limits the nesting and the number of fields in one JSON line, well above the fields of any valid line.
- * Without the limit, a line of 100 MB could make the parser build ten million fields.
+ * Limits the nesting and the number of fields in one JSON line. Otherwise a line of 100 MB could make the
+ * parser build ten million fields. Valid lines have far fewer fields than the limit.
  */
 const LINE_SHAPE: DocumentShape = { depthMax: 1, entriesMax: 32 };
 /**

@@ -21,10 +21,7 @@ import { LineSplitter } from '../../base/line-splitter.ts';
 
 interface PendingBatch {
   writes: BatchWrite[];
-  /**
-   * The size of the batch, measured as the bytes of its input lines. The operations never take more than that
-   * in the log.
-   */
+  /** The total size of the batch's input lines. The batch takes at most this many bytes in the log. */
   bytes: number;
   throughLine: number;
 }
@@ -34,16 +31,13 @@ interface ImportFailure {
   readonly error: unknown;
   /** This is the number of the invalid line, if a line caused the failure. */
   readonly line?: number;
-  /**
-   * The last line of a batch that was submitted, but whose commit was not confirmed. The lines of that batch
-   * may or may not be stored.
-   */
+  /** Set if a batch may or may not have been stored. It is the number of that batch's last input line. */
   readonly uncertainThroughLine?: number;
 }
 
 /**
- * Each delete counts as at least this many bytes towards a batch's size limit, which keeps batches of deletes
- * short. A delete has to look up its key, and thousands of lookups in one batch would block all reads.
+ * The minimum size that a delete adds to a batch. It is inflated so that a batch holds few deletes. Each
+ * delete must look up its key, and thousands of lookups in one batch would block all reads.
  */
 const DELETE_BYTES = 8 * KIB;
 
@@ -219,8 +213,8 @@ export class ImportRun implements RunningImport {
           isShiplogError(error, 'outcome-unknown') ||
           !isShiplogError(error);
         if (isUncertain) this.#position = positionIn(error) ?? this.#position;
-        // Overwrite any failure that reading the body has recorded. The failed commit concerns earlier lines,
-        // so it is the one that the client must see.
+        // This failure replaces any earlier one from reading the body. The commit failed on lines that come
+        // first in the input, so this is the error that the client must see.
         this.#failure = { error, ...(isUncertain && { uncertainThroughLine: batch.throughLine }) };
         this.stop(error as Error);
         return;
@@ -258,7 +252,9 @@ export class ImportRun implements RunningImport {
   }
 
   /**
-   * Reserves memory for the pending batch, the batch being committed, and `lineBytes` of an incomplete line.
+   * Reserves memory for all the input that the import holds: its uncommitted batches and one partly read
+   * line.
+   * @param lineBytes the size of the partly read line.
    * @throws ShiplogError `overloaded` if the memory budget for request bodies is used up.
    */
   #reserve(lineBytes: number): void {

@@ -1,7 +1,6 @@
 /**
- * Starts imports, and keeps in memory the outcome of the latest imports that have an id. If a connection
- * breaks, its client knows only the last progress that it received. With the id it can ask how many lines
- * were stored.
+ * Starts imports, and remembers the outcomes of recent ones in memory. A client may give its import an id. If
+ * the connection breaks, the client can use that id to ask how many lines were stored.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -16,8 +15,9 @@ export class Imports implements NodeImports {
   /** The imports that have an id, keyed by that id, oldest first. */
   readonly #named = new Map<string, NamedImport>();
   /**
-   * Identifies the newest waiting call of `supersede` for each import id. Each call stores its own error
-   * object here as a token. If the token has changed after the call's wait, a newer call has replaced it.
+   * For each import id, identifies the newest `supersede` call that is still waiting. Each call stores its
+   * own error object here before it waits. If it finds a different object afterwards, a newer call has taken
+   * over.
    */
   readonly #latest = new Map<string, Error>();
 
@@ -37,8 +37,8 @@ export class Imports implements NodeImports {
   }
 
   /**
-   * Stops the running import with this id, so that a retry can reuse the id. The client has abandoned the old
-   * import, whose remaining lines must not overwrite those of the new one.
+   * Stops the running import with this id, so that a retry can reuse the id. If the old import kept running,
+   * it could overwrite keys that the retry has written.
    */
   async supersede(id: string): Promise<void> {
     const reason = new ShiplogError('stopping', 'another import with this id has begun');
@@ -64,8 +64,8 @@ export class Imports implements NodeImports {
 class NamedImport {
   readonly ended: Promise<void>;
   /**
-   * The running import, or undefined once it has ended. It is cleared to free memory: a run holds on to its
-   * last input line, and this object is kept for a long time to report the outcome.
+   * The running import, or undefined once it has ended. Only the outcome is kept after that, because an
+   * `ImportRun` would hold its last input line in memory.
    */
   run: ImportRun | undefined;
   #account: ImportAccount | undefined;

@@ -3,8 +3,8 @@ import type { Engine } from '../../storage/engine.ts';
 import { countKeys, listedOf } from './key-listing.ts';
 
 /**
- * The interval between two counts of the keys is at least this factor times the duration of the last count.
- * Counts must be rare, because each one scans all keys and blocks key listings meanwhile.
+ * Keeps key counts rare, because a count scans all keys and blocks key listings. If a count took 1 s, the
+ * next one waits at least 200 s.
  */
 const PAUSE_FACTOR = 200;
 

@@ -22,10 +22,7 @@ export interface RemovalParts {
   readonly listed: Pick<Listed, 'store' | 'nowMs'>;
   readonly table: VisibleTable;
   readonly clock: Clock;
-  /**
-   * Deletes a batch of keys. It calls `shouldDelete` for each key at commit time, and keeps the key if the
-   * result is false.
-   */
+  /** Deletes those of `keys` for which `shouldDelete` returns true at commit time. */
   readonly deleteFound: (
     keys: readonly string[],
     shouldDelete: (key: string) => boolean,
@@ -47,8 +44,8 @@ const PAGE_KEYS = 8 * BATCH_KEYS;
 /** This many batches of deletes are submitted at once, so that one sync of the log can cover several. */
 const BATCHES_IN_FLIGHT = 2;
 /**
- * After this many pages of keys, the deletion pauses until SQLite has applied the deletes so far. That many
- * pages give SQLite enough work for one large transaction.
+ * The deletion pauses after this many pages of keys, so that SQLite can catch up. SQLite then has enough
+ * deletes to fill one large transaction.
  */
 const PAGES_PER_TURN = 32;
 /**

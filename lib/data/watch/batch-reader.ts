@@ -42,10 +42,10 @@ export class BatchReader {
   }
 
   /**
-   * Visits at least one batch, starting with the batch that holds the operation after `afterLsn`. That
-   * operation must be visible.
-   * @returns a promise only if files have to be read. It may reject with ShiplogError `position-compacted` or
-   * `log-damaged`.
+   * Passes one or more batches to `visit`, starting with the batch that contains `afterLsn + 1`. That LSN
+   * must already be visible to reads.
+   * @returns undefined if the batches were in memory. Otherwise a promise, which may reject with ShiplogError
+   * `position-compacted` or `log-damaged`.
    */
   read(afterLsn: number, visit: BatchVisitor): Promise<void> | undefined {
     const recent = this.#recent;

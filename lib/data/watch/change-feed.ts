@@ -1,7 +1,7 @@
 /**
- * Scans each new operation of the log once, on behalf of all watchers of a node. The feed delivers no events.
- * It only tells a watcher the LSN of an operation that changes one of its keys. The watcher then reads the
- * log itself, when its client can take more.
+ * Scans new log operations once for all of a node's watchers. When an operation changes a watched key, the
+ * feed tells the watcher only the LSN. The watcher reads the operation from the log itself, once its client
+ * is ready for more.
  *
  *   committer ─▶ batch-reader ─▶ change-feed ── "LSN 42 matches" ─▶ watcher ─▶ GET /watch
  *                     └────────────────── the operations ──────────────▲
@@ -17,8 +17,8 @@ import { type KeySelection, SelectionIndex } from './key-selection.ts';
 export interface FeedMember {
   readonly selection: KeySelection;
   /**
-   * The feed calls this when the operation at `lsn` changes a key that this watcher selects. All calls for
-   * one batch happen in the same turn of the event loop.
+   * Tells the watcher that the operation at `lsn` changes a key it watches. The feed reports all such
+   * operations of a batch in the same turn of the event loop.
    */
   noteMatch(lsn: number): void;
   fail(error: Error): void;
@@ -28,8 +28,8 @@ export interface ChangeFeedOptions {
   readonly batches: BatchReader;
   readonly clock: Clock;
   /**
-   * Returns the highest LSN that may be sent to watchers, which is always the end of a batch. Throws if the
-   * node can no longer serve watchers.
+   * Returns the highest LSN that watchers may see. It is never in the middle of a batch.
+   * @throws if the node can no longer serve watchers.
    */
   readonly shownLsn: () => number;
 }
@@ -50,8 +50,7 @@ export class ChangeFeed {
   }
 
   /**
-   * Returns the LSN through which the feed has scanned the log. A watcher that is added now is notified of
-   * all matches after it.
+   * The feed has scanned the log through this LSN. A watcher that is added now is told only of later changes.
    */
   get lsn(): number {
     return this.#lsn;
@@ -70,8 +69,8 @@ export class ChangeFeed {
   }
 
   /**
-   * Wakes the loop that scans the log for changes. Call this when the highest LSN that watchers may see could
-   * have changed.
+   * Makes the feed look for new operations. Call this whenever watchers may be allowed to see more of the
+   * log.
    */
   wake(): void {
     this.#notifier.notify();

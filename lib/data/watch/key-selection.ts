@@ -28,14 +28,14 @@ export class KeySelection {
 }
 
 /**
- * The index groups watched prefixes by length, and looks up `key.slice(0, length)` in each group. Exact keys
- * are grouped under this infinite length, for which the slice is the whole key.
+ * Lets the index treat an exact key as a prefix of infinite length. The index looks up `key.slice(0, length)`
+ * for each prefix length, and `key.slice(0, Infinity)` is the whole key.
  */
 const WHOLE = Number.POSITIVE_INFINITY;
 
 /**
- * Finds the watchers (`Member`) that have selected a given key. That takes one map lookup for each distinct
- * prefix length, however many watchers there are.
+ * Finds the watchers of a key. The cost is one map lookup for each distinct length of watched prefix. It does
+ * not depend on the number of watchers.
  */
 export class SelectionIndex<Member> {
   readonly #byLength = new Map<number, Map<string, Set<Member>>>();

@@ -4,10 +4,11 @@ import type { Watcher } from './watcher.ts';
 
 export interface NodeWatches {
   /**
-   * Opens a watch that yields each change of the selected keys once, in log order, until the signal aborts.
-   * @throws ShiplogError `position-compacted`, whose `extra.oldest` is the earliest possible start;
-   * `position-lost`, whose `extra.fork` is the last position that survived the failover; or the codes of
-   * `Reads.waitFor` and `Reads.listKeys`.
+   * Opens a watch. It yields each change of the selected keys once, in log order, until the signal aborts.
+   * @throws ShiplogError with one of these codes:
+   * - `position-compacted`: the start is too old. `extra.oldest` is the earliest possible start.
+   * - `position-lost`: a failover discarded the start. `extra.fork` is the last position that survived.
+   * - any code of `Reads.waitFor` or `Reads.listKeys`.
    */
   open(request: WatchRequest, signal: AbortSignal): Promise<Watch>;
 }

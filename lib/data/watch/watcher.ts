@@ -1,11 +1,11 @@
 /**
- * Tracks one watching client's position in the log. A watcher queues no events. It keeps only the range of
- * LSNs that it still has to read, so a stalled client costs no more than a client that keeps up.
+ * Tracks how far one watching client has read the log. A watcher queues no events, only a range of unread
+ * LSNs. A stalled client therefore costs no more than one that keeps up.
  *
- * With `initial`, the watcher first lists the rows written up to one LSN, page by page, and then reads the
- * log from that LSN. A row that changes during the listing may be missing from its page, and arrives from the
- * log instead. The client's view is therefore complete only when the watcher has read the log up to the LSN
- * of the last page. Until then the watcher reports no position to resume from.
+ * A watch can start with the current rows (`initial`). It then takes three steps:
+ * 1. List the rows written up to a start LSN, page by page. A row that changes meanwhile may be left out.
+ * 2. Read the log from the start LSN to the LSN at which the last page was read. This supplies those rows.
+ * 3. Send the first position that the client can resume from. Before this, its view may be incomplete.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { KeyRange, PageRange } from '../../protocol/key-range.ts';
@@ -27,13 +27,13 @@ export interface WatchEvent {
   readonly expiresAtMs?: number | null | undefined;
   readonly deleted?: 'request' | 'expired';
   /**
-   * A watch that resumes from this position gets exactly the events that follow. Only the last event of a
-   * batch has a position.
+   * The position to resume from after this event, without missing or repeating a change. Within a batch, only
+   * the last event has one.
    */
   position?: Position | undefined;
 }
 
-/** Lists rows of the table, leaving out rows that were written after `throughLsn`. */
+/** Reads one page of rows from the table. Rows last written after `throughLsn` are left out. */
 export type ReadPage = (range: PageRange, throughLsn: number) => Promise<KeyPage>;
 
 export interface WatcherOptions {
@@ -44,7 +44,8 @@ export interface WatcherOptions {
   readonly hasValues: boolean;
   readonly afterLsn: number;
   /**
-   * If given, the watcher lists the current rows first. SQLite must have applied the log through `afterLsn`.
+   * Set this to make the watcher list the current rows before it reads the log. SQLite must then already have
+   * applied the log through `afterLsn`, the LSN at which the watch starts.
    */
   readonly readPage: ReadPage | undefined;
 }
@@ -61,16 +62,16 @@ export class Watcher implements FeedMember {
   readonly #options: WatcherOptions;
   readonly #notifier: Notifier;
   /**
-   * The range of the log that this watcher still has to read: after `#afterLsn`, through `#dueLsn`. It holds
-   * every change of a watched key that the feed has seen and the client has not received.
+   * This field and the next mark the unread part of the log: the LSNs in (`#afterLsn`, `#dueLsn`]. Every
+   * change that the feed has reported, but that the client has not yet received, lies in that range.
    */
   #afterLsn: number;
   #dueLsn: number;
-  /** The key ranges whose current rows still have to be listed, for a watch that starts with `initial`. */
+  /** The key ranges that still have to be listed. Only a watch that starts with the current rows has any. */
   readonly #ranges: (KeyRange & { after?: string })[];
   /**
-   * The watcher must read the log through this LSN before it sends its first position to the client. The
-   * field is undefined once that position is sent.
+   * The LSN that the watcher must reach before it gives the client any position to resume from. Undefined
+   * once the client has been given one.
    */
   #firstLsn: number | undefined;
   #failure: Error | undefined;
@@ -87,9 +88,10 @@ export class Watcher implements FeedMember {
   }
 
   /**
-   * Returns the next events, at least one. If no selected key changes within `timeoutMs`, it returns an event
-   * with only a position. Calls must not overlap.
-   * @throws the error given to `fail`; ShiplogError `position-compacted`, `log-damaged` or `store-failed`.
+   * Returns one or more events. If no watched key changes within `timeoutMs`, it returns one event that has
+   * only a position. Calls must not overlap.
+   * @throws ShiplogError `position-compacted`, `log-damaged` or `store-failed`.
+   * @throws the error that was passed to `fail`, once that method has ended the watch.
    */
   async next(timeoutMs: number): Promise<readonly WatchEvent[]> {
     const { feed, clock } = this.#options;
@@ -98,8 +100,8 @@ export class Watcher implements FeedMember {
       const events: WatchEvent[] = [];
       if (this.#ranges.length > 0) {
         await feed.batches.inTurn(() => this.#list(events));
-        // Hold the page back until the change feed has reached the LSN at which the page was read. SQLite may
-        // be ahead of the feed, so the page may have writes that watchers must not see yet.
+        // SQLite may be ahead of the change feed, so the rows just listed may include writes that watchers
+        // must not see yet. Hold the rows back until the feed has caught up with them.
         while (feed.lsn < this.#firstLsn! && this.#failure === undefined) {
           await this.#notifier.next(PAGE_POLL_MS);
         }
@@ -149,9 +151,10 @@ export class Watcher implements FeedMember {
   }
 
   /**
-   * Reads the log up to `throughLsn`, and adds the changes of watched keys to `events`. If `throughLsn` is
-   * inside a batch, the rest of that batch is skipped for good. The caller must therefore be sure that the
-   * skipped part changes no watched key.
+   * Reads the log through `throughLsn`, and adds the changes of watched keys to `events`.
+   *
+   * If `throughLsn` is in the middle of a batch, the watcher never reads the rest of that batch. So no
+   * watched key may change in that rest.
    */
   #read(events: WatchEvent[], throughLsn: number): Promise<void> | undefined {
     const piece = { events, bytes: 0 };
@@ -162,11 +165,11 @@ export class Watcher implements FeedMember {
   }
 
   /**
-   * Adds a batch's changes of watched keys to `piece.events`. Returns false if it stopped early at the size
-   * limit.
+   * Adds an event to `piece.events` for each change of a watched key in the batch. Returns false if it
+   * stopped early because `piece` is full.
    *
-   * The limit is checked just before adding an event, not after. A call that adds the batch's last event
-   * therefore always reaches the end of the batch, where it attaches the position to that event.
+   * The batch's last event must carry the batch's position, which is set after the loop. So the size is
+   * checked before adding an event, never after: the loop can't return early once it has added the last one.
    */
   #take(
     { payload, firstLsn, lastLsn }: Batch,

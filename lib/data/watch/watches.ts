@@ -17,7 +17,10 @@ import type { NodeWatches, Watch, WatchRequest } from './watch-api.ts';
 
 export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine'> {
   readonly clock: Clock;
-  /** Each of these fires when `minAppliedLsn`, the node's role or its data may have changed. */
+  /**
+   * These fire when any of the following may have changed: `minAppliedLsn`, the node's role, or the node's
+   * storage engine.
+   */
   readonly triggers: readonly Broadcast[];
   /**
    * Returns whether this node is "in step": writes at `ack=step` wait for it, so its reads are up to date.
@@ -30,10 +33,7 @@ export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine
 export class Watches implements NodeWatches {
   readonly #host: WatchHost;
   readonly #reads: Pick<ReadService, 'untilApplied' | 'waitFor'>;
-  /**
-   * The change feed of each storage engine. A feed is created for the first watcher, so a node without
-   * watchers does no work for them.
-   */
+  /** The change feed of each storage engine. It is created only when the first watch opens. */
   readonly #feeds = new WeakMap<Engine, ChangeFeed>();
 
   constructor(host: WatchHost, reads: Pick<ReadService, 'untilApplied' | 'waitFor'>) {
@@ -77,8 +77,8 @@ export class Watches implements NodeWatches {
       await this.#reads.waitFor(position, LIMITS.positionWaitMs, signal);
     } catch (error) {
       if (!isShiplogError(error, 'position-lost')) throw error;
-      // Tell the client the last position that its history shares with this node's. That is where the
-      // client's epoch ends in this node's log. `fork` is null if this node does not know that epoch.
+      // Add `fork` to the error: the last position that the client and this node agree on. It is the end of
+      // the client's epoch in this node's log, or null if no such position is known.
       const epoch = engine.history.epochs.find(
         ({ number, id }) => number === position.epochNumber && id.startsWith(position.epochTag),
       );
@@ -108,9 +108,8 @@ export class Watches implements NodeWatches {
   /**
    * Returns the highest LSN that watchers may see. Normally that is the LSN that is visible on this node.
    *
-   * A node that writes at `ack=step` wait for is "in step". Such a node holds a write back from watchers and
-   * reads until it is visible on all nodes in step. A failure of the primary then can't undo an event that a
-   * client has received.
+   * If this node is in step (see step-lease.ts), watchers see a write only once all nodes in step have
+   * applied it. That way, losing the primary can't undo an event that a client has received.
    */
   #shownLsn(engine: Engine): number {
     const host = this.#host;

@@ -11,16 +11,15 @@ export interface DiskFullRetry<Result> {
    */
   readonly onDiskFull: (error: ShiplogError, isFirst: boolean) => void;
   /**
-   * Aborting this signal only skips the pauses between attempts; it does not end the loop. After an abort,
-   * `attempt` must succeed or throw an error other than `disk-full`, or the loop would spin.
+   * Aborting this signal removes the pauses between attempts, but does not stop the retries. So after an
+   * abort, `attempt` must stop throwing `disk-full`, or the retries become a busy loop.
    */
   readonly signal?: AbortSignal;
 }
 
 /**
- * Repeats an attempt every `LIMITS.diskFullRetryMs` for as long as the disk is full. The retries have no
- * bound, because the work can not be dropped and an operator may free space at any time. Other errors are
- * thrown.
+ * Runs `attempt`, and retries it every `LIMITS.diskFullRetryMs` while the disk is full. Any other error is
+ * thrown. There is no retry limit: the work can't be dropped, and an operator may free space at any time.
  */
 export async function retryWhileDiskFull<Result>(retry: DiskFullRetry<Result>): Promise<Result> {
   for (let isFirst = true; ; isFirst = false) {

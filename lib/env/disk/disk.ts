@@ -1,8 +1,11 @@
 /**
  * The file system interface that the rest of the program uses.
  *
- * Recovery relies on this contract: bytes are guaranteed to survive a crash only after `sync`, and names only
- * after `syncDirectory`. Any subset of the unsynced bytes may survive, in any order, zero-filled or not.
+ * Recovery assumes only this about a crash:
+ * - Written bytes are sure to survive only after `sync`.
+ * - Creating, renaming or removing a file is sure to survive only after `syncDirectory`.
+ * - Unsynced bytes may survive in any combination, whatever their write order. The gaps may or may not be
+ *   zeros.
  */
 import { DiskFullError } from '../../base/errors.ts';
 
@@ -63,9 +66,8 @@ export interface DiskFile {
   readAt(offset: number, into: Uint8Array): Promise<number>;
   size(): Promise<number>;
   /**
-   * Prepares the page cache for many small writes of about `writeBytes` to a range beyond the end of the
-   * file. It may extend the file with zeros that are not durable. It never rejects, because it is only a
-   * hint.
+   * Hints that this range, which lies past the end of the file, will get many writes of about `writeBytes`
+   * each. The file may be extended with unsynced zeros to prepare the page cache. Never rejects.
    */
   prepareSmallWrites?(offset: number, length: number, writeBytes: number): Promise<void>;
   truncate(sizeBytes: number): Promise<void>;
@@ -76,8 +78,7 @@ export interface DiskFile {
 
 export interface DiskLock {
   /**
-   * A fingerprint of the locked file. A copy of the file has a different one, but a rename or a reboot does
-   * not change it.
+   * A fingerprint that tells the locked file from a copy of it. It stays the same across renames and reboots.
    */
   readonly fileMark: string;
   /**

@@ -17,9 +17,9 @@ export class DurableJsonFile {
   readonly #directory: string;
   readonly #name: string;
   /**
-   * Called when a write fails in a way that means the disk can no longer be trusted. That is any disk error
-   * except a lack of space or file descriptors. The call comes before `write` rejects, so the failure is
-   * reported even if the caller of `write` ignores it.
+   * Called when a write fails with a disk error, so that the disk can no longer be trusted. Running out of
+   * space or file descriptors does not count. This is called even if the caller of `write` ignores the
+   * rejection, and before that rejection.
    */
   onDiskFailed: (error: unknown) => void = () => {};
   #writing: Promise<void> = Promise.resolve();
@@ -32,18 +32,19 @@ export class DurableJsonFile {
   }
 
   /**
-   * Queues a write of the file. Writes run one at a time, so that an older version never replaces a newer
-   * one. `content` is called when the write starts, and may return undefined to skip it. `onDurable` is
-   * called once the write is durable, before the next write starts.
-   * @throws DiskFullError or another disk error; ShiplogError `stopping` after `close`.
+   * Queues a write of the file. Writes run one at a time, so an older version never replaces a newer one.
+   * @param content is called when the write starts. It returns what to write, or undefined to skip the write.
+   * @param onDurable is called once the write is durable, before the next write starts.
+   * @throws DiskFullError or another disk error.
+   * @throws ShiplogError `stopping` if the file is closed.
    */
   write<Content extends object>(
     content: () => Content | undefined,
     onDurable: (content: Content) => void,
   ): Promise<void> {
     const writing = this.#writing.then(async () => {
-      // Call `content` even after `close`. Callers rely on this call to learn that their write is no longer
-      // queued.
+      // Call `content` even if the file is closed. That call is how the caller learns that its write has left
+      // the queue.
       const value = content();
       if (value === undefined) return;
       if (this.#isClosed) {
@@ -64,7 +65,8 @@ export class DurableJsonFile {
   }
 
   /**
-   * Refuses further writes and waits for the current one. Another process may then take over the directory.
+   * Refuses further writes, and waits for the running write to finish. After that, it is safe to let another
+   * process use the directory.
    */
   async close(): Promise<void> {
     this.#isClosed = true;
@@ -110,7 +112,8 @@ export async function readDurableJson(disk: Disk, directory: string, name: strin
     );
   }
   const value = JSON.parse(match[1]!) as { readonly format?: unknown };
-  // A missing format number means format 1: releases up to 0.2 wrote none to members.json and promises.json.
+  // Treat a file without a format number as format 1. Up to release 0.2, members.json and promises.json had
+  // no format number.
   const { format = FORMAT } = value;
   if (format !== FORMAT) {
     throw new ShiplogError(

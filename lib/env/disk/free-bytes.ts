@@ -2,8 +2,8 @@ import { statSync, type StatsFs, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 
 /**
- * Returns the free bytes that an unprivileged process can use. Blocks are counted in units of `frsize`. Older
- * Node.js versions report only `bsize`, the preferred I/O size, which then serves as a fallback.
+ * Returns the free bytes that an unprivileged process can use. `frsize` is the block size. Older Node.js
+ * versions don't report it, so the preferred I/O size, `bsize`, is the fallback.
  */
 export function freeBytesOf({
   bavail,
@@ -22,8 +22,9 @@ export function freeBytesBeside(path: string): number {
 }
 
 /**
- * Returns how many bytes a file must grow to reach `sizeBytes`, or 0 if its current size is unknown. It uses
- * `stat`, because opening and closing the file would drop this process's POSIX locks on it.
+ * Returns how many bytes a file must grow to reach `sizeBytes`, or 0 if its size is unknown.
+ *
+ * The file must not be opened here: closing it again would drop any POSIX lock that this process holds on it.
  */
 export function bytesLacking(path: string, sizeBytes: number): number {
   try {

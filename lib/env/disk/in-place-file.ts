@@ -1,7 +1,9 @@
 /**
- * Prepares a file for memory mapping on btrfs. btrfs writes every change to new blocks (copy-on-write). On a
- * full disk there are none, so changing a memory-mapped file kills the process with SIGBUS. This is avoided
- * only if copy-on-write is off for the file and Linux is 6.17 or newer.
+ * Prepares a file for memory mapping on btrfs.
+ *
+ * btrfs writes every change to a new block (copy-on-write). If the disk is full, changing a memory-mapped
+ * file therefore kills the process with SIGBUS. Turning off copy-on-write for the file prevents that, but
+ * only on Linux 6.17 or newer.
  */
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync, rmSync, statfsSync } from 'node:fs';
@@ -10,8 +12,10 @@ import { dirname } from 'node:path';
 const BTRFS = 0x9123683e;
 
 /**
- * On btrfs, recreates the file empty with copy-on-write turned off, provided that `chattr` is installed. On
- * other file systems this does nothing, and the code that maps the file creates it.
+ * On btrfs, replaces the file with an empty one and turns off copy-on-write for it. The second step needs
+ * `chattr` to be installed.
+ *
+ * On other file systems this does nothing, not even create the file.
  */
 export function makeInPlaceFile(path: string): void {
   if (process.platform !== 'linux' || statfsSync(dirname(path)).type !== BTRFS) return;

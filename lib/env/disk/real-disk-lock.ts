@@ -25,9 +25,9 @@ export class RealDiskLock implements DiskLock {
     this.#database = database;
     this.#fileId = fileId;
     this.fileMark = fileMark;
-    // This timer keeps a reference to the database. Without one, the garbage collector would close the
-    // database and so release the lock. Node.js keeps a timer's callback alive until the timer is cleared,
-    // even after `unref`.
+    // This timer exists only to reference the database. If the database were garbage-collected, it would
+    // close and release the lock. Node.js keeps the callback alive until the timer is cleared, even after
+    // `unref`.
     this.#pin = setInterval(() => this.#database, PIN_INTERVAL_MS).unref();
   }
 
@@ -79,7 +79,7 @@ async function makeFile(path: string): Promise<void> {
 }
 
 interface FileNames {
-  /** The device and inode. This id is stable only until a reboot, which may renumber the device. */
+  /** The lock file's device and inode numbers. The device number may change at a reboot. */
   readonly fileId: string;
   readonly fileMark: string;
 }
@@ -87,8 +87,8 @@ interface FileNames {
 /** Identifies the lock file by `stat`, because opening and closing it would drop the lock. */
 async function namesOf(path: string): Promise<FileNames> {
   const { dev, ino, birthtimeNs } = await stat(path, { bigint: true });
-  // `fileMark` must differ between a file and its copy. It uses the birth time, which can't be copied, or the
-  // inode if the file system records no birth times.
+  // `fileMark` tells a file from a copy of it. The birth time does that, because it can't be copied. If the
+  // file system records no birth times, the inode is used instead.
   return { fileId: `${dev}-${ino}`, fileMark: birthtimeNs > 0n ? `born-${birthtimeNs}` : `inode-${ino}` };
 }
 

@@ -181,13 +181,13 @@ class RealDiskFile implements DiskFile {
   }
 
   /**
-   * Fills the range with zeros in small writes, so that Linux caches it in small pieces (folios).
+   * Fills the range with zeros in small writes, which makes later small syncs cheaper.
    *
-   * Linux makes a folio as large as the write that first fills it. Any later change marks the whole folio
-   * dirty. With large folios, syncing a few kilobytes would make the kernel scan a megabyte, and report a
-   * megabyte as written.
+   * Linux caches a file in pieces called folios. Each folio is as large as the write that first filled it,
+   * and changing one byte marks the whole folio dirty. After a write of a megabyte, syncing a few kilobytes
+   * would therefore make the kernel scan the whole megabyte and count it as written.
    *
-   * The zeros need no sync, so they are written through a second descriptor without O_DSYNC.
+   * The zeros need not be durable, so they go through a second descriptor without O_DSYNC.
    */
   async prepareSmallWrites(offset: number, length: number, writeBytes: number): Promise<void> {
     const pieceBytes = Math.max(CACHE_PIECE_BYTES_MIN, 2 ** Math.floor(Math.log2(writeBytes)));

@@ -2,14 +2,14 @@ import { LIMITS } from '../../base/limits.ts';
 import { type Transport, type TransportRequest, type TransportResponse, readBody } from './transport.ts';
 
 /**
- * A transport that adds an access token to each request. While tokens are rotated, not every peer accepts
- * every token. So the transport keeps sending a peer the token that it last accepted, and tries the next
- * token in the list after a 401.
+ * A transport that adds an access token to each request. During a token rotation, a peer may accept only some
+ * of the tokens. The transport keeps using the same token for a peer until that peer answers 401, and then
+ * moves to the next token.
  */
 export class BearerTransport implements Transport {
   readonly #transport: Transport;
   readonly #tokens: () => readonly string[];
-  /** Counts each peer's 401 responses. The count, modulo the number of tokens, picks the token to send. */
+  /** The number of 401 responses from each peer. Each one moves that peer on to the next access token. */
   readonly #refusals = new Map<string, number>();
 
   /**
@@ -24,8 +24,8 @@ export class BearerTransport implements Transport {
   async request(baseUrl: string, request: TransportRequest): Promise<TransportResponse> {
     const tokens = this.#tokens();
     if (tokens.length === 0) return this.#transport.request(baseUrl, request);
-    // After a 401, retry with each other token. That is safe, because the peer did not execute the request. A
-    // streamed body can't be sent twice, so it gets only one try.
+    // If the peer answers 401, try the remaining access tokens in turn. Retrying is safe, because the peer
+    // did not execute the request. A streamed body can't be sent twice, so it gets only one try.
     const triesMax = request.body === undefined || request.body instanceof Uint8Array ? tokens.length : 1;
     for (let tries = 1; ; tries += 1) {
       const refusals = this.#refusals.get(baseUrl) ?? 0;

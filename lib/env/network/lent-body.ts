@@ -1,6 +1,6 @@
 /**
- * Reads the body of a long response directly from the socket. node:http allocates two buffers for each 64
- * KiB, and on a large heap collecting them takes as long as the rest of the transfer.
+ * Reads the body of a long response directly from the socket, into reused buffers. node:http would allocate
+ * two buffers for every 64 KiB. On a large heap, the resulting garbage collection doubles the transfer time.
  *
  *   socket ─▶ one buffer for all reads ─┬─▶ node:http, up to the response head and what arrived with it
  *                                       └─▶ two alternating buffers: the reader borrows one, the other fills

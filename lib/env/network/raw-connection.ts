@@ -1,6 +1,6 @@
 /**
- * A bare TCP or TLS connection, for callers that implement HTTP themselves. The load generator does so,
- * because it must use less CPU per request than the node that it measures.
+ * A bare TCP or TLS connection, for callers that implement HTTP themselves. The load generator uses it to
+ * save CPU, because the generator must be faster than the node that it measures.
  */
 export interface RawConnection {
   /**

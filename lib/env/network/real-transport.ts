@@ -28,17 +28,16 @@ import {
 /** The most idle keep-alive connections that are kept open to each peer. */
 const IDLE_CONNECTIONS_MAX = 16;
 /**
- * The client closes a connection that has been idle for this long. Servers wait 75 s, so the client closes
- * first. It therefore never sends a write on a connection that the server is just closing.
+ * The client closes a connection that has been idle for this long. This is shorter than the servers' 75 s, so
+ * the client never sends a write on a connection that the server is just closing.
  *
- * Setting a timeout has a second purpose: without one, the Node.js agent ignores the timeout in a server's
- * Keep-Alive header.
+ * The Node.js agent also needs some timeout to be set, or it ignores the server's Keep-Alive header.
  */
 const IDLE_MS_MAX = 60_000;
 
 /**
- * The default timeout for connecting. A peer in the same data centre answers a SYN within milliseconds, so
- * this leaves time to retransmit two lost SYNs.
+ * The default timeout for connecting. Within a data centre, connecting takes milliseconds. The rest of the
+ * time lets TCP retry twice if its opening packet (SYN) is lost.
  */
 const CONNECT_TIMEOUT_MS = 3_000;
 
@@ -63,8 +62,8 @@ export class RealTransport implements Transport {
   readonly #tls: () => TlsCredentials;
   readonly #agent = new http.Agent(AGENT_OPTIONS);
   /**
-   * The agent for requests with `leavesUnread`. Its sockets stop reading as soon as they have buffered a
-   * byte, so that further response bytes wait in the kernel until the caller asks for them.
+   * The agent for requests that turn off reading ahead (`leavesUnread`). Its sockets pause after each read,
+   * so further bytes stay in the kernel until the caller asks for them.
    */
   readonly #unbufferedAgent = new http.Agent({ ...AGENT_OPTIONS, readableHighWaterMark: 1 } as AgentOptions);
   /** The HTTPS agent, and the credentials that it was created with. */
@@ -84,8 +83,8 @@ export class RealTransport implements Transport {
     if (request.signal?.aborted === true) throw notSent(baseUrl, label, request.signal.reason);
 
     const isSecure = baseUrl.startsWith('https:');
-    // `LentBody` saves allocations by reusing its buffers. Skip it over TLS, where decrypting allocates
-    // anyway.
+    // `LentBody` reads the response into reused buffers, to save allocations. That gains nothing over TLS,
+    // because decrypting allocates anyway.
     const lent = request.borrowsBody === true && !isSecure ? new LentBody() : undefined;
     const agent = isSecure
       ? this.#agentOf(this.#tls())
@@ -222,8 +221,8 @@ class Exchange {
         return;
       }
       this.#outgoing.once('close', resolve);
-      // Add an error listener before destroying the socket. Node.js removes its own if the response ends in
-      // this turn of the event loop, and an unhandled socket error would crash the process.
+      // An unhandled socket error would crash the process, so add a listener before destroying the socket.
+      // Node.js has a listener too, but removes it if the response ends in this turn of the event loop.
       this.#outgoing.socket?.on('error', () => {});
       if (this.#isConnected && !(this.#isAnswered && this.#isRequestComplete)) this.#resetConnection();
       this.#outgoing.destroy(this.describe(reason));
@@ -233,25 +232,24 @@ class Exchange {
   /**
    * Makes the connection close with a TCP reset, so that the kernel drops unsent bytes.
    *
-   * After a normal close, the kernel keeps trying to send them. A write request could then arrive minutes
-   * later, when a network outage ends. It would be executed although the client has meanwhile checked, and
-   * concluded that the write did not happen.
+   * After a normal close, the kernel keeps trying to send them. A write could then arrive and be executed
+   * minutes later, when a network outage ends. By then the client may have read the key and concluded that
+   * the write never happened.
    */
   #resetConnection(): void {
     const socket: (Socket & { resetAndClosing?: boolean }) | null = this.#outgoing.socket;
     // Skip the reset if the socket's sending side is already closed, because the reset would fail.
     if (socket === null || socket.writableEnded) return;
     if (socket instanceof TLSSocket) resetAtClose(socket);
-    // Set the internal flag that `socket.resetAndDestroy()` sets. The method itself would first wait until
-    // all pending bytes are sent.
+    // Don't call `socket.resetAndDestroy()`, because it first waits until all pending bytes are sent. Set its
+    // internal flag directly instead.
     else socket.resetAndClosing = true;
   }
 
   describe(error: unknown): TransportError {
     const cause = this.#abortReason ?? error;
     const isWithoutAnswer = this.#isWithoutAnswer(cause);
-    // Node.js sends nothing before it is connected. So the request may have arrived only if we were
-    // connected.
+    // A request that never connected can't have arrived, because Node.js sends nothing before it connects.
     return new TransportError(`${this.#label}: ${isWithoutAnswer ? WITHOUT_ANSWER : reasonOf(cause)}`, {
       cause,
       mayHaveArrived: this.#isConnected,
@@ -260,8 +258,8 @@ class Exchange {
   }
 
   /**
-   * Detects a TLS server that received plain HTTP: it closes without a reply, which Node.js calls
-   * `socket hang up`.
+   * Returns true if a plain HTTP request was cut off before any reply (`socket hang up`). That suggests that
+   * the server expects TLS.
    */
   #isWithoutAnswer(cause: unknown): boolean {
     const { code } = (cause ?? {}) as NodeJS.ErrnoException;

@@ -14,12 +14,13 @@ export function createSecureServer(options: ServerOptions, credentials: TlsCrede
     ...contextOf(credentials),
     // As in node:http, a client that has closed its sending side can still get its response.
     allowHalfOpen: true,
-    // The timeout for the request head starts only after the handshake, so the handshake needs its own.
+    // The TLS handshake needs a separate timeout, because `headersTimeout` starts only after it.
     handshakeTimeout: options.headersTimeout,
     requestCert: credentials.clientCas !== undefined,
-    // Accept the handshake even without a valid client certificate; certificate-guard.ts checks it for each
-    // request. Health probes may have no certificate. Also, an HTTP response can explain a refusal, while a
-    // failed handshake can't.
+    // Let the handshake succeed even without a valid client certificate. certificate-guard.ts checks the
+    // certificate on each request instead. There are two reasons:
+    // - Health probes may have no certificate.
+    // - An HTTP response can explain a refusal, while a failed handshake can't.
     rejectUnauthorized: false,
   });
   // After a TLS error, close the socket without a response. By default, node:https would treat the error as

@@ -12,13 +12,13 @@ export interface TransportRequest {
   /** Client side: aborts the exchange. Server side: aborted when the peer is gone. */
   readonly signal?: AbortSignal;
   /**
-   * If true, each chunk of the response is valid only until the next is requested. A client sets it to save
-   * allocations on responses of many megabytes.
+   * Lets the transport reuse its buffers, which saves allocations on large responses. The caller must then be
+   * done with each chunk before it asks for the next.
    */
   readonly borrowsBody?: true;
   /**
-   * If true, response bytes stay in the kernel's socket buffer until the caller asks for the next chunk, and
-   * are then read with one system call. A client sets it for responses that arrive in many small pieces.
+   * Turns off reading ahead. Response bytes collect in the kernel until the caller asks for the next chunk,
+   * and one system call then reads them all. Use this for responses that arrive in many small pieces.
    */
   readonly leavesUnread?: true;
 }
@@ -28,8 +28,10 @@ export interface TransportResponse {
   /** The response's headers, with names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * The response body. Leaving a `for await` over it early drops the connection. On the server side, and with
-   * `borrowsBody`, a chunk is valid only until the next is requested.
+   * The response body. Breaking out of a `for await` over it drops the connection.
+   *
+   * A chunk's buffer may be reused once the next chunk is requested. This applies on the server side, and on
+   * the client side if the request set `borrowsBody`.
    */
   readonly body: AsyncIterable<Uint8Array>;
   /**

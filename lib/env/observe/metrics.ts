@@ -23,8 +23,8 @@ export interface Metrics {
   readonly keysExpired: Counter;
   readonly rowsEvicted: Counter;
   /**
-   * Creates the latency histogram for one kind of data request, such as get or set. It measures from the
-   * start of the request until the response is ready.
+   * Creates the latency histogram for one kind of request, such as get or set. Latency is the time from the
+   * start of a request until its response is ready.
    */
   callSeconds(call: string): BulkHistogram;
   /** Counts writes that were refused with 503 because a limit was reached. */
@@ -60,8 +60,8 @@ export interface RequestCounts {
   readonly fastRequests: number;
   readonly koaRequests: number;
   /**
-   * How often Shiplog's own HTTP parser (the fast path) handed a connection over to Koa, by reason. The set
-   * of reasons is bounded, so they can serve as metric labels.
+   * Counts the connections that Shiplog's own HTTP parser has handed over to Koa. The key is the reason for
+   * the handover. There are only a few reasons, so they are safe to use as metric labels.
    */
   readonly handOvers: ReadonlyMap<string, number>;
   /** The connections closed at once because of a connection limit or a lack of file descriptors. */

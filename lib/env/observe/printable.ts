@@ -1,7 +1,9 @@
 /**
- * Characters with which a key or a peer's message could forge a log line or control a terminal. They are the
- * C0 and C1 controls (such as newline, ESC and CSI), DEL, the Unicode line separators, the marks that change
- * the text direction, and the byte order mark.
+ * Matches characters that untrusted text could use to forge a log line or control a terminal:
+ * - control characters (C0, C1 and DEL), such as newline and ESC
+ * - the Unicode line separators
+ * - the marks that change the text direction
+ * - the byte order mark
  */
 const UNPRINTABLE =
   /[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028\u2029\u202a-\u202e\u2066-\u2069\ufeff]/g;

@@ -1,7 +1,7 @@
 /**
- * The metrics of one node. Each node has its own registry, because several may run in one process. Gauges
- * (watermarks, queues, followers, the process) are read on each scrape. Counters and histograms are recorded
- * as events happen.
+ * The metrics of one node. Each node has its own registry, because several nodes may run in one process.
+ *
+ * Gauges are read when Prometheus scrapes them. Counters and histograms are updated as events happen.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { Counter, Gauge, Registry } from 'prom-client';

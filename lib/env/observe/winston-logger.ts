@@ -63,7 +63,8 @@ export function createLogger(options: LoggerOptions): NodeLogger {
     },
     close: () => {
       closing ??= (async () => {
-        // End the stages in order: the logger, then its transport once that has drained, then the sink.
+        // Lines flow from the logger through winston's transport to `sink`. End the three in that order, so
+        // that no line is lost.
         transport.once('finish', () => sink.end());
         backend.end();
         await finished(sink);
