@@ -44,8 +44,9 @@ export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' 
   /** A request is aborted if its body makes almost no progress for this long. */
   readonly bodyIdleMs?: number;
   /**
-   * A large response is aborted if the client reads nothing for this long. A slow reader can look idle,
-   * because the kernel reports progress only when a third of its send buffer (up to 4 MiB) is free.
+   * A large response is aborted if the client reads nothing for this long. A very slow client may be aborted
+   * too. The kernel reports progress only after a third of its send buffer has drained, and that buffer can
+   * be as large as 4 MiB.
    */
   readonly answerIdleMs?: number;
   readonly lingerMs?: number;

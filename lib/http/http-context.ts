@@ -20,8 +20,8 @@ export interface HttpState {
    */
   access: () => AccessGuard;
   /**
-   * The admission middleware sets this if the head is malformed. A proxy may then disagree with this server
-   * about where the next request begins, so the connection closes after the response.
+   * Set if the request head is malformed. The connection must close after the response, because a proxy and
+   * this server may disagree about where the next request begins.
    */
   isAmbiguous?: true;
 }

@@ -16,9 +16,7 @@ export class IdleTimer {
     this.#onIdle = onIdle;
   }
 
-  /**
-   * Starts the timer, or records activity: `onIdle` runs unless the next restart comes within `timeoutMs`.
-   */
+  /** Starts or restarts the countdown. `onIdle` is called if `timeoutMs` passes without another restart. */
   restart(timeoutMs: number): void {
     if (timeoutMs < this.#timeoutMs) this.cancel();
     this.#timeoutMs = timeoutMs;

@@ -9,8 +9,8 @@ export class Notifier implements TimedWaiter {
   deadlineMs = 0;
   readonly #clock: Clock;
   /**
-   * The timer for the timeout of `next`. It is not cancelled after a notification, because setting a new
-   * timer for each wait would be the most expensive part of waiting.
+   * The timer for the timeout of `next`. It keeps running after a notification, so that the next wait can
+   * reuse it. Setting a new timer for each wait would be expensive.
    */
   readonly #timer: SharedTimer<Notifier>;
   #wake: ((isNotified: boolean) => void) | undefined;

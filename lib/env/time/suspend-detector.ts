@@ -5,8 +5,8 @@
  *   suspend               stands still      goes on      goes on
  *   the clock is set      goes on           jumps        goes on
  *
- * Reading the time since boot costs system calls, so the detector reads it only after the wall clock has
- * moved against the monotonic clock.
+ * Reading the time since boot costs system calls. So the detector reads it only when the wall clock and the
+ * monotonic clock disagree about how much time has passed.
  */
 import type { Clock } from './clock.ts';
 
@@ -20,7 +20,7 @@ const SUSPEND_MS_MIN = 2_000;
 
 export class SuspendDetector {
   readonly #clock: SuspendClock;
-  /** The wall clock minus the monotonic clock, when the time since boot was last read. */
+  /** Wall time minus monotonic time. Updated whenever the detector reads the time since boot. */
   #wallOffsetMs: number;
   /** The time since boot minus the monotonic clock, when the time since boot was last read. */
   #bootOffsetMs: number;
@@ -33,22 +33,23 @@ export class SuspendDetector {
   }
 
   /**
-   * Returns how long the machine was suspended since the previous call, or 0. The caller passes in fresh
-   * readings of the monotonic clock and the wall clock, because it has to read both anyway.
+   * Returns how long the machine was suspended since the previous call, or 0.
+   * @param monotonicMs the current monotonic time.
+   * @param wallMs the current wall time.
    */
   takeSuspendedMs(monotonicMs: number, wallMs: number): number {
     const wallGapMs = wallMs - monotonicMs - this.#wallOffsetMs;
     if (Math.abs(wallGapMs) < SUSPEND_MS_MIN) return 0;
 
     const sinceBootMs = this.#clock.sinceBootMs();
-    // Read the monotonic clock again instead of using the argument. If the process was paused (as by SIGSTOP)
-    // since the caller's reading, the old value would make that pause look like a suspend of the machine.
+    // `monotonicMs` may be out of date, so read the clock again. If the process was paused (as by SIGSTOP)
+    // after the caller read the clock, that pause would otherwise look like a suspend of the machine.
     const bootGapMs = sinceBootMs - this.#clock.monotonicMs() - this.#bootOffsetMs;
     this.#wallOffsetMs = wallMs - monotonicMs;
     this.#bootOffsetMs = sinceBootMs - monotonicMs;
 
-    // Take the smaller gap, because a real suspend advances both the wall clock and the time since boot. The
-    // time since boot alone can also jump when a container is moved to another machine.
+    // In a real suspend, both the wall clock and the time since boot jump ahead, so take the smaller jump.
+    // The time since boot is not proof by itself: it also jumps when a container moves to another machine.
     const suspendedMs = Math.min(wallGapMs, bootGapMs);
     return suspendedMs < SUSPEND_MS_MIN ? 0 : suspendedMs;
   }

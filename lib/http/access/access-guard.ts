@@ -42,8 +42,8 @@ export class AccessGuard {
   }
 
   /**
-   * Returns whether the token of an already admitted request still allows that request. The admission
-   * middleware has replaced the request's `url` with its route, so `url` can be looked up directly.
+   * Checks the token of a running request again, and returns whether it still allows the request. Here `url`
+   * holds only the route (such as `/get/`), because the admission middleware has rewritten it.
    */
   allowsStill({ method, url, headers }: IncomingMessage): boolean {
     try {

@@ -2,9 +2,8 @@
  * Limits a connection to the scopes that its client certificate lists. A certificate grants nothing by
  * itself: the request still needs a token.
  *
- * Each scope is a URI (see `SCOPE_URI`) among the certificate's subject alternative names. The subject's
- * common name or organizational unit would be simpler to fill in, but other CAs give those fields other
- * meanings.
+ * Each scope is a URI (see `SCOPE_URI`) among the certificate's subject alternative names. We do not use the
+ * common name or the organizational unit, because other CAs fill in those fields for other purposes.
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';

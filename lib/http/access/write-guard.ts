@@ -1,7 +1,10 @@
 /**
- * Keeps foreign web pages from changing data. A browser sends requests wherever a page asks, even to
- * loopback. The guard recognizes such requests by their Origin or Sec-Fetch-Site header or, after DNS
- * rebinding, by a Host that is not this node's.
+ * Keeps foreign web pages from changing data. Any page can make a browser send requests, even to localhost.
+ * The guard recognizes such a request in two ways:
+ *
+ * - Its Origin or Sec-Fetch-Site header shows that it comes from another origin.
+ * - Its Host header is not a name of this node. This catches DNS rebinding, where an attacker points their
+ *   own domain at this node's address.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -20,8 +23,9 @@ export class WriteGuard {
   }
 
   /**
-   * Checks that a write does not come from a foreign page.
-   * @param authority the host of a target in absolute form, which takes precedence over the Host header.
+   * Checks that a write was not sent by a web page of another origin.
+   * @param authority the host in the request line, if that line has a full URL (`POST http://host/set/a`). It
+   * takes precedence over the Host header.
    * @throws ShiplogError `foreign-host` or `foreign-origin`.
    */
   check(headers: IncomingHttpHeaders, authority: string | undefined): void {

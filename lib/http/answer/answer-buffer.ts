@@ -22,16 +22,18 @@ const ETAG_BEGINNING = `\r\n${ETAG_HEADER}: "`;
 export class AnswerBuffer {
   readonly #keepAliveS: number;
   /**
-   * Holds the serialized responses. The next response always fits, for two reasons. The buffer is flushed
-   * once it holds `FULL_BYTES`, and a head or body of `LARGE_ANSWER_BYTES` or more bypasses it.
+   * Holds the serialized responses. There is always room for one more, because:
+   * - the buffer is flushed as soon as it holds `FULL_BYTES`;
+   * - a response's head and body each add less than `LARGE_ANSWER_BYTES`, since larger ones are sent
+   *   directly.
    */
   readonly #writer = new ByteWriter(Buffer.allocUnsafeSlow(2 * FULL_BYTES + 2 * LARGE_ANSWER_BYTES));
-  /** Records which connection each range of the buffer is for. A range ends where the next one starts. */
+  /** Splits the buffer into pieces, each for one connection. A piece ends where the next one starts. */
   #pieces: { readonly outlet: Outlet; readonly start: number }[] = [];
   #second = Number.NaN;
   /**
-   * The last lines of a response head: the Date and Connection headers that node:http would add, and the
-   * empty line. `open` keeps the connection alive, and `last` announces that it closes.
+   * The end of a response head: the Date and Connection headers, and the empty line. There are two versions:
+   * `open` if the connection stays open, and `last` if it closes after the response.
    */
   #endings!: Readonly<Record<'open' | 'last', Buffer>>;
 

@@ -6,8 +6,8 @@ const DOT = 0x2e;
 const DASH = 0x2d;
 
 /**
- * Writes responses into a buffer without creating strings. Converting LSNs to strings would waste memory: V8
- * caches the string of each converted number for a while, and LSNs never repeat.
+ * Writes responses into a buffer without creating strings. This saves memory. V8 caches the string for each
+ * number that it converts, so LSNs, which never repeat, would fill that cache with garbage.
  */
 export class ByteWriter implements ByteRange {
   readonly bytes: Buffer;
@@ -46,8 +46,7 @@ export class ByteWriter implements ByteRange {
   }
 
   addDecimal(value: number): void {
-    // Numbers that don't fit in 31 bits are converted through a string. The loop below handles only smaller
-    // ones, because it uses 32-bit arithmetic, which is much faster.
+    // The loop below uses fast 32-bit arithmetic, so convert larger numbers through a string.
     if (value >= 2 ** 31) return this.addAscii(String(value));
     const { bytes, end: start } = this;
     let end = start + 1;

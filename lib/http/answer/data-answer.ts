@@ -52,14 +52,14 @@ export interface AnswerKind {
   readonly status: number;
   readonly format: ValueFormat;
   /**
-   * The headers that are the same in every response of this kind, except Content-Length. They are sent after
-   * the position, ETag and expiry. If they lack Content-Type, the response has no body.
+   * The constant headers of this kind of response. They are sent after the position, ETag and expiry headers.
+   * Content-Length is added separately. A kind without Content-Type has no body.
    */
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * The two constant parts of the serialized head. `beginning` holds the status line and everything before
-   * the value of `Shiplog-Position`. `end` holds the lines of `headers` and everything before the value of
-   * Content-Length.
+   * The serialized head has two constant parts:
+   * - `beginning` runs from the status line up to the value of `Shiplog-Position`.
+   * - `end` runs from the lines of `headers` up to the value of `Content-Length`.
    */
   readonly beginning: Buffer;
   readonly end: Buffer;
@@ -80,9 +80,10 @@ const WRITTEN: Readonly<Record<ValueFormat, Map<ReachedAck, AnswerKind>>> = {
 };
 
 /**
- * The response to nearly all data requests, kept as fields instead of header strings. `AnswerBuffer`
- * serializes these fields without creating strings, and must produce the same headers as the `headers`
- * getter.
+ * The usual response to a data request. It stores values such as the position, not formatted headers, so that
+ * `AnswerBuffer` can serialize it without creating strings.
+ *
+ * The `headers` getter formats the same values as strings. Both ways must produce the same headers.
  */
 export class UsualAnswer implements DataAnswer {
   readonly kind: AnswerKind;
@@ -129,10 +130,11 @@ export class UsualAnswer implements DataAnswer {
 }
 
 /**
- * Returns the log position that the response to a write reports. That is the write's own position, even if
- * later writes are visible already. A failover could keep this write and lose the later ones, and a client
- * that held a later position would then wrongly get `position-lost`. A write that is not synced has no
- * position yet, so its response reports `visible`, the latest position that reads see.
+ * Returns the log position that the response to a write reports.
+ * - Normally this is the write's own position, even if later writes are visible. A failover might lose only
+ *   those later writes. A client holding their position would get `position-lost` although its write
+ *   survived.
+ * - A write that is not synced has no position yet. It reports `visible`, the latest position that reads see.
  */
 export function positionAfterWrite(
   { position }: { readonly position: Position | null },
@@ -142,9 +144,10 @@ export function positionAfterWrite(
 }
 
 /**
- * Returns the log position that an error response reports. Normally that is `visible`, the latest position
- * that reads see. If the write is stored despite the error, it is the write's own position. An earlier
- * position would mislead the client: a replica can have reached it and still lack the write.
+ * Returns the log position that an error response reports.
+ * - If the write was stored despite the error (as with `ack-timeout`), this is the write's own position. The
+ *   client can then use it to tell whether a replica has the write.
+ * - Otherwise it is `visible`, the latest position that reads see.
  */
 export function positionAfterProblem(error: unknown, visible: Position): Position {
   const isStored = isShiplogError(error, 'ack-timeout') || isShiplogError(error, 'not-shown-yet');
@@ -172,8 +175,7 @@ export function putAnswer(position: Position): DataAnswer {
 
 /**
  * Builds the response to an increment.
- * @param count the new value. In JSON it is a string, as for `/get`, because many parsers round large
- * numbers.
+ * @param count the new value. A JSON response sends it as a string, because many parsers round large numbers.
  */
 export function countedAnswer(
   result: { readonly position: Position | null; readonly ack: ReachedAck },
@@ -212,7 +214,7 @@ export function withHeader(
   return { status, headers: { ...headers, [name]: value }, body, memory };
 }
 
-/** Adds `Shiplog-Replayed` if the request is a retry that was answered from its idempotency record. */
+/** Adds the `Shiplog-Replayed` header if the request is a retry of a write that was already executed. */
 export function withReplay(answer: DataAnswer, { isReplayed }: { readonly isReplayed?: true }): DataAnswer {
   return isReplayed === true ? withHeader(answer, REPLAYED_HEADER, 'true') : answer;
 }

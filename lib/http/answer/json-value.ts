@@ -3,9 +3,7 @@ import { type ByteRange, copyBytes, textOf } from '../../protocol/operation-code
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const SPACE = 0x20;
-/**
- * Longer values are always encoded by `JSON.stringify`, which is then faster than scanning the bytes here.
- */
+/** Values over this size are encoded with `JSON.stringify`, which is faster for them than our own scan. */
 const SHORT_BYTES_MAX = 512;
 
 export function rangeOf(source: string | Buffer): ByteRange {

@@ -23,8 +23,8 @@ export async function untilTurn(client: Client, clock: PacedClock): Promise<void
 }
 
 /**
- * Refuses a request if the JSON of its value might not fit the memory budget for large responses. The check
- * runs before the expensive encoding, so it assumes the worst case of six bytes per character.
+ * Refuses a request if its JSON response might not fit in the memory budget for large responses. This runs
+ * before the value is encoded, so it assumes the worst case: each character becomes a six-byte `\u` escape.
  * @throws ShiplogError `overloaded`.
  */
 export function checkJsonBudget({ usedBytes, bytesMax }: BodyBudget, length: number): void {

@@ -65,9 +65,9 @@ export class ProgressLines {
   }
 
   /**
-   * Writes one JSON line. Its `step` field replaces the `Shiplog-Step` header, which warns that a failover
-   * may lose the writes. A header would come too early: the primary may lose contact with its replicas long
-   * after the headers were sent.
+   * Writes one JSON line. The warning that a failover may lose the writes goes in each line's `step` field,
+   * not in the `Shiplog-Step` header. The header is sent only once, and the primary may lose contact with its
+   * replicas after that.
    */
   #write(progress: Progress): Promise<unknown> {
     const { node, request } = this.#options;

@@ -1,7 +1,9 @@
 /**
- * Decides a response's `Shiplog-Step` header, which warns that the data may be stale or that a failover may
- * lose the write. The header is decided at the moment when the response is sent. A node is "in step" if its
- * reads show every acknowledged write.
+ * Decides the `Shiplog-Step` header, just before a response is sent. A node is "in step" if its reads show
+ * every acknowledged write. The header warns that the node may not be in step:
+ *
+ * - For a read, the data may be stale.
+ * - For a write, a failover may lose it.
  */
 import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { StepReadsApi } from '../../cluster/step/step-reads-api.ts';
@@ -10,18 +12,18 @@ import type { StepReadsApi } from '../../cluster/step/step-reads-api.ts';
 export interface StampedRequest {
   readonly isRead: boolean;
   /**
-   * True if the read asked for `read=step`, and a check after the read confirmed that this node still showed
-   * every acknowledged write.
+   * True for a `read=step` read that passed its final check: after reading the data, this node confirmed that
+   * it was not missing any acknowledged write.
    */
   isVerified: boolean;
   /**
-   * Why this node may have lacked acknowledged writes when it last read or wrote for this request. Undefined
-   * if there was no such doubt. The response reports it even if the node has caught up since.
+   * Why this node may have been missing acknowledged writes when it executed the request, or undefined. The
+   * response warns of this even if the node has caught up since.
    */
   earlierDoubt: StepDoubt | undefined;
 }
 
-/** Returns the value of `Shiplog-Step` for an answer that leaves now, or undefined for no header. */
+/** Returns the value of the `Shiplog-Step` header, or undefined to omit it. Call this just before sending. */
 export function stepStamp(request: StampedRequest, step: StepReadsApi): StepDoubt | undefined {
   if (request.isVerified) return undefined;
   const doubt = request.earlierDoubt ?? step.doubt;

@@ -29,9 +29,11 @@ export function watchFormatOf(accept = ''): WatchFormat {
 }
 
 /**
- * Converts a 503 for a client of server-sent events into a 200 whose only event is the error. Returns
- * undefined for any other response. A browser's EventSource gives up for good at any status but 200, whereas
- * it reconnects when a stream ends.
+ * Converts a 503 response into a 200 with a single error event, if the client asked for server-sent events.
+ * Otherwise returns undefined.
+ *
+ * This makes browsers retry. An EventSource reconnects when a 200 stream ends, but never after another
+ * status.
  */
 export function problemAsEvent(problem: Problem, accept: string | undefined): Problem | undefined {
   if (problem.status !== 503 || watchFormatOf(accept) !== EVENTS) return undefined;
@@ -44,8 +46,9 @@ export function problemAsEvent(problem: Problem, accept: string | undefined): Pr
 }
 
 /**
- * Formats one event of a watch. `doubt` says why this node may be missing changes. The line includes it, so
- * that the client of an isolated node does not assume that it has seen every change.
+ * Formats one event of a watch.
+ * @param doubt why this node may be missing changes, for example because it is isolated. It is sent in the
+ * `step` field, to warn the client that it may not have seen every change.
  */
 export function watchLine(
   format: WatchFormat,

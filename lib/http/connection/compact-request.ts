@@ -12,9 +12,10 @@ const CAPACITY_MIN = 256;
 const CHUNK_COST_BYTES = 256;
 
 /**
- * A request that buffers its unread body compactly. Node.js keeps each received chunk as a separate object,
- * but its backpressure counts only the bytes. So 64 KiB in one-byte chunks would take 20 MB. This class
- * merges the small chunks that arrive while an earlier one is still unread.
+ * A request that merges small chunks of its body while they wait to be read.
+ *
+ * Node.js keeps one object for each received chunk, but pauses the socket based only on the number of bytes.
+ * Without merging, 64 KiB sent in one-byte chunks would take 20 MB of memory.
  */
 export class CompactRequest extends http.IncomingMessage {
   #gathered: Buffer = EMPTY;
@@ -26,8 +27,8 @@ export class CompactRequest extends http.IncomingMessage {
    * @returns false to pause the input.
    */
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
-    // Hold a small chunk back for merging only if an earlier chunk is still unread. That earlier chunk
-    // guarantees that the body's reader will call `read`, which releases the merged chunks.
+    // Merge a small chunk only if the stream still holds unread data. The consumer is then sure to call
+    // `read` again, and `read` is what delivers the merged chunks.
     if (chunk !== null && chunk.length < SMALL_BYTES && this.readableLength > 0) {
       this.#gather(chunk);
       return (
@@ -40,8 +41,8 @@ export class CompactRequest extends http.IncomingMessage {
   }
 
   override read(size?: number): unknown {
-    // Release the merged chunks to the reader, except on `read(0)`, which only asks the source for more data
-    // and consumes nothing.
+    // Push the merged chunks into the stream, so that the caller can read them. Skip this for `read(0)`,
+    // which consumes nothing.
     if (size !== 0) this.#flush();
     return super.read(size);
   }

@@ -11,8 +11,8 @@ import { descriptorOf } from './node-insides.ts';
 
 const LOG_INTERVAL_MS = 60_000;
 /**
- * Incoming connections must leave this many file descriptors free for files and for connections to peers. The
- * reserve is capped at an eighth of the process's descriptor limit.
+ * The number of file descriptors kept free for files and for connections to peers. If an eighth of the
+ * process's descriptor limit is less than this, only that eighth is kept.
  */
 const DESCRIPTORS_KEPT = 64;
 
@@ -77,9 +77,11 @@ export class ConnectionCaps {
 }
 
 /**
- * Returns whether enough file descriptors remain free to keep this connection. The kernel assigns the lowest
- * free descriptor, so a high number on the socket means that nearly all are in use. If connections used them
- * all, libuv would drop further connections without a count or a log line.
+ * Returns whether enough file descriptors remain free to keep this connection. Some must stay free: without
+ * any, libuv would drop new connections, and we could neither count nor log that.
+ *
+ * The check uses the socket's descriptor number. The kernel always assigns the lowest free number, so a high
+ * one means that few are left.
  */
 export function isWithinDescriptorCap(socket: Socket, limit = Infinity): boolean {
   return descriptorOf(socket) < limit - Math.min(DESCRIPTORS_KEPT, Math.ceil(limit / 8));

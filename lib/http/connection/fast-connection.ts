@@ -70,19 +70,21 @@ export class FastConnection implements Requester {
   #rest: Buffer = EMPTY;
   #restChunks = 0;
   /**
-   * A buffer with room for the whole of the incomplete request, if one was allocated. It starts with `#rest`.
+   * A buffer in which an incomplete request is assembled, if one was allocated. It has room for the whole
+   * request, and starts with the bytes received so far.
    */
   #memory: Buffer | undefined;
   /**
-   * The full size of the request whose first bytes are in `#rest`. It is 0 while the head is incomplete, and
-   * undefined if no request is partly received.
+   * The total size of the request that is still arriving:
+   * - undefined if there is no such request;
+   * - 0 if its head is incomplete, so that its size is not known yet.
    */
   #wantedBytes: number | undefined;
-  /** The request whose body is still arriving, if that body is already counted in the memory budget. */
+  /** The incomplete request for whose body memory is already reserved, if any. */
   #reservedFor: DataRequest | undefined;
   /** The requests whose responses have not been sent yet, in order of arrival. */
   readonly #pending: DataRequest[] = [];
-  /** The memory reservations of large responses that the kernel has not yet accepted. */
+  /** Memory reserved for large responses. It is released once they have been passed to the kernel. */
   readonly #largeAnswers: BodyReservation[] = [];
   #isProceedPlanned = false;
   /** If set, the connection goes to node:http for this reason, once all earlier requests are answered. */
@@ -118,8 +120,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Whether the client has left. A client that has closed only its sending side also counts, as in node:http.
-   * Its requests that still wait to start are then dropped, but those that have started are answered.
+   * Whether the client has left. As in node:http, closing only the sending side counts as leaving. Requests
+   * that have already started are still answered, and the others are dropped.
    */
   get isGone(): boolean {
     return this.#isGone || this.#hasEnded;
@@ -131,10 +133,9 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Checks the connection's timeouts; the owner calls this periodically. Any activity since the previous call
-   * counts as happening at `nowMs`, so no timeout fires early.
-   * @returns true if the connection was closed or handed over to node:http. Those actions are slow, so the
-   * owner then leaves the other connections for the next event-loop turn.
+   * Checks the connection's timeouts. `FastPath` calls this periodically. Idle time is measured from these
+   * calls, so a timeout may fire late but never early.
+   * @returns true if the connection was closed or handed over to node:http.
    */
   tick(nowMs: number): boolean {
     const isPartial = this.#wantedBytes !== undefined;
@@ -147,8 +148,8 @@ export class FastConnection implements Requester {
       return false;
     }
     if (isStuck) {
-      // Hand a request that has stopped arriving over to node:http, where it can time out. node:http has a
-      // timeout for heads, and the Koa application has one for bodies.
+      // The client has stalled in the middle of a request. Hand the connection to node:http, so that the
+      // usual timeouts for heads and bodies apply.
       this.#requestHandOver('slow');
       return true;
     }
@@ -161,8 +162,8 @@ export class FastConnection implements Requester {
   close(): void {
     this.#isClosing = true;
     this.#socket.pause();
-    // If responses are still waiting to be sent, let node:http close the connection. Those responses already
-    // say keep-alive, so the client may send more requests, and node:http handles them.
+    // Let node:http close the connection if output is still waiting to be sent. That output was serialized
+    // with `Connection: keep-alive`, so the client may send more requests, which node:http then handles.
     if (this.#outlet.isBusy && !this.#isDiscardingInput) this.#requestHandOver('closing');
     else this.#proceed();
   }
@@ -202,8 +203,8 @@ export class FastConnection implements Requester {
   };
 
   /**
-   * Returns the unconsumed bytes (`#rest`) followed by `chunk`. If `#memory` has room, the chunk is appended
-   * there in place, so that each chunk of a long body is copied only once.
+   * Appends `chunk` to the input that is not consumed yet, and returns the result. Uses the request's
+   * preallocated buffer if possible, so that each chunk of a long body is copied only once.
    */
   #joined(chunk: Buffer): Buffer {
     const length = this.#rest.length + chunk.length;
@@ -319,15 +320,15 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Closes the connection. A paused socket may hold unread input, and closing it at once would reset the
-   * connection and discard responses that the client has not read. So a paused socket first closes its
-   * sending side and discards input for a while; see lingering-close.ts.
+   * Closes the connection. A paused socket may have unread input. Closing it at once would cause a TCP reset,
+   * and the client could lose its last responses. So a paused socket closes in stages (see
+   * lingering-close.ts).
    */
   #end(): void {
     if (!this.#socket.isPaused() || this.#hasEnded) return this.#socket.destroySoon();
     this.#isDiscardingInput = this.#isEnding = true;
-    // Start the timer that destroys the socket only after the last response is sent. Until then, a slow
-    // reader is subject to the `answerIdleMs` timeout instead.
+    // Send the remaining responses, wait `LINGER_MS`, and then destroy the socket. If the client never reads
+    // those responses, the `answerIdleMs` timeout disconnects it.
     this.#socket.end(() => destroyAfter(this.#socket, this.#host.pacedClock, LINGER_MS));
     this.#socket.resume();
   }
@@ -363,13 +364,13 @@ export class FastConnection implements Requester {
       return undefined;
     }
     const { calls, isFull } = this.#host;
-    // A pipelined request waits until the earlier ones are answered, because it must see their effects. The
-    // exception is an unconditional set behind other such sets, since those commit in order.
+    // A pipelined request must see the effects of earlier requests, so it waits until they are answered.
+    // Consecutive unconditional sets need not wait for each other, because they commit in order anyway.
     if (this.#isBusy() && !(this.#pending.at(-1)!.isQueued && calls.mayQueue(request))) return undefined;
     const isWhole = request.end <= bytes.length;
     this.#handOverReason = isFull() ? 'overload' : this.#reserve(request) ? undefined : 'memory';
-    // If the request may be refused whatever its body holds, do not wait here for the rest of the body. Hand
-    // the request to node:http, where it can be refused before the body arrives.
+    // The body is incomplete, and the request may be refused anyway. Hand it to node:http, which can send the
+    // refusal without waiting for the rest of the body.
     if (!isWhole && !calls.takesBody(request)) this.#handOverReason ??= 'refused';
     if (this.#handOverReason !== undefined) return undefined;
     if (!isWhole) {
@@ -380,9 +381,9 @@ export class FastConnection implements Requester {
     this.#reservedFor = undefined;
     this.#pending.push(request);
     this.#path.noteRequest();
-    // A `/get` that is not pipelined waits until the end of this event-loop turn, to be looked up together
-    // with those of other connections. Any other request starts immediately, because a write could otherwise
-    // miss a group commit that starts in this turn.
+    // Delay a `/get` that is not pipelined until the end of this event-loop turn, because looking up many
+    // keys together is faster. Start any other request now. A delayed write could miss this turn's group
+    // commit.
     if (
       request.head.route === '/get/' &&
       this.#rest.length === 0 &&
@@ -413,13 +414,14 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Receives a request's response, and sends responses in request order. A response that is ready too early
-   * is kept until its turn, although a response body is normally valid only during this call. That is safe
-   * because only pipelined writes finish early, and their response bodies are short and never overwritten.
+   * Receives a request's response. Responses are sent in request order, so this one may have to wait.
+   *
+   * A response body is normally valid only during this call, but keeping this one without a copy is safe.
+   * Only responses to pipelined writes ever have to wait, and their bodies are never overwritten.
    */
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void {
-    // Release the request body's share of the memory budget only now. The body stays in memory until the
-    // request is answered, even if the client has disconnected.
+    // Release the request body's memory reservation. This can't be done earlier, even if the client has
+    // disconnected, because the body stays in memory until the request finishes.
     this.#releaseBody(request);
     if (this.#isGone) return answer?.memory?.release();
     // There is no response if the client left while the request was waiting.

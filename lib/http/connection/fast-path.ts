@@ -1,8 +1,9 @@
 /**
  * The fast path answers data calls (`/get`, `/set` and the like) directly from the socket, without node:http
- * and Koa. It receives every connection first. For any other request it lends the connection to node:http,
- * and takes it back after the response. So the fast path never rejects a request itself: errors come from the
- * data call's handler, or from node:http and Koa.
+ * and Koa. New connections start here. For any other request, the fast path lends the connection to
+ * node:http, and takes it back after the response.
+ *
+ * The fast path has no error responses of its own. They all come from the data calls, node:http or Koa.
  */
 import type { Socket } from 'node:net';
 
@@ -27,7 +28,7 @@ export class FastPath implements ConnectionOwner {
   readonly heads: KnownHeads = new Map();
   readonly handOvers = new Map<HandOverReason, number>(HAND_OVER_REASONS.map((reason) => [reason, 0]));
   readonly #connections = new Set<FastConnection>();
-  /** For each socket lent to node:http, the function that takes it back. */
+  /** Maps each socket that node:http is handling for now to a function that returns it to the fast path. */
   readonly #lent = new WeakMap<Socket, () => boolean>();
   #isTurnPlanned = false;
   #requestCount = 0;
@@ -74,8 +75,8 @@ export class FastPath implements ConnectionOwner {
   noteRequest(): void {
     this.#requestCount += 1;
     this.#pendingCount += 1;
-    // Schedule the end-of-turn flush now, before the request starts. If the request defers slow work, that
-    // work is then queued behind the flush and does not delay the buffered responses.
+    // Schedule the sending of buffered responses before this request starts. Deferred callbacks run in order,
+    // so any slow work that the request defers will not delay those responses.
     this.#planEndOfTurn();
   }
 
@@ -85,8 +86,8 @@ export class FastPath implements ConnectionOwner {
   }
 
   /**
-   * Schedules two steps for the end of this event-loop turn: execute the collected `/get` requests, and send
-   * all buffered responses. Responses then leave together, so a client with many connections wakes only once.
+   * Schedules two steps for the end of this event-loop turn: execute the collected `/get` requests, then send
+   * all buffered responses. Sending them together lets a client with many connections handle them in one go.
    */
   #planEndOfTurn(): void {
     if (this.#isTurnPlanned) return;
@@ -116,8 +117,8 @@ export class FastPath implements ConnectionOwner {
     if (!hasEnded && rest.length > 0) socket.unshift(rest);
     this.#lent.set(socket, lend(socket, this.host.accept));
     if (hasEnded) {
-      // The socket has ended, so `unshift` can't put the unconsumed bytes back. Emit them and the `end` event
-      // directly, for node:http to see.
+      // Pass the unconsumed bytes to node:http by emitting `data` and `end` ourselves. `unshift` does not
+      // work on a socket that has already ended.
       socket.emit('data', rest);
       socket.emit('end');
     } else {
@@ -140,9 +141,8 @@ export class FastPath implements ConnectionOwner {
   }
 
   /**
-   * Checks the timeouts of the connections, a few in each event-loop turn. After closing a connection or
-   * handing one to node:http, it leaves the rest for the next turn. Both actions are slow, and many in one
-   * turn would delay other clients.
+   * Checks the connections for timeouts, a few in each event-loop turn. Closing a connection or handing it to
+   * node:http is slow. So each turn does that at most once, to avoid delaying other clients.
    */
   #tick(connections: Iterator<FastConnection>): void {
     const nowMs = this.host.clock.monotonicMs();

@@ -1,11 +1,13 @@
 /**
- * A client that has closed its sending side may still want its answer (RFC 9112, 9.6), as `nc -N` does. A
- * server can't tell such a client from one that has left. So this server normally finishes the requests of
- * that connection. For three kinds of request, the connection is closed instead:
+ * Handles a "half-close": the client has closed only its sending side. Such a client may still want its
+ * response (RFC 9112, 9.6), as `nc -N` does, but it looks the same as a client that has left.
  *
- * - A stream that may be silent for long. It would count against the request limit until sending fails.
- * - A forwarded write. A replica closes that connection only when it has given up on the write.
- * - A request that has to wait before it starts. It could be executed long after its client has given up.
+ * The server normally finishes the request. In three cases it closes the connection instead:
+ *
+ * - The response is a stream that may be silent for a long time. If the client has left, the stream would
+ *   count against the request limit until a send finally fails.
+ * - The request is a forwarded write. A replica closes the connection only when it has given up on the write.
+ * - The request has to wait before it starts. It could be executed long after its client has given up.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
@@ -21,8 +23,8 @@ type ReceivedHead = Pick<IncomingMessage, 'method' | 'url' | 'headers'>;
 const SILENT_STREAM_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/snapshot', '/peer/']);
 
 /**
- * Closes the connection when its client closes its sending side, but only for a request that must not outlive
- * its client (see the list at the top of this file).
+ * Watches for the client to close its sending side during a request. If the request must not continue without
+ * its client, the connection is then closed. The top of this file lists those requests.
  * @param res the response of the request that is about to start.
  * @param node undefined for a listener that serves no node.
  */
@@ -32,9 +34,10 @@ export function handleHalfClose(res: ServerResponse, node: DataNode | undefined)
   const onEnd = (): void => {
     if (needsClient({ method, url, headers }, node)) socket.end();
   };
-  // If the client has already closed its side, act now, unless the request is incomplete. In that case:
-  // - The fast path may still be passing its buffered input to node:http. It then emits `end` again.
-  // - Or the request is truncated. Ending the socket now would then suppress the 400 response.
+  // If the client has already closed its sending side and the request is complete, act now. An incomplete
+  // request must not be cut off here, for either of its two possible causes:
+  // - The fast path is still passing buffered input to node:http. It will emit `end` again when it is done.
+  // - The request is truncated. The client should still get its 400 response.
   if (socket.readableEnded && res.req.complete) return onEnd();
   socket.once('end', onEnd);
   res.once('close', () => socket.off('end', onEnd));

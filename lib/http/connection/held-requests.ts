@@ -1,8 +1,9 @@
 /**
- * Bounds the "held" requests: pipelined requests that wait behind an earlier request on their connection.
- * Node.js has already parsed them, and they take many times their wire size in memory. A connection is paused
- * while it has too many, or while they exceed the memory budget. If the total count exceeds its limit, the
- * connection with the most is closed.
+ * Limits "held" requests: pipelined requests that wait behind an earlier request on their connection. Node.js
+ * has already parsed them, so they take far more memory than they did on the wire.
+ *
+ * - A connection is paused if it has too many held requests, or if one does not fit in the memory budget.
+ * - If all connections together have too many, the connection with the most is closed.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
@@ -11,14 +12,11 @@ import { BodyBudget } from '../../base/body-budget.ts';
 import { announcesBody } from '../request/request-body.ts';
 
 /**
- * A connection is paused while more than this many of its pipelined requests wait. The count can go higher,
- * because the requests in a chunk that was already read are still accepted.
+ * A connection is paused while more than this many of its pipelined requests wait. This is a soft limit:
+ * requests that were already read from the socket are still accepted after the pause.
  */
 const COUNT_MAX = 256;
-/**
- * When too many pipelined requests wait in total, the connection with the most is closed. A connection with
- * no more than this many is spared.
- */
+/** A connection with at most this many waiting requests is never closed to enforce the total limit. */
 const GUARANTEED_COUNT = 16;
 /** The estimated heap size of one header name or value. */
 const HEADER_PART_BYTES = 64;
@@ -32,9 +30,9 @@ interface Held {
 export class HeldRequests {
   readonly #totalMax: number;
   /**
-   * The memory budget for waiting pipelined requests. Exceeding it only pauses a connection. These requests
-   * are not authorized yet, so they must not be able to use up the budget for request bodies. That is why
-   * they have their own.
+   * The memory budget for waiting pipelined requests. A connection that exceeds it is only paused. It is
+   * separate from the budget for request bodies, because waiting requests are not authorized yet and must not
+   * take memory from authorized ones.
    */
   readonly #memory: BodyBudget;
   /**
@@ -105,7 +103,7 @@ export class HeldRequests {
       if (count > countMax) [largest, countMax] = [socket, count];
     }
     if (largest === undefined) return;
-    // The socket's `close` event comes in a later turn, so take its requests off the total now.
+    // Subtract this connection's requests from the total now. Its `close` event would do that only later.
     this.#forget(largest);
     largest.destroy();
   }

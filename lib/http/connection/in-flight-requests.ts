@@ -21,7 +21,7 @@ export class InFlightRequests {
     return this.#bySocket.size;
   }
 
-  /** Records that a connection's last response is decided, so any further requests on it must be ignored. */
+  /** Marks a connection as about to close. Any further requests on it must be ignored. */
   giveUp(socket: Socket): void {
     this.#givenUp.add(socket);
   }

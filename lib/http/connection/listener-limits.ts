@@ -3,8 +3,8 @@ import { LIMITS } from '../../base/limits.ts';
 export const DEFAULT_LIMITS = {
   connectionsMax: LIMITS.connectionsMax,
   /**
-   * The limit on active requests, including streams. Pipelined requests that wait behind another request are
-   * counted separately, against a limit of the same size.
+   * The most requests that may be active at once, including streams. The same number also limits, separately,
+   * the pipelined requests that wait behind another request.
    */
   waitingRequestsMax: LIMITS.waitingRequestsMax,
   /** The memory budget for all pipelined requests that wait behind another request. */

@@ -58,8 +58,8 @@ export interface CloseOptions {
   /** Connections that are still open after this time are destroyed. */
   readonly graceMs: number;
   /**
-   * Called once, when the only unfinished responses are streams (such as `/watch`), so that the caller can
-   * end them cleanly. Streams that are still open afterwards are aborted through their signals.
+   * Lets the caller end streams (such as `/watch`) cleanly. Called once, after all other responses have
+   * finished. Any stream that the caller leaves open is then aborted.
    */
   readonly endStreams?: () => void;
 }
@@ -131,8 +131,9 @@ export class HttpListener {
     this.#server.on('drop', () =>
       this.#caps.refuse('total', { connectionsMax: this.#limits.connectionsMax }),
     );
-    // Listening for `checkContinue` and `checkExpectation` keeps Node.js from answering an Expect header
-    // itself. The route sends `100 Continue` when it starts to read the body.
+    // By default, Node.js answers an Expect header itself. Listening for `checkContinue` and
+    // `checkExpectation` turns that off, so that a route can delay `100 Continue` until it is ready to read
+    // the body.
     for (const event of ['request', 'checkContinue', 'checkExpectation'] as const) {
       this.#server.on(event, (req: IncomingMessage, res: ServerResponse) => this.#handle(req, res));
     }
@@ -210,8 +211,8 @@ export class HttpListener {
     // Set `Connection: close` only on the last pending response of each connection. On an earlier response,
     // it would drop the requests that are pipelined behind it.
     for (const res of this.#inFlight.queues.map((queue) => queue.at(-1)!)) {
-      // A response whose head is already sent has promised keep-alive. On such a connection, the response to
-      // the next request gets `Connection: close` instead.
+      // It is too late to add `Connection: close` if the headers are already sent. The connection's next
+      // response will get that header instead.
       if (!res.headersSent) this.#makeLast(res);
     }
 
@@ -253,8 +254,8 @@ export class HttpListener {
     });
     const { certificates } = this.#options;
     this.#server.removeAllListeners(event).on(event, (socket: Socket) => {
-      // The fast path does not check certificates for each request, so it gets only connections whose
-      // certificate allows all data calls.
+      // The fast path does not check the client certificate for each request. So give it the connection only
+      // if the certificate allows every data call, which the `client-write` scope does.
       if (certificates?.allows(socket, 'client-write') ?? true) fast.take(socket);
       else accept!.call(this.#server, socket);
     });
@@ -274,8 +275,8 @@ export class HttpListener {
   }
 
   #handle(req: IncomingMessage, res: ServerResponse): void {
-    // Ignore a request that arrives after the connection's last response is decided. That response may be the
-    // error for a head that timed out, or any response with `Connection: close`.
+    // Ignore the request if the connection will close before its turn. That happens after a response with
+    // `Connection: close`, and after a request head has timed out.
     if (this.#inFlight.isGivenUp(req.socket)) {
       // Stop parsing, but keep reading and discarding input. Unread input would cause a TCP reset, and the
       // client could lose its last responses.
@@ -301,9 +302,10 @@ export class HttpListener {
         this.#fast?.takeBack(socket);
       }
     });
-    // Make this the connection's last response during shutdown, or if the request has an Upgrade header.
-    // After such a request, Node.js drops the rest of the received chunk, and could resume parsing in the
-    // middle of the next request.
+    // Close the connection after this response in two cases:
+    // - The server is shutting down.
+    // - The request has an Upgrade header. Node.js then drops the rest of the received chunk, so it could
+    //   resume parsing in the middle of the next request.
     if (this.#closing || req.headers.upgrade !== undefined) this.#makeLast(res);
     if (before !== undefined) return this.#handleAfter(before, req, res);
     if (!isFull) return this.#begin(req, res);
@@ -338,14 +340,15 @@ export class HttpListener {
       endWait();
       if (!req.socket.destroyed) this.#begin(req, res);
     };
-    // If the request has no body, start it in a later event-loop turn. Such requests can finish immediately,
-    // so a thousand pipelined ones would otherwise run in one turn and delay other clients.
+    // Defer a request without a body to a later event-loop turn. It may finish immediately and so start the
+    // next one. Without deferring, a thousand pipelined requests could run in one turn and delay other
+    // clients.
     before.once('close', () => (announcesBody(req) ? proceed() : this.#options.clock.defer(proceed)));
   }
 
   /**
-   * Destroys a connection that sent CONNECT. Node.js detaches such a connection from the server and no longer
-   * closes its earlier responses, so this method closes them.
+   * Refuses a CONNECT request by destroying its connection. After a CONNECT, Node.js no longer emits `close`
+   * on the connection's unfinished responses, so this method emits it.
    */
   #refuseTunnel(socket: Socket): void {
     socket.destroy();
@@ -356,8 +359,8 @@ export class HttpListener {
   }
 
   /**
-   * Returns whether every request still in progress is a stream that carries no client writes. Requests that
-   * are pipelined behind a stream are ignored.
+   * Returns whether only read-only streams are still in progress. Requests that are pipelined behind such a
+   * stream do not count.
    */
   #hasOnlyStreams(): boolean {
     // Any connection that is still on the fast path has a request to answer, because shutdown has already

@@ -43,24 +43,28 @@ const KEPT_VIEW_BYTES_MAX = 4 * KIB;
 type OnRead = (length: number) => boolean;
 
 /**
- * One read buffer that many sockets share. By default Node.js allocates, trims and wraps a 64 KiB buffer for
- * every chunk, which is an eighth of the cost of a short request. The `onread` option of net.Socket avoids
- * that, but a server cannot set it for accepted sockets. So this class sets the option's private fields
- * directly, and finds their symbols by inspecting a socket that was created with the option.
+ * One read buffer that many sockets share. By default, Node.js allocates a new 64 KiB buffer for every read.
+ * That accounts for an eighth of the cost of a short request.
+ *
+ * The `onread` option of net.Socket lets a socket reuse a buffer, but a server cannot pass options to the
+ * sockets that it accepts. So this class sets the private fields behind that option directly.
  */
 export class InputBuffer {
   readonly #bytes = Buffer.allocUnsafeSlow(SIZE_BYTES);
   /**
-   * Cached views of the buffer, indexed by length. Input always starts at byte 0, and request lengths often
-   * repeat.
+   * `#views[n]` caches a subarray of the first n bytes of the buffer. Requests often have the same length, so
+   * this saves creating a subarray for each one.
    */
   readonly #views: Buffer[] = [];
 
   /**
-   * Directs the socket's input to `onBytes` instead of its stream. The bytes are valid only during that call.
-   * The caller must still listen for `data`. Bytes put back with `socket.unshift` arrive that way, and so
-   * does all input if the socket can't use the shared buffer.
-   * @returns a function that directs input to the stream again.
+   * Sends the socket's input to `onBytes` instead of its stream. The bytes are valid only during the
+   * callback.
+   *
+   * The caller must still listen for `data` events, which deliver:
+   * - any bytes that were put back with `socket.unshift`;
+   * - all input, if the socket can't use the shared buffer.
+   * @returns a function that sends the input to the stream again.
    */
   open(socket: Socket, onBytes: (bytes: Buffer) => void): () => void {
     const internals = internalsOf(socket);
@@ -87,8 +91,8 @@ export class InputBuffer {
 const NAMES = namesOfOnRead();
 
 /**
- * Finds the private symbols under which a socket stores its `onread` option. Returns undefined if this
- * version of Node.js has no such symbols.
+ * Finds the private symbols that Node.js uses as property keys for a socket's `onread` option. Returns
+ * undefined if this version of Node.js has no such symbols.
  */
 function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } | undefined {
   const option = { buffer: Buffer.alloc(1), callback: () => true };
@@ -126,8 +130,8 @@ export class SocketOutlet implements Outlet {
   }
 
   /**
-   * Whether output is waiting for the client to read. TLS never completes a write synchronously, so an open
-   * TLS socket counts as busy only above its high-water mark.
+   * Whether output is backed up because the client is not reading it. An open TLS socket buffers every write
+   * briefly, even for a fast client. So it counts as busy only when its buffer is above the high-water mark.
    */
   get isBusy(): boolean {
     return this.#isEncrypted && !this.#socket.writableEnded
@@ -143,8 +147,8 @@ export class SocketOutlet implements Outlet {
     const taken = isIdle && this.#descriptor >= 0 ? this.#writeAtOnce(bytes, start, end) : 0;
     if (start + taken === end) return;
     const rest = bytes.subarray(start + taken, end);
-    // Give the stream a copy, because the caller reuses `bytes`. Only an idle TLS stream needs no copy, since
-    // it encrypts the bytes before `write` returns.
+    // The caller reuses `bytes`, so the stream normally needs a copy. A TLS stream with nothing queued does
+    // not, because it encrypts the bytes before `write` returns.
     socket.write(isIdle && this.#isEncrypted ? rest : Buffer.from(rest), this.#onWritten);
   }
 
@@ -180,11 +184,11 @@ export function lend(socket: Socket, accept: (socket: Socket) => void): () => bo
   return () => {
     const { parser, _httpMessage: answer } = internalsOf(socket);
     if (parser?.finish === undefined || answer != null || !socket.readable || !socket.writable) return false;
-    // Leave the connection with node:http if another request has begun. In that case `finish` returns an
-    // error, and the parser stays usable.
+    // `finish` returns an error if the parser is in the middle of another request. The parser still works
+    // after that error, so leave the connection with node:http.
     if (parser.finish() !== undefined) return false;
     for (const [event, listener] of added) socket.off(event, listener);
-    // Calling the server's `close` listeners makes it treat the connection as ended and free its parser.
+    // Pretend to node:http that the socket has closed, so that node:http frees the socket's parser.
     for (const [event, listener] of added) if (event === 'close') listener.call(socket);
     socket.setTimeout(0);
     return true;

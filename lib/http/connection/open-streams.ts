@@ -4,9 +4,11 @@ import { ShiplogError } from '../../base/errors.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 
 /**
- * Tracks streaming responses, which do not end by themselves. At shutdown the listener finishes all other
- * requests before it ends these. Each stream gets a signal that aborts at shutdown or when its client leaves.
- * If the stream has not sent anything by then, its request fails with the abort reason as the error.
+ * Tracks streaming responses, which do not end by themselves. At shutdown, the listener ends them after it
+ * has finished all other requests.
+ *
+ * Each stream gets a signal that aborts at shutdown or when the client leaves. A stream that is aborted
+ * before it has sent anything fails with the signal's reason.
  */
 export class OpenStreams {
   /**
@@ -15,8 +17,8 @@ export class OpenStreams {
    */
   onOpened: () => void = () => {};
   /**
-   * The open streams. At shutdown, those that carry clients' writes (`hasWrites`) are ended first, while the
-   * node still accepts writes.
+   * The open streams. `hasWrites` marks a stream over which a client sends writes. Shutdown ends those
+   * streams first, while the node can still execute their writes.
    */
   readonly #open = new Map<
     ServerResponse,
@@ -61,9 +63,7 @@ export class OpenStreams {
     return controller.signal;
   }
 
-  /**
-   * Destroys the streams that are no longer authorized, and applies the same check to streams opened later.
-   */
+  /** Destroys every stream whose request fails `isAllowed`. Streams that open later must pass it too. */
   cutUnless(isAllowed: (request: IncomingMessage) => boolean): void {
     this.#isAllowed = isAllowed;
     for (const res of this.responses()) if (!isAllowed(res.req)) res.destroy();

@@ -26,8 +26,8 @@ export class UnreadableRequests {
   readonly #options: UnreadableRequestsOptions;
   readonly #refused = new WeakSet<Socket>();
   /**
-   * The timers that give a client more time for its request head. A client gets one if its head timed out
-   * while this server had paused reading from the socket.
+   * Timers for extended deadlines. If a request head times out while this server has paused the socket, the
+   * client gets more time to send it.
    */
   readonly #lateHeads = new WeakMap<Socket, Timer>();
 
@@ -35,9 +35,7 @@ export class UnreadableRequests {
     this.#options = options;
   }
 
-  /**
-   * Call this when a request head is complete. It cancels the timer, if any, that gave that head extra time.
-   */
+  /** Call this when a request head has fully arrived. It cancels the head's extended deadline, if any. */
   noteHead(socket: Socket): void {
     this.#lateHeads.get(socket)?.cancel();
   }
@@ -51,20 +49,20 @@ export class UnreadableRequests {
     }
     this.#refused.add(socket);
     const { inFlight, pacedClock } = this.#options;
-    // Ignore the parse error if the connection's last response is already decided and all its requests are
-    // complete. The invalid bytes then come after the last request that will be answered.
+    // Ignore the parse error if the connection is about to close anyway, and all its accepted requests have
+    // fully arrived. The invalid bytes belong to none of those requests.
     if (inFlight.isGivenUp(socket) && inFlight.over(socket).every((res) => res.req.complete)) return;
     inFlight.giveUp(socket);
-    // Answer each timed-out head in its own event-loop turn. Node.js reports all of them together once a
-    // second, and answering them at once would delay other clients.
+    // Node.js reports timeouts in a batch, once a second. Answer each one in its own event-loop turn, so that
+    // a large batch does not delay other clients.
     if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') pacedClock.inTurn(() => this.#answer(error, socket));
     else this.#answer(error, socket);
   }
 
   /**
-   * Gives a client a new head timeout, starting when its socket resumes. The first timeout was not the
-   * client's fault, since this server had paused the socket. Node.js reports a timeout only once, so this
-   * method sets its own timer.
+   * Gives a client more time for a request head that timed out while this server had paused the socket. The
+   * new timeout starts when the socket resumes. It needs its own timer, because Node.js reports a timeout
+   * only once.
    */
   #extendDeadline(error: NodeJS.ErrnoException, socket: Socket): void {
     const { pacedClock, limits } = this.#options;

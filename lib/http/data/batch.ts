@@ -37,7 +37,7 @@ export function batch(request: DataRequest, calls: CallContext): void {
 }
 
 /**
- * Validates everything but the body. Reading the getters of `head` is enough: they throw on invalid input.
+ * Validates everything but the body. The getters of `head` are read only because they throw on invalid input.
  * @throws ShiplogError
  */
 export function admitBatch({ head }: DataRequest): void {
@@ -85,8 +85,8 @@ function answerTo(
 
 const WRITTEN = Buffer.from('{"outcome":"written","position":');
 /**
- * The most bytes that one operation's result takes as JSON, not counting its position and counter value. The
- * JSON around the list of results also fits in this many bytes. Used to size the response buffer.
+ * The maximum JSON size of one operation's result, not counting its position and counter value. The same
+ * amount is also enough for the JSON that encloses the list of results.
  */
 const FIXED_BYTES_MAX = 52;
 
@@ -96,8 +96,8 @@ function documentOf({
   ack,
   results,
 }: Extract<BatchResult, { readonly outcome: 'written' }>): ByteRange {
-  // Leave room for a position in each result. The batch's own position is that of its last operation, so no
-  // result's position is longer as text.
+  // Each result may include a log position. Allow it the length of the batch's position, which is the highest
+  // in the batch and so the longest as text.
   const bytesEach = FIXED_BYTES_MAX + (position === null ? 0 : formatPosition(position).length);
   const json = new ByteWriter(
     Buffer.allocUnsafe(

@@ -85,7 +85,7 @@ export interface DataCallsOptions {
   readonly logger: Logger;
   readonly requestBodies: BodyBudget;
   readonly metrics?: Pick<Metrics, 'callSeconds'>;
-  /** Bounds the memory of unsent responses of 64 KiB or more. The default is a new budget of 256 MiB. */
+  /** The memory budget for large responses (64 KiB or more) that are not sent yet. Default: 256 MiB. */
   readonly largeAnswers?: BodyBudget;
 }
 
@@ -97,9 +97,7 @@ export class DataCalls implements CallContext {
   readonly #seconds: ReadonlyMap<DataCall, BulkHistogram | undefined>;
   readonly #writeBodies: BodyBudget;
   readonly #readBodies = new BodyBudget(LIMITS.readRequestBodiesBytesMax);
-  /**
-   * While `executeAll` runs, the number of its requests that are answered so far. Undefined at other times.
-   */
+  /** Counts the requests answered during the current call of `executeAll`. Undefined outside such a call. */
   #answeredTogether: number | undefined;
 
   constructor(options: DataCallsOptions) {
@@ -130,8 +128,9 @@ export class DataCalls implements CallContext {
   }
 
   /**
-   * Returns whether it is worth waiting for the request's body. Returns false if the request may be refused
-   * anyway: its head is invalid, or it is a write that this node can't execute itself right now.
+   * Returns whether it is worth waiting for the request's body. It is not in two cases:
+   * - The head is invalid.
+   * - The request is a write that this node can't execute itself right now.
    */
   takesBody(request: DataRequest): boolean {
     try {
@@ -162,8 +161,8 @@ export class DataCalls implements CallContext {
   }
 
   /**
-   * Executes several requests for the same route. Those that are answered during this call are not timed one
-   * by one. For each of them, the latency metric records the duration of the whole call.
+   * Executes several requests for the same route. The latency metric times them as a group: each request that
+   * is answered before this method returns is recorded with the method's total duration.
    */
   executeAll(requests: readonly DataRequest[]): void {
     const beganMs = this.clock.monotonicMs();

@@ -44,8 +44,8 @@ export interface DataCall {
    */
   readonly admit?: (request: DataRequest) => unknown;
   /**
-   * Handles the request. A read returns its response; a write calls `respond`, which is cheaper than a
-   * promise.
+   * Handles the request. A read returns its response. A write returns nothing and calls `calls.respond` when
+   * it is done, which avoids the cost of a promise.
    */
   readonly answer: (request: DataRequest, calls: CallContext) => DataAnswer | Promise<DataAnswer> | void;
   /** Lists the query parameters that this call takes in addition to the common ones. */
@@ -66,7 +66,7 @@ export interface CallContext {
   readonly clock: PacedClock;
   /** Bounds the memory of large responses that clients have not read yet. */
   readonly largeAnswers: BodyBudget;
-  /** Sends the response, with the `Shiplog-Step` header if that applies. */
+  /** Sends the response. Adds the warning header `Shiplog-Step` if needed (see step-stamp.ts). */
   respond(request: DataRequest, answer: DataAnswer): void;
   /** Responds with the problem document for an error. */
   fail(request: DataRequest, error: unknown): void;
@@ -81,8 +81,8 @@ export interface WaitingRequest extends StampedRequest {
 }
 
 /**
- * A data request that has passed the access checks. It was read directly from a socket, came through Koa, or
- * was forwarded by a replica.
+ * A data request that has passed the access checks. It has one of three sources: the fast path, Koa, or a
+ * replica that forwarded it.
  */
 export class DataRequest implements WaitingRequest {
   readonly call: DataCall;
@@ -101,8 +101,8 @@ export class DataRequest implements WaitingRequest {
    */
   idempotencyKey: string | undefined;
   /**
-   * If true, later unconditional sets on the same connection may start before this request is answered. They
-   * commit after it.
+   * True if this write has a fixed place in the commit order. Later unconditional sets on the same connection
+   * may then start without waiting for its response.
    */
   isQueued = false;
   isVerified = false;

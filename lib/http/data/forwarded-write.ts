@@ -36,15 +36,14 @@ export function forwardedWriteOf(
 }
 
 /**
- * Converts the primary's response for the client, without hop-by-hop headers.
- * @param visible is the position to report if the primary's response names none.
+ * Converts the primary's response into a response for the client. Hop-by-hop headers are removed.
+ * @param visible the log position to report if the primary's response has no `Shiplog-Position` header.
  */
 export function relayedAnswer({ status, headers, body }: ForwardedResponse, visible: Position): DataAnswer {
   const position = parsePosition(headers['shiplog-position'] ?? '');
   const ack = headers['shiplog-ack'] ?? '';
-  // Answer a plain OK from a cached template, since most responses are of that kind. There is one template
-  // for each ack level. The pattern limits the level to four digits, so that a peer can't grow the cache
-  // without bound.
+  // Most responses are a plain OK, so build those from a cached template. The cache has one template per ack
+  // level. Accept only levels of up to four digits, so that a peer can't grow the cache without bound.
   if (
     status === 200 &&
     position !== undefined &&

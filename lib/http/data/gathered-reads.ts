@@ -1,6 +1,7 @@
 /**
- * Collects `GET /get/KEY` requests until the end of the event-loop turn, or until there are `READS_MAX` of
- * them. The row cache finds many rows faster together than one by one (`RowCache.prefetch`).
+ * Collects `GET /get/KEY` requests, because the row cache looks up keys faster in a batch
+ * (`RowCache.prefetch`). The batch runs at the end of the event-loop turn, or as soon as it has `READS_MAX`
+ * requests.
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { DataCalls } from './data-calls.ts';

@@ -35,10 +35,9 @@ export function get(request: DataRequest, calls: CallContext): Answering {
 }
 
 /**
- * Reads the key once `waiting` resolves. It does not use the row cache's bytes directly, because they may be
- * overwritten before an asynchronous response is sent.
- * @param hasTurn is true if the request has already waited in `untilTurn`, which gives each large response
- * its own event-loop turn.
+ * Reads the key once `waiting` resolves. The value is read as a string, because the row cache's bytes could
+ * be overwritten before the response is sent.
+ * @param hasTurn whether the request already has its own event-loop turn for a large response (`untilTurn`).
  */
 async function readAfter(
   waiting: Promise<void>,
@@ -52,8 +51,8 @@ async function readAfter(
 }
 
 /**
- * Responds once the row is visible on every node that is "in step", that is, every node that promises
- * up-to-date reads. Otherwise a later read on one of those nodes could return an older value.
+ * Delays the response until the row is visible on every node that promises up-to-date reads. Without this
+ * wait, a client could read the new value here and then an older value on one of those nodes.
  */
 function whenEverywhere(
   row: Row | undefined,
@@ -61,9 +60,9 @@ function whenEverywhere(
   calls: CallContext,
   hasTurn: boolean,
 ): Answering {
-  // Take the position for the response now, so that it matches the row. The key may change while
-  // `untilEverywhere` waits. A position taken afterwards would be past that change, so a client that starts a
-  // watch from it would miss the change.
+  // Take the response's log position before waiting, so that it matches the row. The key may change during
+  // the wait. If the response paired the old row with a newer position, a client that starts a watch from
+  // that position would miss the change.
   const visible = calls.node.reads.visiblePosition();
   const waiting = untilEverywhere(request, calls.node, row?.position.lsn, request.key);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);

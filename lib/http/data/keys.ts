@@ -78,8 +78,8 @@ function documentOf({ entries }: KeyList, { delimiter }: KeyListRequest, next: s
 }
 
 function nextTarget(asked: Query, after: string): string {
-  // Leave `min` and `wait` out of the link to the next page, because this node has already reached the
-  // position that `min` asks for. `after` gets a new value.
+  // The link to the next page repeats the query with a new `after`. It drops `min` and `wait`, which make a
+  // request wait for a log position. This node has already reached that position.
   const kept = [...asked].filter(([name]) => name !== 'after' && name !== 'min' && name !== 'wait');
   return `/keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKeepingSlashes(value)}`).join('&')}`;
 }

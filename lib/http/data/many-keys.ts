@@ -5,9 +5,8 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 
 /**
- * The JSON parser accepts this many entries for each item that the list may have. The number is generous on
- * purpose. A list that is somewhat too long then still parses, and gets the more helpful error
- * `batch-too-large`.
+ * Limits the size of the JSON: the parser accepts this many JSON entries per allowed list item. The limit is
+ * generous, so that a slightly too long list still parses and gets the clearer error `batch-too-large`.
  */
 export const ENTRIES_PER_ITEM = 16;
 
@@ -50,8 +49,8 @@ export function listOf(
 }
 
 /**
- * Validates each item of a list. The first pass omits the item's path for error messages (such as `keys[3]`),
- * because building it costs more than the check. After a failure, a second pass adds the paths.
+ * Validates each item of a list. Error messages need the item's path (such as `keys[3]`), but building paths
+ * is slow. So the list is checked without paths, and checked again with them only if an item is invalid.
  * @throws the error of `check`.
  */
 export function checkEach<Item>(

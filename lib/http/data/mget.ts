@@ -22,9 +22,9 @@ export async function mget(request: DataRequest, calls: CallContext): Promise<Da
 }
 
 /**
- * Reads the values and the log position in one turn of the event loop, so that they belong to the same state.
- * @param hasTurn is true if the request has already waited in `untilTurn`, which gives each large response
- * its own event-loop turn.
+ * Reads the keys and builds the response. The values and the log position are read in the same event-loop
+ * turn, so no write can come between them.
+ * @param hasTurn whether the request already has its own event-loop turn for a large response (`untilTurn`).
  */
 function answerWith(
   keys: readonly string[],

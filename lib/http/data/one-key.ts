@@ -18,8 +18,8 @@ import type { DataRequest } from './data-request.ts';
 import type { ParsedWrite, WriteCall } from './write-call.ts';
 
 /**
- * Validates everything but the body. The getters of the head throw on invalid input, so their order here
- * decides which error the client gets.
+ * Validates everything but the body. It does so by reading getters that throw on invalid input. If a request
+ * has several faults, the order of those reads decides which one is reported.
  * @throws ShiplogError
  */
 export function admitWrite(request: DataRequest): void {
@@ -53,9 +53,8 @@ export function refuseBody({ headers }: RequestHead, hint: string): void {
 }
 
 /**
- * For a call that takes no body, returns a size limit of zero if the request is chunked, and undefined
- * otherwise. A chunked request can't be refused from its headers alone, because its body may turn out to be
- * empty.
+ * Returns a body size limit of zero for a chunked request, and undefined for any other request. Use it for
+ * calls that take no body. A chunked body has to be read to find out whether it is empty.
  * @param hint tells the client where to put the content instead.
  */
 export function emptyBodyBounds({ headers }: RequestHead, hint: string): BodyBounds | undefined {
@@ -94,8 +93,8 @@ function answerTo(result: WriteResult, operation: RequestedOperation, call: Writ
         ? writtenAnswer(result, isPut, visible)
         : countedAnswer(result, result.count, call.request.head.format, visible);
     case 'precondition-failed':
-      // Deleting a missing key gives 404 and not 412, because a condition applies only if the request would
-      // succeed without it (RFC 9110, 13.2.1).
+      // The condition failed, which gives 412. The exception is a delete of a missing key. That would give
+      // 404 without the condition, so it gives 404 with it too (RFC 9110, 13.2.1).
       if (result.current !== null || isPut) return preconditionFailed(result.current, 'text', visible);
       return problemAnswer(noSuchKey(operation.key), visible);
     case 'absent':

@@ -23,11 +23,13 @@ export function isFresh(node: ReadingNode, { min, isSure }: Freshness): boolean 
 }
 
 /**
- * Resolves once reads on this node see the request's `min` position and, for `read=step`, all acknowledged
- * writes. If the client disconnects meanwhile, the request is dropped. Otherwise the client could check that
- * its write did not happen, and the write could still happen minutes later.
- * @throws ClientGoneError; ShiplogError from `Reads.waitFor`, `StepReadsApi.untilSure` and
- * `RequestHead.checkAccess`.
+ * Waits until this node can serve the request. Reads here must see the request's `min` position and, for
+ * `read=step`, all acknowledged writes.
+ *
+ * The request is dropped if the client disconnects during the wait. If it were kept, a write could take
+ * effect minutes after the client had given up on it.
+ * @throws ClientGoneError if the client disconnects.
+ * @throws ShiplogError from `Reads.waitFor`, `StepReadsApi.untilSure` or `RequestHead.checkAccess`.
  */
 export async function untilShown(
   request: WaitingRequest,
@@ -35,8 +37,8 @@ export async function untilShown(
   freshness: Freshness,
 ): Promise<void> {
   if (!isFresh(node, freshness)) await waitUntilFresh(request, node, freshness);
-  // Record now whether this node may lack acknowledged writes. If so, the read may be stale, and its response
-  // must warn of that even if the node catches up before the response is sent.
+  // The read is about to happen. If this node may be missing acknowledged writes, record that now. The
+  // response must warn of stale data even if the node catches up before the response is sent.
   if (request.isRead) noteDoubt(request, node.step);
 }
 
@@ -59,10 +61,10 @@ async function waitUntilFresh(
 }
 
 /**
- * Waits until what was read is visible on every node that is "in step", that is, every node that promises
- * up-to-date reads. Returns undefined if no wait is needed.
- * @param lsn is the LSN of the row, or undefined if the key is missing.
- * @throws ShiplogError `not-in-step` if the request has `read=step` and this node has fallen out of step.
+ * Waits until the row that was just read is visible on every node that promises up-to-date reads ("in step").
+ * Returns undefined if no wait is needed.
+ * @param lsn the LSN of the row, or undefined if the key is missing.
+ * @throws ShiplogError `not-in-step` for a `read=step` request, if this node is no longer in step.
  */
 export function untilEverywhere(
   request: WaitingRequest,

@@ -1,7 +1,6 @@
 /**
- * Takes one HTTP write from its request to its response. It parses the request, and then executes the write
- * on this node, forwards it to the primary, or redirects the client there. Most writes get that far in one
- * turn of the event loop, without a promise.
+ * Handles one HTTP write. It parses the request, and then executes the write on this node, forwards it to the
+ * primary, or redirects the client there. For most writes, all this starts synchronously, without a promise.
  */
 import { assert } from '../../base/errors.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
@@ -28,9 +27,10 @@ import { checkForwarded, redirectTo, routeAtOnce, routeOfWrite } from './write-r
 export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => ParsedWrite;
 
 /**
- * A parsed write: either an unconditional set as bytes, or a function that builds the write. Building
- * includes hashing the request if it has an idempotency key. Only the node that executes the write calls the
- * function, so a replica that forwards the write saves that work.
+ * A parsed write, in one of two forms:
+ * - An unconditional set, as bytes.
+ * - A function that builds the write. Building may involve hashing the request, so it is put off until the
+ *   write is executed. A replica that only forwards the write never calls the function.
  */
 export type ParsedWrite = PlainSet | (() => WriteRequest);
 
@@ -63,8 +63,8 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     checkForwarded(head, route, this.#calls.node);
     const body = bounds && (request.body(bounds) as ByteRange);
     this.#parsed = parse(this, body);
-    // Let later writes of the connection start early only if this node executes the write itself. Forwarded
-    // writes go one at a time, because they could be reordered if the connection to the primary broke.
+    // Allow the connection's next write to overlap with this one only if this node executes the writes.
+    // Overlapping forwarded writes could be reordered if the connection to the primary broke.
     request.isQueued = route.kind === 'local' && call.mayQueue?.(head) === true;
     this.#dispatch(route, body);
   }

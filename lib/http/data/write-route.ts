@@ -16,9 +16,9 @@ import { CLUSTER_HEADER, FORWARDED_HEADER } from './forwarded-write.ts';
 type RoutingNode = Pick<NodeApi, 'clusterId' | 'reads' | 'routing'>;
 
 /**
- * Returns where a write goes (execute here, forward or redirect), if that is known without waiting. Returns
- * undefined if the caller has to wait or the write is refused; `routeOfWrite` then gives the route or the
- * error.
+ * Returns where a write goes (execute here, forward or redirect), without waiting. Returns undefined if the
+ * route is not known yet, or if the write must be refused. Call `routeOfWrite` to get the route or the error
+ * in those cases.
  */
 export function routeAtOnce(node: RoutingNode): WriteRoute | undefined {
   try {
@@ -42,9 +42,11 @@ export async function routeOfWrite(
 ): Promise<WriteRoute> {
   const known = routeAtOnce(node);
   const route = known ?? (await node.routing.writeRoute());
-  // Drop the write if its sender seems to have disconnected. The exception is a write that came directly from
-  // a client and that this node can execute at once: that client may have closed only its sending side. A
-  // forwarded write is always dropped, because the replica has given up and has told its client so.
+  // If the sender seems to have disconnected, what happens depends on the write:
+  // - A forwarded write is dropped, because the replica has given up and has told its client so.
+  // - A client's own write goes ahead if this node can execute it without waiting. The client may have closed
+  //   only its sending side, and may still want the response.
+  // - Any other write is dropped.
   if (requester.isGone && (known?.kind !== 'local' || head.headers[FORWARDED_HEADER] !== undefined)) {
     throw new ClientGoneError();
   }

@@ -46,7 +46,7 @@ export function answers(options: RouteOptions): HttpMiddleware {
 }
 
 function showProblem(ctx: HttpContext, error: unknown, node: NodeApi): void {
-  // The target is undefined if the request was refused before it was understood.
+  // The target is undefined if the request was refused before its URL was parsed.
   const target = ctx.state.target as RequestTarget | undefined;
   const plain = problemOf(error);
   const problem =

@@ -1,10 +1,11 @@
 /**
- * Formats ETags and evaluates conditional requests. A key's ETag is the position of its last write. The JSON
- * representation has the same ETag with a suffix. Clients may send back either, since both name the same
- * write. An ETag in any other format never matches.
+ * Formats ETags and evaluates conditional requests.
  *
- * A compressing proxy marks ETags as weak or appends the name of the compression. Such ETags still identify
- * the write, so they match in `If-Match` too.
+ * A key's ETag is the log position of its last write, plus a suffix if the value is sent as JSON. `If-Match`
+ * accepts the ETag with or without that suffix, since both name the same write.
+ *
+ * A proxy that compresses a response may mark the ETag as weak, or append a name such as `-gzip`. `If-Match`
+ * accepts those forms too. An ETag in any other format never matches.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -36,8 +37,8 @@ export function writeConditionOf(headers: IncomingHttpHeaders): WriteCondition {
 export type ReadVerdict = 'send' | 'not-modified' | 'precondition-failed';
 
 /**
- * Evaluates the conditions of a read of an existing key. `If-None-Match` validates a cached copy, so it
- * matches only the ETag of the requested format.
+ * Evaluates `If-Match` and `If-None-Match` for a read of an existing key. For `If-None-Match`, the format
+ * must match too: a client that has cached the value as text does not have it as JSON.
  * @throws ShiplogError `bad-request` if a header is not a list of ETags.
  */
 export function evaluateRead(

@@ -50,8 +50,8 @@ export function textInForm(body: Buffer): Buffer {
 const FIELD = 'value=';
 const LINE_ENDS: readonly (number | undefined)[] = [0x0a, 0x0d];
 /**
- * Matches a character that every form encoder would escape. A field that contains one was typed by hand, so
- * it is stored without decoding.
+ * Matches a character that never appears in a URL-encoded field, such as a space or a colon. A field with
+ * such a character must have been typed by hand, so it is stored without decoding.
  */
 const NOT_OF_ENCODERS = /[^\w.~*!'()%+-]/;
 

@@ -1,12 +1,14 @@
 /**
- * Handles `Idempotency-Key`, which lets a client retry a write without executing it twice. A fingerprint of
- * the request detects a different request under the same key. The fingerprint covers everything that
- * determines what is written. It leaves out the ack level, which may change between attempts.
+ * Handles `Idempotency-Key`, which lets a client retry a write without executing it twice. Two hashes are
+ * computed for each request:
  *
- * A key may be sent bare (abc) or quoted ("abc", an RFC 8941 String). Both spellings are the same key. The
- * log stores the request id, which is a hash of the key exactly as it was sent, because releases up to 0.10.2
- * expect that. To recognize a retry in the other spelling, a request also carries the hash of that spelling
- * as an alias.
+ * - The request id is a hash of the idempotency key. The log stores it, so that a retry is recognized.
+ * - The fingerprint is a hash of everything that determines what is written. It detects a different request
+ *   that reuses the key. It leaves out the ack level, which a retry may change.
+ *
+ * A key may be sent bare (abc) or quoted ("abc", an RFC 8941 String), and both mean the same key. But the id
+ * is hashed from the key exactly as sent, because releases up to 0.10.2 expect that. So each request also
+ * carries an alias, which is the id of the other spelling.
  */
 import { createHash, hash } from 'node:crypto';
 import { ShiplogError } from '../../base/errors.ts';
@@ -63,8 +65,8 @@ export function idempotentRequestOf(
 function otherSpellingOf(key: string): string | undefined {
   if (!QUOTED_KEY.test(key)) return JSON.stringify(key);
   const bare = JSON.parse(key) as string;
-  // The text inside the quotes may itself look like a quoted key. It then has no bare form: sent bare, it
-  // would lose those inner quotes and name a different key.
+  // A key that is quoted twice, such as "\"abc\"", has no bare form. Removing the outer quotes gives "abc",
+  // which is the quoted spelling of a different key.
   return QUOTED_KEY.test(bare) ? undefined : bare;
 }
 

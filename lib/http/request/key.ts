@@ -55,12 +55,12 @@ export function encodeKeepingSlashes(text: string): string {
 }
 
 /**
- * Protects the `.` and `..` segments of a percent-encoded key. Clients remove such segments from a path (RFC
- * 3986, 5.2.4), and would then ask for another key. Escaping the dots does not stop browsers from doing so.
- * This function therefore escapes the slashes, which makes the key a single segment.
+ * Keeps clients from removing `.` and `..` segments from a percent-encoded key. Clients normalize paths (RFC
+ * 3986, 5.2.4), so a request for the key `a/../b` would ask for `b`.
  *
- * The keys `.` and `..` have no slash, so their dots are escaped. A browser still removes them, but the
- * resulting path names no key, so it can't reach a wrong one.
+ * - If the key has slashes, they are escaped: `a%2F..%2Fb`. Escaping the dots would not stop a browser.
+ * - If the key is just `.` or `..`, its dots are escaped. A browser still removes that segment, but the path
+ *   then has no key at all, so the request can't reach a wrong key.
  */
 export function escapeDotSegments(encodedKey: string): string {
   if (!DOT_SEGMENT.test(encodedKey)) return encodedKey;

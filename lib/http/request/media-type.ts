@@ -18,9 +18,10 @@ export function parseMediaType(header: string): {
 export type ValueFormat = 'text' | 'json';
 
 /**
- * Chooses a value's response format. JSON is used only if the client prefers it. Otherwise the format is
- * text, even if the client accepts neither, because a plain value is more useful than a 406. With equal
- * weights, the more specific range wins, then the one named first.
+ * Chooses text or JSON for a value, from the Accept header. The format with the higher `q` weight wins. Ties
+ * go to the more specific entry, then to the one listed first, then to text.
+ *
+ * If the client accepts neither format, it gets text, which is more useful than a 406.
  */
 export function negotiateFormat(accept = '*/*'): ValueFormat {
   if (accept === '*/*') return 'text';
@@ -37,8 +38,9 @@ export function negotiateFormat(accept = '*/*'): ValueFormat {
 }
 
 /**
- * Finds the most specific range that matches a type; only that range's weight counts (RFC 9110, 12.5.1).
- * @param names the ranges that match the type, the most specific first.
+ * Finds the entry of an Accept header that applies to a media type. If several match, the most specific one
+ * applies (RFC 9110, 12.5.1).
+ * @param names the patterns that match the type, most specific first, such as `text/plain`, then `text/*`.
  */
 function bestMatch(
   ranges: readonly (readonly string[])[],

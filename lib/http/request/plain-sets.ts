@@ -41,8 +41,8 @@ export function plainSetsIn(body: ByteRange): EncodedPuts | undefined {
 class Scanner {
   readonly #body: ByteRange;
   /**
-   * Receives the puts in the log's format. A buffer of the body's size is enough, because an encoded put is
-   * shorter than its JSON.
+   * The output buffer, which holds the puts encoded in the log's format. It needs to be only as large as the
+   * request body, because an encoded put is shorter than its JSON.
    */
   readonly #payload: Buffer;
   #index: number;

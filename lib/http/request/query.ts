@@ -48,8 +48,8 @@ export class Query extends Map<string, string> {
   }
 
   /**
-   * Returns those of the named parameters that are present, and checks each against the length limit for
-   * keys.
+   * Returns the values of the parameters in `names`, and skips absent ones.
+   * @throws ShiplogError `bad-key` if a value is longer than a key may be.
    */
   keyTexts<Name extends string>(names: readonly Name[]): Partial<Record<Name, string>> {
     const present = names.filter((name) => this.has(name));

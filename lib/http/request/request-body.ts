@@ -1,6 +1,6 @@
 /**
- * Reads a whole request body into reserved memory. The bytes are copied into one growing buffer, because
- * sixteen million one-byte chunks would take gigabytes as separate objects.
+ * Reads a whole request body, and counts it against the memory budget. Chunks are copied into one growing
+ * buffer. Keeping them as separate objects would take gigabytes if a 16 MiB body came one byte at a time.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
@@ -15,15 +15,15 @@ export interface RequestBodyOptions {
   readonly reservation: BodyReservation;
   readonly clock: Clock;
   /**
-   * The length of one timeout period. In each period, the body must end or deliver at least its announced
-   * length divided by `PERIODS_MAX`.
+   * The body times out if too little of it arrives within this time. The required amount is the announced
+   * length divided by `PERIODS_MAX`, or the rest of the body.
    */
   readonly idleMs: number;
 }
 
 /**
- * The whole body must arrive within `PERIODS_MAX * idleMs`. Memory is reserved for its full announced length
- * from the start, and a slow client must not hold that memory for too long.
+ * The whole body must arrive within `PERIODS_MAX * idleMs`. This keeps a slow client from holding the memory
+ * that is reserved for its body for too long.
  */
 const PERIODS_MAX = 60;
 
@@ -34,9 +34,10 @@ export function announcesBody(req: IncomingMessage): boolean {
 }
 
 /**
- * Reads the whole body. If its announced length is too large, it is refused before `100 Continue` is sent and
- * before a byte is read. After a rejection, the rest of the body remains unread.
- * @throws ShiplogError `length-required`, `value-too-large`, `overloaded` or `body-timeout`; ClientGoneError.
+ * Reads the whole body. A Content-Length over the limit is refused first, before `100 Continue` is sent. If
+ * this function throws, the rest of the body remains unread.
+ * @throws ShiplogError `length-required`, `value-too-large`, `overloaded` or `body-timeout`.
+ * @throws ClientGoneError if the client disconnects.
  */
 export async function readRequestBody(
   req: IncomingMessage,
@@ -95,9 +96,9 @@ async function collect(
         // Usually the whole body arrives in one chunk, which needs no copy.
         buffer = chunk;
       } else if (newSize > buffer.length) {
-        // Grow the buffer only as bytes arrive, although the whole announced length is reserved in the
-        // budget. Otherwise a thousand clients could each announce a large body, send one byte, and have it
-        // all allocated.
+        // Grow the buffer only as bytes arrive. The announced length is reserved in the budget, but not
+        // allocated. Otherwise a thousand clients could each make us allocate a large buffer by sending a
+        // single byte.
         const capacity = Math.min(announcedBytes ?? bytesMax, Math.max(newSize, 2 * buffer.length, 4 * KIB));
         if (!reservation.growTo(capacity)) throw outOfBudget();
         const grown = Buffer.allocUnsafeSlow(capacity);

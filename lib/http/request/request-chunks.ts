@@ -8,8 +8,8 @@ import type { Clock } from '../../env/time/clock.ts';
 export interface RequestChunksOptions {
   readonly clock: Clock;
   /**
-   * The body times out if the reader waits this long in total, and the body neither ends nor delivers
-   * `progressBytesMin` bytes.
+   * The body times out if its next `progressBytesMin` bytes (or its end) take longer than this to arrive.
+   * Only time spent waiting for the client counts.
    */
   readonly idleMs: number;
   readonly progressBytesMin?: number;

@@ -43,9 +43,8 @@ export class RequestHead {
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
   /**
-   * `#admittedBy` is the guard that last accepted this head's token. `#allowedBy` is the guard that last
-   * accepted its Host and Origin. A check runs again only if its guard has been replaced, for example by a
-   * configuration reload.
+   * Remember which guards have accepted this head, so that each check runs only once per guard. `#admittedBy`
+   * is for the token, and `#allowedBy` is for Host and Origin. A configuration reload may replace the guards.
    */
   #admittedBy: AccessGuard | undefined;
   #allowedBy: WriteGuard | undefined;
@@ -75,7 +74,8 @@ export class RequestHead {
   }
 
   /**
-   * Checks the Host and Origin of a write. The request's target must not be in absolute form.
+   * Checks the Host and Origin headers of a write. Do not use this if the request line has a full URL (`POST
+   * http://host/set/a`), because the host in that URL is not checked.
    * @throws ShiplogError `foreign-host` or `foreign-origin`.
    */
   checkOrigin(guard: WriteGuard): void {
@@ -111,15 +111,16 @@ export class RequestHead {
     return this.#expiry === 'never' ? undefined : this.#expiry;
   }
 
-  /** The parameters of an increment. */
+  /** The parsed query parameters of an `/incr` request, such as `by` and `max`. */
   get counting(): Counting {
     return (this.#counting ??= countingOf(this.query));
   }
 
   /**
-   * The parts of the head that determine what a write stores: the query parameters specific to this call,
-   * `If-Match` and `If-None-Match`. The text is a JSON array without its brackets. It goes into the
-   * fingerprint that detects a different request under the same idempotency key.
+   * The parts of the head that affect what a write stores: the call's own query parameters, `If-Match` and
+   * `If-None-Match`. They are formatted as a JSON array without its brackets.
+   *
+   * This text is part of the request's fingerprint (see idempotency-key.ts).
    */
   get terms(): string {
     const own = (name: string): string[] => (this.query.has(name) ? [`${name}=${this.query.get(name)}`] : []);

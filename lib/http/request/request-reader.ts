@@ -40,9 +40,9 @@ export const HEAD_BYTES_MAX = 8 * KIB;
 export const BODY_BYTES_MAX = 1 * MIB;
 
 /**
- * A cache of recently parsed request heads, shared by all connections. It is indexed by the head's text, with
- * the key in the path left out. A client program usually needs few entries, although each different
- * Content-Length adds one.
+ * A cache of recently parsed request heads, shared by all connections. The index is the head's text without
+ * the key in its path. So requests for different keys share an entry, unless their Content-Length or another
+ * part of the head differs.
  */
 export type KnownHeads = Map<string, CachedHead>;
 const KNOWN_HEADS_MAX = 512;
@@ -60,10 +60,7 @@ export class RequestReader {
    */
   readonly #guard: () => WriteGuard;
   readonly #known: KnownHeads;
-  /**
-   * The most recent head that this connection sent for each pair of method and route, indexed by
-   * `Start.index`.
-   */
+  /** This connection's latest head for each method and route (such as `GET /get/`), at `Start.index`. */
   readonly #remembered: (CachedHead | undefined)[] = [];
 
   constructor(
@@ -180,7 +177,10 @@ export class RequestReader {
     }
   }
 
-  /** Decides whether an unrecognized or incomplete head could still become a data request with more bytes. */
+  /**
+   * Classifies input that could not be parsed as a data request. Returns `partial` if more bytes could still
+   * make it one. Otherwise returns the reason to leave it to node:http.
+   */
   #unfinished(bytes: Buffer, index: number): ForeignReason | 'partial' {
     if (bytes.length - index > this.#headBytesMax) return 'large-head';
     const beginning = bytes.toString('latin1', index, index + START_LENGTH_MAX);
@@ -257,8 +257,8 @@ function endOf(set: Uint8Array, bytes: Buffer, index: number): number {
 
 interface CachedHead {
   /**
-   * The rest of the head, starting right after the key in the path. If there is an `Idempotency-Key` header,
-   * `rest` stops before that header's value, because the value differs in each request.
+   * The bytes of the head that follow the key in the path. They run to the end of the head, or up to the
+   * value of the `Idempotency-Key` header if there is one. That value differs in each request.
    */
   readonly rest: Buffer;
   /** The head's bytes after the value of `Idempotency-Key`, or undefined if there is no such header. */
@@ -270,8 +270,8 @@ interface CachedHead {
 const IDEMPOTENCY_KEY = /(\r\nidempotency-key:[ \t]*)[\x21-\x7e]{1,255}(?=\r\n)/i;
 
 /**
- * Compares the input after the key with a cached head. Returns the index at which the body starts, or -1 if
- * the heads differ.
+ * Checks whether the input matches a cached head, from the end of the key in the path onwards. Returns the
+ * index at which the body starts, or -1 if there is no match.
  */
 function endOfHead(
   bytes: Buffer,

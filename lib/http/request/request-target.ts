@@ -1,6 +1,6 @@
 /**
- * Splits the raw request target into route, key and query. Keys may hold any byte, so no code before key.ts
- * may decode or normalize them. Koa and its router see only `route`, which does not include the key.
+ * Splits the raw request target into route, key and query. The key is left exactly as it was sent, and only
+ * key.ts decodes it. Koa and its router see only the route, so that they cannot decode or normalize the key.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { parseHostName } from './host-name.ts';
@@ -98,7 +98,7 @@ function fromPath(raw: string, authority: string | undefined): RequestTarget {
 function routeOf(path: string): string {
   if (path.startsWith(PEER_ROUTE)) return PEER_ROUTE;
   if (path.startsWith(CONSOLE_ROUTE)) return CONSOLE_ROUTE;
-  // Map a path with unusual characters to a dummy route that matches nothing. Koa would otherwise parse it
-  // again with the legacy `url.parse`.
+  // If the path has unusual characters, return a dummy route that matches nothing. Given such a path, Koa
+  // would fall back to the legacy `url.parse`.
   return /^[\w./~-]*$/.test(path) ? path : '/%';
 }
