@@ -1,7 +1,8 @@
 /**
- * An error with a stable code. The package exports this class as `ShiplogError`. This file does not load the
- * table in error-codes.ts. That keeps the client small, and lets it accept unknown codes from newer nodes.
- * Nodes use the subclass in errors.ts.
+ * An error with a stable code. The package exports this class as `ShiplogError`.
+ *
+ * The client uses this class, and nodes use the subclass in errors.ts. This class does not load the table of
+ * known codes (error-codes.ts). So the client stays small, and accepts new codes from newer nodes.
  */
 import type { ErrorCode } from './error-codes.ts';
 

@@ -10,8 +10,9 @@ export const DURATION_UNITS: ReadonlyMap<string, number> = new Map([
 
 /**
  * Parses a duration such as `30s`.
- * @returns milliseconds, possibly fractional. For invalid text, returns a hint (possibly empty) that the
- * caller appends to its error message.
+ * @returns one of:
+ * - a number: the duration in milliseconds, possibly with a fraction
+ * - a string, if the text is invalid: a hint to append to the error message, or '' if there is no hint
  */
 export function parseDuration(text: string): number | string {
   const match = /^(\d{1,15}(?:\.\d{1,9})?) ?([A-Za-z]*)$/.exec(text);

@@ -1,11 +1,12 @@
-/** The stable error codes. This table is the only place that knows how a code looks over HTTP. */
+/** Describes how an error code appears in an HTTP response. */
 interface ErrorKind {
   readonly status: number;
   readonly title: string;
-  /** True if the request was not executed and may succeed later unchanged. */
+  /** True if the request was not executed, and sending the same request again later may succeed. */
   readonly retryable: boolean;
 }
 
+/** The stable error codes. Only this table defines their HTTP statuses and titles. */
 export const ERROR_KINDS = {
   // These errors are caused by the request.
   'bad-request': { status: 400, title: 'The request is malformed', retryable: false },

@@ -1,6 +1,8 @@
 /**
- * There are three kinds of errors. A programming error fails an assertion and crashes. An operating error is
- * a `ShiplogError` with a stable code and a cause. Bad input is a `ShiplogError` with a 4xx status.
+ * There are three kinds of errors:
+ * - A bug fails an assertion, and crashes the process.
+ * - A failure at run time, such as a full disk, is a `ShiplogError` with a stable code and a cause.
+ * - Bad input is a `ShiplogError` with a 4xx status.
  */
 import { AssertionError } from 'node:assert';
 import { CodedError, isShiplogError, type ErrorDetails } from './coded-error.ts';
@@ -21,9 +23,10 @@ export class ShiplogError extends CodedError {
 }
 
 /**
- * The `disk-full` error that comes from the local disk or SQLite (ENOSPC, EDQUOT). Nothing is broken: the
- * same call may succeed once space is freed. The message may contain a file's path, so clients get a generic
- * message instead. Use `isDiskFull` to test for this error.
+ * The `disk-full` error for this node's own disk (ENOSPC, EDQUOT, or the same from SQLite). Nothing is
+ * broken: the failed call may succeed once space is freed. Use `isDiskFull` to test for this error.
+ *
+ * Clients never see this error's message, because it may contain a file's path.
  */
 export class DiskFullError extends ShiplogError {
   constructor(message: string, { cause }: { readonly cause?: unknown } = {}) {

@@ -1,6 +1,6 @@
 /**
- * The limits that clients can observe or that several modules share, with the defaults of those that are
- * configurable. A limit that only one module needs is a constant in that module.
+ * The limits that clients can observe or that several modules share. For a configurable limit, the value here
+ * is its default. A limit that only one module needs is a constant in that module.
  */
 import { assert } from './errors.ts';
 
@@ -14,51 +14,52 @@ export const LIMITS = {
   /** The size limit of a batch. Only a batch of a single operation may be larger. */
   batchBytesMax: 4 * MIB,
   /**
-   * The most operations in a batch. SQLite applies a batch in one transaction, and this limit keeps it short.
+   * The most operations in a batch. The limit keeps SQLite's transactions short, since a batch is applied in
+   * a single transaction.
    */
   batchOperationsMax: 4096,
   /**
-   * The limit of a batch request's body. It fits the largest key and value with every byte escaped as \u0000.
+   * The size limit of a batch request's body. It is enough for the largest key and value, even if JSON
+   * escapes each of their bytes as six characters (\u0000).
    */
   batchBodyBytesMax: 6 * (16 * MIB + 1 * KIB) + KIB,
-  /**
-   * The most keys that one request may read, and (below) the most bytes of values. A request for a single
-   * value may exceed the byte limit.
-   */
+  /** The most keys that one request may read. */
   readKeysMax: 1024,
+  /** The most bytes of values that one request may read. A single value may be larger. */
   readBytesMax: 16 * MIB,
-  /** The limit of a multi-key read's body, counted with its JSON escapes. */
+  /** The size limit of the JSON request body that lists the keys of a multi-key read. */
   readBodyBytesMax: 8 * MIB,
   /** The default and the maximum number of keys in one page of a listing. */
   listedKeys: 1_000,
   listedKeysMax: 10_000,
   /**
-   * The size of an import's batches, in operations and (below) in bytes. An import fills the next batch while
-   * the previous one syncs. A smaller batch would be full before that sync ends, and the import would wait
-   * for the disk.
+   * The most operations in one batch of an import. An import fills the next batch while the previous one is
+   * synced to disk. Smaller batches would fill up before the sync ends, and leave the import waiting.
    */
   importBatchOperations: 4096,
+  /** The size limit of one batch of an import. */
   importBatchBytes: 1 * MIB,
   /** The limit of an import line. It fits the largest key and value with every byte escaped as \u0000. */
   importLineBytesMax: 6 * (16 * MIB + 1 * KIB) + 64,
   /** The most prefixes and keys that one watcher may subscribe to. */
   watchedRangesMax: 100,
   /**
-   * A node sends its log position to a watching client at least this often, as a heartbeat. The aim is one
-   * heartbeat every 5 s. The value is a little lower, because a busy node may send late.
+   * The interval between heartbeats to a watching client. Each carries the node's log position. Clients
+   * should get one every 5 s, and the half second to spare allows for a busy node.
    */
   watchHeartbeatMs: 4_500,
   /**
-   * The total memory for large events that watchers have not read yet. It fits the largest value with every
-   * byte escaped.
+   * The total memory for large events that wait to be sent to watching clients. It is enough for one event
+   * with the largest value, even if JSON escaping makes that value six times as long.
    */
   watchPiecesBytesMax: 128 * MIB,
-  /** A node remembers the progress of this many imports. */
+  /** The most imports whose progress a node remembers, so that clients can ask how far an import got. */
   importAccountsMax: 256,
   /** The most concurrent exports. Each keeps a copy of the table on disk. */
   exportsMax: 4,
   /**
-   * The most digests (checksums) of the whole table that are computed at once. Each runs in its own thread.
+   * The most table digests that a node computes at once. A digest is a checksum of the whole table, and each
+   * one takes a thread.
    */
   digestsMax: 4,
   /** Largest frame that any node accepts from a file or a peer. */
@@ -67,30 +68,26 @@ export const LIMITS = {
   /** The size limit of a control message between nodes: a control frame, or a request or response body. */
   controlPayloadBytesMax: 1 * MIB,
   /**
-   * A node stores the outcome of a request that has an idempotency key, so that it can answer a retry. This
-   * limits the size of that outcome, which holds at most one number per operation.
+   * The size limit of the result that a node stores for a request with an idempotency key. The node uses the
+   * stored result to answer a retry. A result holds at most one number per operation.
    */
   answerOutcomeBytesMax: 256 * KIB,
-  /** A node remembers an idempotency key for this long. The next limit caps the number of remembered keys. */
+  /** A node remembers an idempotency key for this long. */
   idempotencyMs: 24 * 3_600_000,
+  /** The most idempotency keys that a node remembers. */
   idempotencyKeysMax: 1_000_000,
-  /**
-   * Limits the queue of writes that wait to be appended to the log, in bytes and (below) in operations. Above
-   * either limit, a write is refused with 503.
-   */
+  /** The most bytes of writes that may wait to be appended to the log. Further writes get a 503. */
   queueBytesMax: 64 * MIB,
+  /** The most operations that may wait to be appended to the log. Further writes get a 503. */
   queueOperationsMax: 100_000,
   /**
    * The total memory for request bodies. A request that would exceed it is refused with 503. If the request
    * has a Content-Length, it is refused before its body is read.
    */
   requestBodiesBytesMax: 256 * MIB,
-  /**
-   * The most memory that the bodies of read-only requests may take, out of `requestBodiesBytesMax`. The limit
-   * keeps reads from crowding out writes.
-   */
+  /** The share of `requestBodiesBytesMax` that read-only requests may use. The rest stays free for writes. */
   readRequestBodiesBytesMax: 64 * MIB,
-  /** The total memory for pipelined requests that wait behind earlier ones. */
+  /** The total memory for pipelined HTTP requests that wait for an earlier request on their connection. */
   readAheadBytesMax: 32 * MIB,
   requestHeadBytesMax: 16 * KIB,
   /**
@@ -106,8 +103,8 @@ export const LIMITS = {
    */
   waitingRequestsMax: 10_000,
   /**
-   * The most bytes of operations that reads already see but that are not yet applied to SQLite. For small
-   * tables, storage/table/apply-plan sets a lower limit.
+   * The most bytes of operations that may wait in memory to be applied to SQLite. Reads already see these
+   * operations. For a small table the limit is lower (see storage/table/apply-plan).
    */
   unappliedBytesMax: 160 * MIB,
   /** How long committed operations may accumulate in memory before they are applied to SQLite. */
@@ -117,8 +114,8 @@ export const LIMITS = {
    */
   uncheckpointedBytesMax: 256 * MIB,
   /**
-   * Replaces `uncheckpointedBytesMax` while the table is being copied. The limit is higher because a copy
-   * blocks checkpoints, and can take minutes.
+   * The limit that applies instead of `uncheckpointedBytesMax` while the node makes a copy of its SQLite
+   * table. No checkpoint can run during the copy, which can take minutes, so this limit is higher.
    */
   uncheckpointedBytesDuringCopyMax: 1024 * MIB,
   segmentBytes: 64 * MIB,
@@ -134,13 +131,13 @@ export const LIMITS = {
   retentionBytesMax: 4 * GIB,
   retentionMsMax: 24 * 3_600_000,
   /**
-   * Old log segments are kept for lagging replicas only while this much disk space is free. The margin is
-   * needed because the log, the table and SQLite's WAL can grow by this much before the next cleanup.
+   * If less disk space than this is free, the node stops keeping old log segments for lagging replicas. The
+   * margin leaves room for the log, the table and SQLite's WAL to grow until the next cleanup.
    */
   diskFreeBytesMin: GIB,
   /**
-   * Log segments that a follower is reading are kept while this much disk space is free. The margin is lower
-   * than `diskFreeBytesMin`, because deleting them would force a new replica to start again from a snapshot.
+   * Applies instead of `diskFreeBytesMin` to log segments that a follower is reading. These are kept until
+   * the disk is fuller, because a new replica that loses them has to start again from a snapshot.
    */
   diskFreeBytesForReaders: 256 * MIB,
   /** The interval between retries of a write that found the disk full. */
@@ -152,11 +149,9 @@ export const LIMITS = {
   /** After this time without a heartbeat from the primary, a replica may vote for a promotion. */
   primarySilentMs: 3_000,
   forwardTimeoutMs: 5_000,
-  /**
-   * Two default timeouts: how long a write waits for replicas to acknowledge it, and (below) how long a
-   * request waits for the node to reach a given log position.
-   */
+  /** By default, a write waits this long for replicas to acknowledge it. */
   ackTimeoutMs: 5_000,
+  /** By default, a request waits this long for the node to reach the log position that it asks for. */
   positionWaitMs: 5_000,
   /** The longest timeout that a request may ask for. */
   requestWaitMsMax: 60_000,

@@ -1,6 +1,6 @@
 /**
- * Splits a stream of bytes into lines. Between two chunks the splitter keeps a copy of the incomplete last
- * line, so the caller may reuse a chunk's memory once it has read all of that chunk's lines.
+ * Splits a stream of bytes into lines. The caller may reuse a chunk's memory after reading all of its lines:
+ * if the chunk ends in the middle of a line, the splitter copies that part.
  */
 import { ShiplogError } from './errors.ts';
 import { KIB } from './limits.ts';

@@ -5,15 +5,19 @@ import { crc32 } from 'node:zlib';
  * which is faster for them.
  */
 const SHORT_LENGTH_MAX = 64;
-/** UTF-8 text of more bytes than this always has more than `SHORT_LENGTH_MAX` characters. */
+/**
+ * A text with more UTF-8 bytes than this is sure to be longer than `SHORT_LENGTH_MAX`. UTF-8 needs at most
+ * three bytes for each unit of a string's `length`.
+ */
 export const SHORT_TEXT_BYTES_MAX = 3 * SHORT_LENGTH_MAX;
 const MULTIPLIER = 0x9e3779b1;
 
 /**
- * Mixes a text into the hash `seed`, and returns the new hash. Similar texts give similar hashes, so pass the
- * final hash to `scatter`, which spreads them apart. This function must never change, because nodes of
- * different releases compare table digests that are computed with it.
- * @param text a text longer than `SHORT_LENGTH_MAX` may be passed as UTF-8 bytes, with the same result.
+ * Mixes a text into the hash `seed`, and returns the new hash. Similar texts give similar hashes. To spread
+ * them apart, pass the final hash to `scatter`.
+ *
+ * This function must never change. Table digests are computed with it, and must match between releases.
+ * @param text A string. If it is longer than `SHORT_LENGTH_MAX`, its UTF-8 bytes may be passed instead.
  */
 export function mixText(seed: number, text: string | Uint8Array): number {
   if (typeof text !== 'string' || text.length > SHORT_LENGTH_MAX) return mixNumber(seed, crc32(text));

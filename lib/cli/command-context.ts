@@ -43,8 +43,8 @@ export interface CommandContext {
   /** Installs handlers for SIGINT and SIGTERM, after which these signals no longer end the process. */
   readonly takeSignals: () => StopSignals;
   /**
-   * Installs the signal handlers for a process that runs a Shiplog server. They cover more signals than
-   * SIGINT and SIGTERM. SIGHUP calls `onReload`.
+   * Installs the signal handlers that a running node needs (see node-signals.ts).
+   * @param onReload Runs when SIGHUP asks the node to reload its configuration.
    */
   readonly takeNodeSignals: (onReload: () => void) => NodeSignals;
 }

@@ -1,6 +1,6 @@
 /**
- * The exit codes, for scripts and service managers. Codes of 64 and above say why a node stopped. They let a
- * service manager avoid restarting a node whose data or configuration needs an operator.
+ * The exit codes of `shiplog`. Codes of 64 and above say why a node stopped. A service manager can use them
+ * to decide whether to restart the node: a restart does not fix bad data or a bad configuration.
  */
 import { type ErrorCode, isShiplogError, isDiskFull } from '../base/errors.ts';
 import { TransportError } from '../env/network/transport.ts';
@@ -83,8 +83,8 @@ const REASON_OF_SYSTEM_ERROR: Readonly<Record<string, ExitReason>> = {
   EIO: 'diskFailed',
   ENOSPC: 'diskFull',
   EDQUOT: 'diskFull',
-  // These SQLite errors count as missing permissions. They need not come from the database: the data
-  // directory's lock file is opened with SQLite too.
+  // Treat these SQLite errors as missing permissions. They may concern the database or the data directory's
+  // lock file, since SQLite opens both.
   SQLITE_CANTOPEN: 'noPermission',
   SQLITE_READONLY: 'noPermission',
 };

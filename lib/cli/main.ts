@@ -130,12 +130,12 @@ function endSoon(): void {
 }
 
 /**
- * Exits at once. It uses `execve` to replace this process with a shell, which exits with `code`.
+ * Exits at once, by replacing this process with a shell that exits with `code`.
  *
- * `process.exit()` could hang, because it waits for libuv's threads. If a disk hangs, their system calls
- * never return. `execve` waits for no thread. It also keeps the pid, which a service manager monitors.
+ * `process.exit()` would wait for libuv's threads, which may be stuck forever on a hanging disk. `execve`
+ * does not wait for them. It also keeps the pid, so a service manager still gets the exit code.
  *
- * `/bin/sh` is known to exist, because the `shiplog` launcher is a shell script.
+ * `/bin/sh` must exist, because the `shiplog` launcher is a shell script.
  */
 function endNow(code: number): never {
   // Put stdout and stderr back into blocking mode, as Node.js does on a normal exit. Other processes may

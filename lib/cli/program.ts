@@ -17,9 +17,9 @@ export interface ProgramOptions {
 }
 
 /**
- * Creates the program. Its commands reach the process only through `context` and `options`.
- * @param wanted The first word of the command line. If it names a command, only that command is loaded,
- * because loading dominates the run time of a short command.
+ * Creates the `shiplog` command-line program.
+ * @param wanted The first word of the command line. If this word is a command's name, the other commands are
+ * not loaded. A short command would otherwise spend most of its time loading code.
  */
 export async function createProgram(
   context: CommandContext,

@@ -1,8 +1,8 @@
 /**
- * Settles as `work` does, or resolves to undefined when the signal aborts first.
+ * Waits for `work`, but resolves to undefined if the signal aborts first.
  *
- * Use it in loops in place of `Promise.race`, which leaks memory there: a promise that stays pending keeps
- * the result of every race that it took part in.
+ * In a loop, use this instead of racing `work` against a long-lived promise. `Promise.race` would leak
+ * memory: the long-lived promise keeps the result of every race until it settles.
  */
 export function unlessAborted<Result>(
   work: Promise<Result>,

@@ -1,7 +1,7 @@
 /**
- * Measures replication lag as a client sees it. The probe writes a key of its own, the marker key. It then
- * measures the time from the write's 200 response until the replica can serve that write. The result includes
- * one round trip to the replica.
+ * Measures replication lag as a client sees it. The probe writes a key of its own, called the marker key. The
+ * lag is the time from the response to that write until the replica can serve the new value. It includes one
+ * round trip to the replica.
  */
 import { messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -37,8 +37,8 @@ export interface LagFigures {
 
 const PROBE_INTERVAL_MS = 10;
 /**
- * Each read asks the replica to wait at most this long for the probe's write. The probe checks for an abort
- * between reads, so a longer wait would delay the end of the benchmark.
+ * The longest time that one read waits for the probe's write to reach the replica. It is short because the
+ * probe notices the end of the benchmark only between reads.
  */
 const WAIT_MS = 1_000;
 const GIVE_UP_MS = 30_000;
@@ -105,8 +105,8 @@ export class LagProbe {
             `ms: ${body}`,
         );
       }
-      // If the benchmark ends while the replica is still behind, stop waiting and record the time so far. The
-      // real lag is at least this long, and dropping the sample would hide it.
+      // The benchmark may end while the replica is still behind. Record the time waited so far as the lag.
+      // The real lag is longer, but recording nothing would hide it completely.
       if (signal.aborted) break;
     }
     const lagMs = clock.monotonicMs() - writtenMs;

@@ -37,9 +37,8 @@ export interface LoadGeneratorOptions {
   readonly workload: Workload;
   readonly plan: LoadPlan;
   /**
-   * For this long before a request is due, the generator polls the clock instead of waiting on a timer.
-   * Timers fire up to 2 ms late, and that delay would count as the node's latency. With 0, the generator uses
-   * only timers.
+   * The generator spends the last `spinMs` before a request is due polling the clock. A timer can fire up to
+   * 2 ms late, and that delay would be counted as the node's latency. 0 turns polling off.
    */
   readonly spinMs?: number;
 }
@@ -73,8 +72,8 @@ export class LoadGenerator {
   readonly #record = new LoadRecord();
   readonly #open = new Set<LoadConnection>();
   /**
-   * The connections that can take another request in a fixed-rate load, longest idle first. A connection
-   * appears once for each further request that its pipeline has room for.
+   * The connections that can take another request in a fixed-rate load, longest idle first. A connection with
+   * room for three more requests is listed three times.
    */
   #idle: LoadConnection[] = [];
   readonly #timers = new Set<Timer>();
@@ -157,9 +156,9 @@ export class LoadGenerator {
       for (let slot = 0; slot < this.#options.plan.pipeline; slot += 1) this.#idle.push(...this.#open);
     }
     if (durationMs !== undefined) {
-      // Set the timer that ends the load. For a fixed-rate load this timer is only a deadline, because such a
-      // load normally ends when all its requests are answered. The deadline allows `DRAIN_MS` extra for late
-      // requests.
+      // Set the timer that ends the load. A fixed-rate load normally ends by itself, once all its requests
+      // are answered. Its timer is only a fallback, and fires `DRAIN_MS` later to leave time for slow
+      // responses.
       this.#after(this.#schedule === undefined ? durationMs : durationMs + DRAIN_MS, () =>
         this.#schedule === undefined ? this.#drain() : this.#done.resolve(),
       );
@@ -167,8 +166,8 @@ export class LoadGenerator {
     if (this.#schedule === undefined) for (const connection of this.#open) this.#fill(connection);
     else this.#sendDue();
     if (this.#open.size === 0) this.#disconnectedSinceMs = this.#startMs;
-    // Replace the connections that were lost before the load began. While many connections are being opened,
-    // the first ones sit idle, and a node closes a connection that is idle for some seconds.
+    // Replace the connections that were lost before the load began. Opening many connections takes a while,
+    // and the node may have closed the first ones for being idle.
     for (let lost = this.#options.plan.connections - this.#open.size; lost > 0; lost -= 1) {
       void this.#reconnect();
     }
@@ -187,8 +186,8 @@ export class LoadGenerator {
   }
 
   /**
-   * Sends the requests of a fixed-rate load that are due, as far as the connections have room for them. Then
-   * schedules a wake-up for the next request.
+   * Sends the requests that are due in a fixed-rate load, until every connection is busy. If all of them
+   * could be sent, schedules a wake-up for the next request.
    */
   #sendDue(nowMs = this.#nowMs()): void {
     const schedule = this.#schedule!;
@@ -202,8 +201,8 @@ export class LoadGenerator {
       used.push(connection);
     }
     for (const connection of used) connection.flush();
-    // Schedule a wake-up only if all due requests were sent. Otherwise all connections are busy, and the next
-    // response calls this method again.
+    // If all due requests were sent, wake up when the next one is due. If some are left, all connections are
+    // busy. No timer is needed then, because the next response calls this method again.
     if (this.#started === dueCount && this.#started < this.#requestsMax) {
       this.#wakeAt(schedule.dueMs(this.#started));
     }
@@ -219,8 +218,8 @@ export class LoadGenerator {
     const spinMs = this.#options.spinMs ?? SPIN_MS;
     const waitMs = dueMs - this.#nowMs() - spinMs;
     if (waitMs <= 0 && spinMs > 0) this.#options.clock.defer(wake);
-    // Wait at least `TIMER_MS_MIN`. Rounding can leave a wait so short that the clock shows the same time
-    // after it. The request would then never become due.
+    // Wait at least `TIMER_MS_MIN`. A tiny wait can be lost in rounding, so that the clock does not advance
+    // and the request never becomes due.
     else this.#after(Math.max(waitMs, TIMER_MS_MIN), wake);
   }
 

@@ -22,8 +22,8 @@ export interface RequestTemplate {
   /** The offset of the key's digits in `bytes`. */
   readonly digitsAt: number;
   /**
-   * The request body, if it is too large to copy into `bytes`. It is sent after `bytes`, and all requests
-   * share this one buffer.
+   * A large request body, which is sent separately after `bytes`. All requests share this buffer, so the body
+   * is never copied.
    */
   readonly tail?: Buffer;
 }
@@ -37,8 +37,7 @@ export interface AnswerParser {
 }
 
 /**
- * Receives the status of a response. 200 and 404 have their HTTP meaning; any other number counts as an
- * error.
+ * Receives the status code of a response: 200 for success, 404 for a missing key, or any other for an error.
  */
 export type OnAnswer = (status: number) => void;
 
@@ -47,7 +46,11 @@ export interface Protocol {
   parser(onAnswer: OnAnswer): AnswerParser;
 }
 
-/** Builds a request template. `text` is the request's head and must contain the key with index 0. */
+/**
+ * Builds a request template.
+ * @param text The request up to its body. It must contain `keyAt(0)`, whose digits `setKey` overwrites later.
+ * @param tail The request's body.
+ */
 export function templateOf(text: string, tail: Buffer): RequestTemplate {
   const head = Buffer.from(text, 'latin1');
   const digitsAt = text.indexOf(keyAt(0)) + KEY_PREFIX.length;

@@ -1,7 +1,9 @@
 /**
- * Computes when each request of a fixed-rate load is due. Latency counts from the due time, not from the send
- * time. If a node stalls for a second, all requests due in that second then show the delay, not only those
- * already in flight. This avoids the measuring error known as coordinated omission.
+ * Computes when each request of a fixed-rate load is due.
+ *
+ * A request's latency is measured from when it was due, not from when it was sent. Suppose a node stalls for
+ * a second, so that no more requests can be sent. Measuring from the send time would hide the stall from all
+ * requests that were held back. That mistake is known as coordinated omission.
  */
 export class RateSchedule {
   readonly #startMs: number;

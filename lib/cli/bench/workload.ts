@@ -18,8 +18,8 @@ export function mixedWorkload(random: Random, readPercent: number, keyCount: num
 }
 
 /**
- * Returns a workload that visits each key once, in order. The load must send as many requests as there are
- * keys.
+ * Returns a workload that uses the keys in order: 0, 1, 2 and so on. It never stops by itself, so the caller
+ * must limit the number of requests to the number of keys.
  */
 export function eachKeyOnce(kind: RequestKind): Workload {
   let next = 0;

@@ -55,8 +55,8 @@ interface BenchOptions {
 
 const SECONDS_DEFAULT = 10;
 /**
- * The benchmark writes its keys before the load, and may delete them afterwards. These two phases are not
- * measured, and use at most this many connections.
+ * The most connections for writing the keys before the load, and for deleting them afterwards. Neither phase
+ * is measured.
  */
 const SIDE_CONNECTIONS_MAX = 64;
 
@@ -118,9 +118,9 @@ Ctrl-C ends it with the figures so far. Exit code 1: some requests failed; 4: th
 }
 
 /**
- * Returns the URL of the node to benchmark: the one on the command line, or else the local default. If the
- * command line names no node but SHIPLOG_URL is set, it throws. That variable may point to a production node,
- * which nobody should benchmark by accident.
+ * Returns the URL of the node to benchmark: `url` if given, else the local default.
+ * @throws ShiplogError `bad-config` if only SHIPLOG_URL names a node. That variable may point to a production
+ * node, which nobody should benchmark by accident.
  */
 function targetOf({ variables }: CommandContext, url: string | undefined): string {
   if (url !== undefined) return url;

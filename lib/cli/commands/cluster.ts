@@ -42,8 +42,8 @@ export interface ClusterCommandOptions {
 }
 
 /**
- * A node that has not exited this long after it was asked to stop is killed. The time exceeds the node's own
- * shutdown timeout, so that the node can first report what delayed it.
+ * How long a node may take to stop before it is killed. This is longer than the node's own shutdown timeout,
+ * so that the node can first report what delayed it.
  */
 const KILL_AFTER_MS = LIMITS.cleanStopMs + 2_000;
 const PORT_CHECK_TIMEOUT_MS = 1_000;
@@ -361,15 +361,14 @@ async function findData({ disk }: Environment, directory: string): Promise<Found
   const { numberMax: votedEpochMax } = await VoteBook.load(disk, directory, identity?.nodeId ?? '');
   if (current === undefined) return { role: 'none', votedEpochMax };
   if (identity?.role === 'replica') return { role: 'replica', votedEpochMax };
-  // Any other directory with data belongs to a primary, unless it is fenced (barred from taking writes). A
-  // restored snapshot counts as a primary's too. It has no stored role, but the node that starts on it
-  // becomes the primary.
+  // What remains is a primary's directory or a restored snapshot. A snapshot has no stored role, but the node
+  // that starts on it becomes the primary. `fenced` means that the primary is barred from taking writes.
   return { role: (identity?.fence ?? null) === null ? 'primary' : 'fenced', votedEpochMax };
 }
 
 /**
- * Throws if the current primary would not be started. That happens if an earlier run promoted a replica, say
- * replica-3, and `--replicas` is now too low to include it.
+ * Throws if `--replicas` is too low to include the current primary. For example, replica-3 was promoted in an
+ * earlier run, and the user now gives `--replicas 2`.
  */
 async function refuseAbsentPrimary(
   environment: Environment,
@@ -388,8 +387,8 @@ async function refuseAbsentPrimary(
 }
 
 /**
- * Returns true if the primary reports no contact with other members, although a working replica is running.
- * Right after start-up, this means that the replicas are still connecting.
+ * Returns true if the replicas seem to be still connecting after start-up: a working replica is running, but
+ * the primary has no contact with any other member yet.
  */
 function isFallingIntoStep(statuses: readonly (StatusDocument | undefined)[]): boolean {
   const answers = statuses.filter((status) => status !== undefined);

@@ -11,7 +11,8 @@ interface Word {
 }
 
 /**
- * The subcommands and flags that can follow `path`, such as `wal dump`. The empty path is the program itself.
+ * The subcommands and flags that the shell can offer after `path`. The path holds the command names typed so
+ * far, such as `wal dump`, and is empty right after `shiplog`.
  */
 interface Completion {
   readonly path: string;
@@ -53,7 +54,10 @@ function completionsOf(command: Command, path: readonly string[] = []): readonly
   ];
 }
 
-/** Returns a bash and zsh function that picks the command names out of the words typed so far. */
+/**
+ * Returns the source of a shell function for bash and zsh. Given the words typed so far, that function prints
+ * only the command names, such as `wal dump`.
+ */
 function pathFunction(completions: readonly Completion[]): string {
   const paths = completions.flatMap(({ path }) => (path === '' ? [] : [`'${path}'`]));
   return `_shiplog_path() {

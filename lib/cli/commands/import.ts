@@ -130,9 +130,9 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
         else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
         return;
       }
-      // Check whether the import failed within the lines that `--skip` skips. If so, the file is too short to
-      // be the one that was imported earlier. The count of imported lines is then meaningless, and is not
-      // printed.
+      // `--skip N` resumes an earlier import that stored N lines. If this import failed before line N, the
+      // file is too short to be the same file. Its count of imported lines is then meaningless, so don't
+      // print it.
       const isOtherFile = account.line !== undefined && account.line < account.lines;
       const { unit } = source;
       const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
@@ -154,8 +154,8 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
 }
 
 /**
- * Chooses the exit code of a failed import. If the node reported exactly how many lines it stored, the
- * outcome counts as known, even if the connection broke.
+ * Chooses the exit code of a failed import. It is `outcomeUnknown` only if the number of stored lines is
+ * uncertain. After a broken connection, the node may still have reported the exact number.
  */
 function exitOf(
   error: Error,
@@ -194,21 +194,21 @@ interface ImportFailure {
   readonly unit: ImportUnit;
 }
 
-/** Returns advice with the command that continues the import, and with what the user has to correct first. */
+/** Returns the advice for a failed import: what to correct, and which command continues the import. */
 function nextStep(failure: ImportFailure, file: string, options: ImportOptions): string {
   const { error, isOfSource, account, unit } = failure;
   const { lines, line } = account;
   if (isShiplogError(error, 'export-incomplete')) {
     return 'keys may be missing: make the export again, and import that one';
   }
-  // If the node refused a line, tell the user to correct that line first. This holds even if reading the file
-  // failed too, because the refused line may come earlier in the file.
+  // The node refused a line, so tell the user to correct it. If reading the file failed as well, still name
+  // this line: it may be the earlier of the two problems.
   if (line !== undefined && line > lines) {
     return `correct ${unit} ${line}, then go on with: ${commandFor(file, options, lines)}`;
   }
   if (error instanceof ChoiceNeededError) {
-    // The suggested command normally skips the rows that are already imported. If it changes `--quotes`, it
-    // imports them again, because the new quote style may change their values.
+    // Suggest a command that skips the rows imported so far. The exception is a command that changes
+    // `--quotes`. It may read different values from those rows, so they must be imported again.
     const skip = error.suggestion.quotes === undefined ? lines : options.skip;
     return `go on with: ${commandFor(file, { ...options, ...error.suggestion }, skip)}`;
   }

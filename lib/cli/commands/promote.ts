@@ -1,7 +1,9 @@
 /**
- * `shiplog promote` (also bin/promote) fetches the promotion plan from the replica to be promoted, asks the
- * user for confirmation and prints the progress. That replica runs the promotion itself, so this command may
- * safely die at any moment. A second run finishes the promotion or finds it done.
+ * `shiplog promote` (also bin/promote) makes a replica the primary. It fetches that replica's plan for the
+ * promotion, asks the user to confirm it, and prints the progress.
+ *
+ * The replica carries out the promotion, so it is safe to kill this command at any moment. Running the
+ * command again finishes the promotion, or finds it already done.
  */
 import { type Command, InvalidArgumentError } from 'commander';
 import { counted } from '../../base/counted.ts';
@@ -35,8 +37,8 @@ interface PromoteFlags extends ClientFiles {
 }
 
 /**
- * If the user names no replica, the command asks all members for their status to find one. It waits this long
- * for each answer. With `--yes` it uses the longer default timeout, because nobody reviews the choice.
+ * How long the command waits for each member's status when it looks for a replica to promote. With `--yes`, a
+ * longer timeout applies (see `onlyReplica`).
  */
 const MEMBER_TIMEOUT_MS = 1_500;
 
@@ -95,9 +97,9 @@ Exit code 6: the node did not say how the promotion ended; run the command again
       const choice: Choice =
         url === undefined ? await onlyReplica(context, flags) : { url, isSwitchover: false };
       if ('reason' in choice) promote.error(`error: ${choice.reason}`);
-      // With `--yes`, a switchover (a promotion while the primary is alive) requires an explicit URL. Without
-      // a URL the command picks the only replica, and after a switchover that is the old primary. A script
-      // that ran the command twice would thus swap the roles back.
+      // With `--yes`, the user must name the node to promote if the primary is alive (a switchover).
+      // Otherwise a script that ran the command twice would swap the roles back: the second run would pick
+      // the only replica, which by then is the old primary.
       if (url === undefined && choice.isSwitchover && flags.yes === true) {
         promote.error(`error: with --yes, name the node: ${commandFor(choice.url)} --yes`);
       }
@@ -121,8 +123,8 @@ type Choice = { readonly url: string; readonly isSwitchover: boolean } | { reado
  */
 async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promise<Choice> {
   const url = defaultUrl(context);
-  // With `--yes`, use the client's default timeout, which is longer. A short one could mistake a slow primary
-  // for a dead one, and no user would review the resulting choice.
+  // With `--yes`, wait longer for each member: use the client's default timeout. A short timeout could make a
+  // slow primary look dead. The command might then pick the wrong node, with no user there to notice.
   const memberTimeoutMs = flags.yes === true ? undefined : MEMBER_TIMEOUT_MS;
   const found = await findPrimaryWithProgress(context, { url, memberTimeoutMs }).catch((error: unknown) => {
     if (error instanceof TransportError) {
@@ -131,8 +133,9 @@ async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promis
     throw error;
   });
   const { primary, answers } = found;
-  // If the primary answered, all other members are candidates for promotion. Otherwise only replicas that
-  // answered are candidates, because a silent member may be the primary.
+  // List the candidates for promotion:
+  // - If the primary answered, every other member is a candidate.
+  // - If not, only the replicas that answered are. Any member that did not answer could be the primary.
   const replicas =
     primary === undefined
       ? answers.filter((status) => status.role === 'replica')
@@ -210,8 +213,8 @@ class PromotionRun {
   }
 
   /**
-   * Builds the promotion request. If the user confirmed a plan, the request demands the same kind of
-   * promotion, such as a switchover or a failover. Otherwise the node chooses the kind.
+   * Builds the promotion request. If the user confirmed a plan, the node must keep to that kind of promotion:
+   * a confirmed switchover must not turn into a failover. Without a confirmed plan, the node chooses.
    */
   #request(isDryRun: boolean, agreed: PromotionPlan | undefined): PromoteOptions {
     return {
@@ -349,7 +352,7 @@ class TableView implements PromotionView {
     // Count a step only when its name changes. The node reports the same step again if that step has to wait.
     if (step !== this.#step) this.#stepCount += 1;
     this.#step = step;
-    // A second run of an interrupted promotion skips steps, so the step number may jump ahead.
+    // Jump ahead if the node skipped steps. It does so when it resumes an interrupted promotion.
     const number = Math.max(this.#stepCount, steps.indexOf(step) + 1);
     this.#stepCount = number;
     this.#bar ??= this.#context.terminal.steps('promotion');
@@ -406,7 +409,7 @@ function headlineOf({ kind, target, primary }: PromotionPlan): string {
     case 'none':
       return `${target.name} (${target.url}) is the primary already.`;
     default:
-      // A node of a later version may report a kind that this version does not know.
+      // A newer node may report a kind of promotion that this command does not know.
       return `${String(kind)} to ${target.name} (${target.url}): ${from}.`;
   }
 }

@@ -11,8 +11,8 @@ import { clientOf } from '../connection/node-client.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 
 /**
- * A node that rejoins saves the operations that the primary lacks in a salvage file. The command waits at
- * most this long to print that file's path. If the node needs longer, `shiplog status` shows the file later.
+ * How long the command waits for the rejoining node to write its salvage file, so that it can print the
+ * file's path. If the node takes longer, the user can find the file with `shiplog status`.
  */
 const SALVAGE_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 200;
@@ -84,8 +84,9 @@ Examples:
 }
 
 /**
- * Waits until the node has saved the operations that the primary lacks in a salvage file. Returns the file's
- * path on the node's machine. Returns undefined after the timeout, or if no operation had to be saved.
+ * Waits for the rejoining node to write a salvage file, which saves the operations that the primary lacks.
+ * @returns the file's path on the node's machine. It is undefined if there was nothing to save, or if the
+ * wait timed out.
  */
 async function waitForSalvageFile(
   { environment: { clock } }: CommandContext,

@@ -347,8 +347,9 @@ async function applyFile(
     plan.chosen.size === 0
       ? untouched(comparison, plan, rules)
       : await executeApply(context, comparison, plan, rules);
-  // Archive the salvage file only if every key in it is dealt with and the file is complete. An incomplete
-  // file lacks some of the lost operations, and the operator must still look for those.
+  // Archive the salvage file only if the operator has nothing left to do:
+  // - The cluster now matches every key in the file.
+  // - The file holds all operations that the failover discarded. If not, the operator must look for the rest.
   const isDone = isDecided(account) && comparison.reader.header.isComplete;
   const donePath = isDone ? await archiveFile(environment.disk, file) : undefined;
   report(context, file, comparison, account, donePath, options);

@@ -77,8 +77,8 @@ async function survey(
   urls: readonly string[],
   nodes: SlowNodes,
 ): Promise<readonly NodeAnswer[]> {
-  // If the user named no node, ask the default node first. If it is down, this call throws, and the user gets
-  // the usual hint on how to start or name a node.
+  // If the user named no node, check that the default node is up. If it is down, this call throws, and the
+  // error message explains how to start or name a node.
   if (urls.length === 0) await nodes.clientAt(defaultUrl(context)).status();
   return new StatusSurvey({ clientAt: (url) => nodes.clientAt(url), ...scopeOf(context, urls) }).ask();
 }

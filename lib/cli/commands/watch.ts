@@ -102,8 +102,8 @@ function verbOf({ deleted }: Change): string {
 }
 
 /**
- * Runs the `--exec` command for one change. The key and value never enter the command line, so they can't
- * inject shell code.
+ * Runs the `--exec` command for one change. The key is passed in an environment variable, and the value on
+ * standard input. Neither is part of the command line, so neither can inject shell code.
  */
 async function runFor(change: Change, command: string, { variables }: CommandContext): Promise<void> {
   const { key, value = '', position = '' } = change;

@@ -4,21 +4,24 @@ import { basename, dirname, join } from 'node:path';
 import type { CommandContext } from '../command-context.ts';
 
 /**
- * A temporary `FILE.PID.part` file is removed as abandoned only if its process is gone and it has not been
- * written for this long. The pid alone is not enough, because the writer may run on another machine or in
- * another container.
+ * A temporary `FILE.PID.part` file counts as abandoned if both of these hold:
+ * - No process has that pid.
+ * - The file has not been written for this long. Its writer may be alive on another machine or in another
+ *   container, where this process can't see it.
  */
 const UNTOUCHED_MS = 60_000;
 
 /**
- * Returns the temporary path `FILE.PID.part`, to which a command writes until `file` is complete. SIGINT or
- * SIGTERM removes the temporary file. This function also removes such files that killed processes left
- * behind.
+ * Returns the temporary path `FILE.PID.part`, where a command writes its output until `file` is complete.
+ *
+ * It also takes care of cleanup:
+ * - It arranges for SIGINT and SIGTERM to remove the temporary file.
+ * - It removes older temporary files that killed processes left behind.
  */
 export async function beginPartFile(context: CommandContext, file: string): Promise<string> {
   const { disk } = context.environment;
-  // Remove the temporary files that killed processes left behind, and ignore errors. The user may be allowed
-  // to write here, but not to list the directory or to remove other users' files.
+  // Remove the temporary files that killed processes left behind. Ignore errors, because the user may lack
+  // the permission to list the directory or to remove other users' files.
   for (const path of await abandonedPartsOf(context, file).catch(() => [])) {
     await disk.remove(path).catch(() => {});
   }
@@ -47,7 +50,8 @@ function isAlive(pid: number): boolean {
   try {
     return process.kill(pid, 0);
   } catch (error) {
-    // Any error but ESRCH means that the process exists and belongs to another user.
+    // Only ESRCH means that there is no such process. EPERM means that it exists, but belongs to another
+    // user.
     return (error as NodeJS.ErrnoException).code !== 'ESRCH';
   }
 }
@@ -60,6 +64,6 @@ function removeOnSignal({ environment, exitNow, takeSignals }: CommandContext, p
     await environment.disk.remove(path).catch(() => {});
     end(signal);
   });
-  // A second signal exits without waiting for the removal, because the disk may hang.
+  // Removing the file can hang on a bad disk, so a second SIGINT or SIGTERM exits at once.
   void stopNow.then(end);
 }

@@ -1,6 +1,6 @@
 /**
- * Some files hold data that Shiplog can't store unchanged, or that can be read in two ways. An import never
- * changes such data silently: it stops until the user chooses, or it prints a notice.
+ * Handles data that Shiplog can't store unchanged, or that can be read in two ways. An import never changes
+ * such data silently. It either stops and asks the user for a flag, or prints a notice of what it did.
  */
 import { ShiplogError } from '../../base/errors.ts';
 
@@ -11,8 +11,10 @@ export type QuoteStyle = (typeof QUOTE_CHOICES)[number];
 /** The flags of `shiplog import` that say how to treat unsupported or ambiguous data. */
 export interface ImportChoices {
   /**
-   * Says how to import keys with an etcd lease or a Consul session: `skip` them, let them `never` expire, or
-   * give them this time to live.
+   * What to do with keys that belong to an etcd lease or a Consul session:
+   * - `skip`: leave them out
+   * - `never`: import them without an expiry
+   * - a duration: import them with that time to live
    */
   readonly leased?: string;
   readonly binary?: (typeof BINARY_CHOICES)[number];
@@ -43,7 +45,7 @@ export class ImportNotices {
     return this.#leftOutCount;
   }
 
-  /** Returns one line for each kind of notice, with its first examples. */
+  /** Returns the summary of what the import changed or assumed: one line per topic, with a few examples. */
   get lines(): readonly string[] {
     return [...this.#notices].map(([notice, { count, examples }]) => {
       const rest = count > examples.length ? ` and ${count - examples.length} more` : '';

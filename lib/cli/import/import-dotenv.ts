@@ -2,13 +2,13 @@ import { parseEnv } from 'node:util';
 import { ShiplogError } from '../../base/errors.ts';
 import type { KeyValue } from './key-value.ts';
 
-/** Matches an assignment, whose quoted value may span several lines, or else a blank or comment line. */
+/** Matches a blank line, a comment line or an assignment. A quoted value may span several lines. */
 const ENTRY =
   /[^\S\n]*(?:(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=([^\S\n]*(?:"[^"]*"|'[^']*'|`[^`]*`|(?!["'`])[^\n]*))[^\S\n]*(?:#[^\n]*)?|#[^\n]*|)(?:\n|$)/y;
 
 /**
- * Matches a value that has a # with no space before it, as in `a#b`. The import refuses such a value, because
- * Node.js reads the # as the start of a comment, but a shell reads it as part of the value.
+ * Matches a value in which # follows without a space, as in `a#b`. Such a value is ambiguous, so the import
+ * refuses it: Node.js reads `a` and a comment, but a shell reads `a#b`.
  */
 const AMBIGUOUS = /^(?:\s*(?:"[^"]*"|'[^']*'|`[^`]*`)|(?!\s*["'`])[^#]*(?<!\s))#/;
 

@@ -12,8 +12,8 @@ export interface ForeignEntry {
   readonly key: Buffer;
   readonly value: Buffer;
   /**
-   * Says whether an etcd lease or a Consul session limits the key's lifetime. It is undefined for a permanent
-   * key.
+   * What ties the key to a limited lifetime: an etcd `lease` or a Consul `session`. Undefined if nothing
+   * does.
    */
   readonly heldBy: 'lease' | 'session' | undefined;
   readonly hasFlags: boolean;
@@ -111,12 +111,13 @@ export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext)
 }
 
 /**
- * Yields the entries of an etcd export, which is an object with the array `kvs` among a few short fields.
- * @throws ShiplogError `export-incomplete`, after the last entry, if etcd says that it has more keys.
+ * Yields the entries of an etcd export. The export is one JSON object, and its `kvs` array holds the entries.
+ * @throws ShiplogError `export-incomplete` if the export says that etcd has more keys than it lists. All
+ * entries are yielded first.
  */
 export async function* etcdPieces(text: AsyncIterable<string>): AsyncGenerator<readonly string[], void> {
-  // `envelope` collects the JSON around the entries: the whole export, but with `kvs` left empty. It is
-  // parsed at the end, to check that the export is complete.
+  // Collect the export's JSON without the entries in `kvs`. Its other fields show whether the export is
+  // complete, which is checked at the end.
   let envelope = '';
 
   async function* fromArrayOn(): AsyncGenerator<string, void> {

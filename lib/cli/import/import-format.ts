@@ -121,8 +121,8 @@ export function foreignFormatOf(record: object): ForeignFormat | undefined {
 
 function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined {
   if (/^\{\s*"(?:header|kvs)"\s*:\s*[{[]/.test(text)) return ETCD;
-  // If the second line also begins with `{`, assume one record per line, even if the first line is malformed.
-  // The node that receives the import then reports the malformed line.
+  // If the second line begins with `{` too, the file probably has one record per line. Assume so even if the
+  // first line is malformed, and let the node report that line.
   const isFirstLineWhole = /^[^\n]*\n\s*\{/.test(text);
   const end = endOfDocument(text);
   if (end === undefined) {
@@ -138,9 +138,9 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
   if (first === undefined) return records;
   const foreign = foreignFormatOf(first);
   if (foreign !== undefined) return foreign;
-  // If the first object has a field such as `key`, `value` or `del`, treat the file as a series of records,
-  // not as one map of keys to values. If the object also has fields that no record has, it could be either.
-  // It is still sent as a record, and the node refuses it.
+  // Decide whether the first object is a record, or a map of keys to values. A field such as `key`, `value`
+  // or `del` makes it a record. A map that happens to have such a key is thus sent as a record too. The node
+  // then refuses it if it has fields that a record can't have.
   if (
     ['key', 'value', 'del'].some((name) => name in first) ||
     ('type' in first && ['header', 'footer', 'failed'].includes(String(first.type)))

@@ -3,16 +3,17 @@ import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 
 /**
- * Selects which parts of the JSON become pieces:
- * - `members`: the members of an object, each as `"name": value`
- * - `documents`: objects that follow one another, or are the elements of an array
- * - `one-array`: the elements of an array; the text after it is returned
+ * Says how to split a JSON text into pieces:
+ * - `members`: the text is one object. Each `"name": value` is a piece.
+ * - `documents`: the text is a series or an array of objects. Each object is a piece.
+ * - `one-array`: the text begins with an array. Each element is a piece, and `jsonPieces` returns the text
+ *   that follows the array.
  */
 export type JsonContainer = 'members' | 'documents' | 'one-array';
 
 /**
- * Splits streamed JSON into pieces (array elements, object members or whole objects). For each chunk of text,
- * it yields the pieces that end in that chunk.
+ * Splits streamed JSON into pieces: array elements, object members or whole objects. After each chunk of
+ * text, yields the pieces that are now complete.
  * @throws ShiplogError `bad-json` if the JSON is truncated or has stray text.
  */
 export async function* jsonPieces(
@@ -31,15 +32,12 @@ const INSIDE = /["\\]/g;
 const TAIL_LENGTH_MAX = 64 * KIB;
 
 class JsonSplitter {
-  /**
-   * Says how a top-level array or object is treated: 1 splits it into its elements or members, and 0 yields
-   * it whole.
-   */
+  /** For a top-level array (`[`) and object (`{`): 1 to split it into its parts, or 0 to yield it whole. */
   readonly #containerDepth: { readonly '[': 0 | 1; readonly '{': 0 | 1 };
   #depth = 0;
   /**
-   * The nesting depth at which the JSON is cut into pieces. It is 1 while the splitter is inside a top-level
-   * array or object that it splits. Otherwise it is 0.
+   * The nesting depth of the values that are yielded: 0 for top-level values, or 1 for the parts of a
+   * top-level array or object.
    */
   #pieceDepth: 0 | 1 = 0;
   #isInString = false;

@@ -12,8 +12,9 @@ import { ChoiceNeededError, type QuoteStyle, type ReadContext } from './import-c
 import type { TableFormat } from './import-format.ts';
 
 /**
- * Says whether a table's quotation marks are CSV quoting or literal text. `unsure` means that they only
- * enclose plain text, as in `"dark"`, which fits both. The import then keeps them and prints a notice.
+ * Says whether a table's quotation marks are CSV quoting or literal text. `unsure` means that either is
+ * possible, because all quoted cells are as simple as `"dark"`. The import then keeps the quotation marks,
+ * and tells the user so.
  */
 type Dialect = QuoteStyle | 'unsure';
 
@@ -24,8 +25,9 @@ const KEPT_NOTICE = 'kept the quotation marks around a cell (if a spreadsheet ad
 const BOTH_CHOICES = '--quotes csv reads them as a spreadsheet does, --quotes literal keeps them';
 
 /**
- * Yields the text of a table with CSV quoting.
- * @throws ChoiceNeededError if the table can be read in both ways, and a wrong guess would garble it.
+ * Yields the text of a table, converted to CSV quoting if necessary.
+ * @throws ChoiceNeededError if the quotation marks could be either CSV quoting or literal text, and a wrong
+ * guess would garble the data.
  */
 export async function* withCsvQuoting(
   text: AsyncIterable<string>,
@@ -85,9 +87,9 @@ async function* wholeLines(text: AsyncIterable<string>): AsyncGenerator<string, 
 }
 
 interface SamplePlace {
-  /** The number of the sample's first line. */
+  /** The line of the file at which the sampled text begins. */
   readonly line: number;
-  /** True if the file ends with the sample. */
+  /** True if the sampled text reaches to the end of the file. */
   readonly isWhole: boolean;
 }
 
@@ -106,9 +108,9 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
       // A failed match need not mean invalid CSV: the sample may be cut off inside a quoted cell that spans
       // several lines.
       const isCutOff = !isWhole && /^ *"[^"]*(?:""[^"]*)*$/.test(sample.slice(index));
-      // If the sample was not cut off, it is invalid CSV. This normally means that its quotation marks are
-      // literal text. But if earlier cells used CSV quoting, treat it as damaged CSV, so that the CSV parser
-      // reports the error.
+      // The sample is not merely cut off, so it is invalid CSV. There are two cases:
+      // - Earlier cells used CSV quoting. The file is damaged CSV, which the CSV parser will report.
+      // - No earlier cell did. The quotation marks are literal text.
       if (!isCutOff) return isCsv ? 'csv' : 'literal';
       if (!spansRows(sample.slice(index).trimEnd(), delimiter)) isCsv = true;
       else ambiguousIndex ??= index;
@@ -130,8 +132,8 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
 }
 
 /**
- * Returns true if a quoted cell of several lines could also be read as several rows. That is so if every
- * non-empty line after the first contains the delimiter.
+ * Returns true if a quoted cell with line breaks might really be several table rows. Its later lines look
+ * like rows if each of them contains the delimiter. Empty lines are ignored.
  */
 function spansRows(content: string, delimiter: string): boolean {
   const furtherLines = content
@@ -141,7 +143,10 @@ function spansRows(content: string, delimiter: string): boolean {
   return furtherLines.length > 0 && furtherLines.every((line) => line.includes(delimiter));
 }
 
-/** Returns true if the cell has doubled quotation marks inside, or an opening one that is not closed. */
+/**
+ * Returns true if the cell starts with a quotation mark and makes sense only as CSV. Either it has doubled
+ * marks inside, as in `"a ""b"" c"`, or its closing mark is missing, as in `"a`.
+ */
 function needsCsvQuoting(cell: string): boolean {
   return /^"[^"]*(?:""[^"]*)*"?$/.test(cell) && !/^"[^"]*"$/.test(cell);
 }

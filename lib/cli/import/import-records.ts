@@ -10,7 +10,7 @@ import { withCsvQuoting } from './import-quotes.ts';
 import { tableRows } from './import-table.ts';
 import type { KeyValue } from './key-value.ts';
 
-/** The formats that need `--format`, because detecting them or decoding their values would be a guess. */
+/** The formats that the user must name with `--format`. The import could only guess at them. */
 export const NAMED_FORMATS = ['consul', 'etcd', 'dotenv'] as const;
 export type NamedFormat = (typeof NAMED_FORMATS)[number];
 
@@ -52,8 +52,8 @@ export async function* recordLines(
 }
 
 /**
- * Yields the records in batches. A record is parsed only when the caller takes it from its batch. The caller
- * thus still gets all records that come before an invalid one.
+ * Yields the records in batches. Each batch parses its records lazily, one at a time. So if a record is
+ * invalid, the caller still gets all records before it.
  */
 function recordsOf(
   text: AsyncIterable<string>,
@@ -87,7 +87,10 @@ async function* converted<T>(
   }
 }
 
-/** Parses one record and refuses exports of other stores. The node does all other validation. */
+/**
+ * Parses one JSON record, and throws if it looks like data from another store, such as etcd. The node that
+ * receives the record checks everything else.
+ */
 function documentOf(piece: string): unknown {
   const document: unknown = JSON.parse(piece);
   const foreign = typeof document === 'object' && document !== null ? foreignFormatOf(document) : undefined;

@@ -32,8 +32,8 @@ export class ImportSource {
   }
 
   /**
-   * Returns the word that messages use for one imported item. It depends on the file's format, so it is final
-   * only after `lines` has yielded for the first time.
+   * Returns `line` or `record`, whichever messages should call one item of this file. The word depends on the
+   * file's format, which is known only once `lines()` has begun to yield.
    */
   get unit(): ImportUnit {
     return this.#unit;
@@ -62,7 +62,7 @@ export class ImportSource {
     }
   }
 
-  /** Detects the format, and reads no more than necessary, because a pipe may deliver its lines slowly. */
+  /** Detects the input's format from as few bytes as possible, because a pipe may be slow to deliver more. */
   async #recognize(
     source: AsyncIterator<Uint8Array>,
     head: Buffer[],

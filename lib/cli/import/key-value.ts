@@ -1,4 +1,4 @@
-/** A record as a parser reads it from a file. The node validates the key and the value. */
+/** A key and its value, parsed from an import file. Neither is validated yet: the node does that. */
 export interface KeyValue {
   readonly key: unknown;
   readonly value: unknown;

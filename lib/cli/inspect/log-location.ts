@@ -7,11 +7,9 @@ import { firstLsnOfFileName } from '../../storage/wal/segment-header.ts';
 
 export interface LogLocation {
   readonly directory: string;
-  /**
-   * `clusterId` and `base` (the point after which the log begins) are known only if the user named a data
-   * directory, not a bare directory of log segments.
-   */
+  /** The cluster's id. It is undefined if the user named a directory of segments, not a data directory. */
   readonly clusterId?: string;
+  /** The point after which the log begins. Like `clusterId`, it is known only for a data directory. */
   readonly base?: LogPoint;
 }
 

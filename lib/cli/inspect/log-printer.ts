@@ -22,8 +22,8 @@ export class LogPrinter {
   readonly #terminal: Terminal;
   readonly #options: LogPrinterOptions;
   /**
-   * Maps epoch numbers to epoch ids, because printing a position needs both. A frame holds only the number.
-   * The ids come from segment headers, epoch-begin records and heartbeats.
+   * The id of each epoch seen so far, by epoch number. Printing a position needs the id, but a frame holds
+   * only the number. The ids come from segment headers, epoch-begin records and heartbeats.
    */
   readonly #epochIds = new Map<number, string>();
 
@@ -159,7 +159,8 @@ export class LogPrinter {
   }
 
   /**
-   * Formats a position, or returns undefined if the epoch's id is unknown because the stream began mid-epoch.
+   * Formats a log position. Returns undefined if the input has not revealed the epoch's id yet, which happens
+   * when a stream starts in the middle of an epoch.
    */
   #position(epochNumber: number, lsn: number): string | undefined {
     const id = this.#epochIds.get(epochNumber);
@@ -173,7 +174,7 @@ export class LogPrinter {
   }
 }
 
-/** Formats a position whose epoch id is unknown. The result is for display only; no node accepts it. */
+/** Formats a log position with `?` in place of the epoch's tag, as in `1.?-42`. No node accepts this form. */
 function untagged(epochNumber: number, lsn: number): string {
   return `${epochNumber}.?-${lsn}`;
 }

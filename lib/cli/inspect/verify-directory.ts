@@ -34,8 +34,8 @@ export async function verifyDataDirectory(
         'there is no CURRENT file in it (for a wal directory: shiplog wal verify)',
     );
   }
-  // Load the member list and the node's promotion votes only to check them. A node refuses to start if either
-  // file is damaged.
+  // Load the member list and the node's promotion votes, only to see whether their files are damaged. A node
+  // would refuse to start in that case.
   await MemberList.load(disk, path);
   await VoteBook.load(disk, path, identity?.nodeId ?? '');
   const bars = { log: terminal.progress('log'), table: terminal.progress('table') };
@@ -128,9 +128,10 @@ function conclude(
 ): void {
   if (isSound) {
     const olderCount = table?.olderCount ?? 0;
-    // Report the directory as sound only if the log still holds every write. Only then was the whole table
-    // checked against the log. If the log's beginning is gone, older rows could be missing from the table
-    // unnoticed. The log need not hold LSN 1, which is no write: it only opens the first epoch.
+    // No damage was found. But call the directory sound only if the log still holds every write, so that the
+    // whole table was checked against it. Otherwise old rows could be missing from the table unnoticed.
+    //
+    // A log that begins after LSN 1 still holds every write, because LSN 1 only opens the first epoch.
     if (olderCount === 0 && log.start.lsn <= 1) return terminal.success(`${path} is sound`);
     const unchecked = olderCount === 0 ? 'whether older rows are missing' : `${olderCount} older rows`;
     terminal.fail(

@@ -182,8 +182,8 @@ async function dumpStream(
 }
 
 /**
- * Checks that a frame continues the previous one. The first frame of a stream that starts mid-log can't be
- * checked.
+ * Checks that a frame directly follows the previous frame, by its LSN and its chain checksum.
+ * @param end Where the previous frame ended. If this is unknown, nothing is checked.
  */
 function checkFollows(
   header: FrameHeader,

@@ -1,7 +1,9 @@
 /**
- * One node of a local cluster, which is a `shiplog serve` child process. The node shuts down when its
- * standard input closes. The parent closes that pipe to stop the node, and the kernel closes it if the parent
- * dies. Closing the pipe twice is harmless, whereas a second signal would force the node to exit at once.
+ * One node of a local cluster, running as a `shiplog serve` child process.
+ *
+ * The parent stops the node by closing the node's standard input. This has two advantages over a signal:
+ * - If the parent dies, the kernel closes the pipe, so the node stops too.
+ * - Closing the pipe twice is harmless. A second signal would make the node exit without a clean shutdown.
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
@@ -89,8 +91,8 @@ export class ClusterNode {
   }
 
   /**
-   * Returns true if the node is fenced (out of service) and needs an operator. Returns false for a primary
-   * that is fenced because a newer primary replaced it: such a node rejoins by itself.
+   * Returns true if the node is fenced (out of service) until an operator acts. An old primary that a newer
+   * one has replaced is fenced too, but does not count: it rejoins by itself.
    */
   async #waitsForOperator(): Promise<boolean> {
     const fence = (await this.status())?.fence;
@@ -136,8 +138,8 @@ export class ClusterNode {
 }
 
 /**
- * Converts a JSON log line to readable text. Any other line counts as an error: it comes from a crash, or
- * from main.ts before the logger exists.
+ * Converts a line of the node's output from JSON to readable text. A line that is not JSON counts as an
+ * error. Only a crash, or a failure before the node's logger exists, prints such a line.
  */
 function readLogLine(line: string): { readonly level: 'info' | 'warn' | 'error'; readonly text: string } {
   try {

@@ -23,8 +23,8 @@ export interface FoundData {
    */
   readonly role: 'none' | 'primary' | 'fenced' | 'replica';
   /**
-   * The highest epoch number for which the node has voted in a promotion. If two directories claim to be the
-   * primary, the one with the higher number is the more recent primary.
+   * The highest epoch that the node has voted for in any promotion. If two data directories both claim the
+   * primary role, the one with the higher value became the primary later.
    */
   readonly votedEpochMax: number;
 }
@@ -68,7 +68,7 @@ export function planCluster({
     port: port + index * PORT_STEP,
     url: `http://${HOST}:${port + index * PORT_STEP}`,
     dataDirectory: `${dataDirectory}/${name}`,
-    // The log file lies beside the data directory, because only the node may write inside it.
+    // This command writes the log file, so the file must lie outside the node's own data directory.
     logFile: `${dataDirectory}/${name}.log`,
     follow: index === 0 ? undefined : primaryUrl,
   });
@@ -84,14 +84,13 @@ export function replicaName(number: number): string {
 }
 
 /**
- * Decides which node starts first, and which node the others follow.
+ * Decides which node starts first, and which node the others follow. Normally the primary starts first.
  *
- * Two data directories may both claim the primary role. This happens if a replica was promoted while the old
- * primary was down. The promoted node is the one that has voted for the higher epoch. It starts first, so
- * that the old primary learns of the promotion before it accepts a write.
+ * If a replica was promoted while the old primary was down, both of their directories claim the primary role.
+ * The new primary is the one that voted for the higher epoch. It starts first, so that the old primary learns
+ * of the promotion before accepting a write.
  *
- * Safety does not depend on this order. A primary stops taking writes by itself when it learns of a later
- * epoch.
+ * Safety does not depend on this order: a primary stops taking writes as soon as it learns of a later epoch.
  * @throws ShiplogError `data-directory-invalid` if starting the nodes would create a second cluster.
  */
 export function orderStart(
@@ -154,7 +153,7 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
   'SHIPLOG_FOLLOW',
   'SHIPLOG_PEERS',
   'SHIPLOG_NEW_CLUSTER',
-  // The nodes don't inherit credentials either: users usually set these variables to reach another cluster.
+  // Don't pass on credentials. A user who has set these variables usually means them for another cluster.
   'SHIPLOG_TOKEN_FILE',
   'SHIPLOG_CERT_FILE',
   'SHIPLOG_KEY_FILE',
@@ -163,11 +162,10 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Returns the environment variables for each node's process. The nodes inherit shared settings, such as the
- * log level and limits.
+ * Returns the environment variables for a node's process. The node inherits settings such as the log level.
  *
- * The ack level defaults to `step`: a write is answered only when all up-to-date replicas can serve it. A
- * user can then write to one node and at once read the value from any other.
+ * By default, the primary answers a write only once all up-to-date replicas can serve it (ack level `step`).
+ * So a user can write to one node, and at once read the value from another.
  */
 export function serveVariables(
   variables: Readonly<Record<string, string | undefined>>,

@@ -1,8 +1,10 @@
 /**
- * Writes the operations of a salvage file, which a failover left behind, back to the cluster. The command
- * compares every key with the cluster, asks the user, and then writes. Each write is conditional on the key
- * being unchanged since the comparison, so a concurrent write always wins. After an interruption, a second
- * run skips the keys that are already written.
+ * Writes the operations in a salvage file back to the cluster, after a failover has discarded them.
+ *
+ * The command first compares every key with the cluster, and asks the user. It then writes each key only if
+ * the key has not changed since the comparison. So it never overwrites a concurrent write.
+ *
+ * If the command is interrupted, it can be run again, and skips the keys that it has already written.
  */
 import type { SyncedAck } from '../../protocol/ack-level.ts';
 import { ERROR_KINDS, type ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
@@ -28,16 +30,13 @@ export interface ApplyAccount {
   /** The number of keys that needed no write, because the cluster already matched the salvage file. */
   readonly inPlace: number;
   /**
-   * Counts the skipped keys by class. A key that the cluster lacks is skipped without `--absent`. A key that
-   * has a newer write in the cluster is skipped without `--overwrite`.
+   * The number of skipped keys in each class. For example, keys that the cluster lacks are skipped unless the
+   * user gave `--absent`. Keys with a newer write are skipped unless the user gave `--overwrite`.
    */
   readonly skipped: Readonly<Record<Exclude<OperationClass, 'in-place'>, number>>;
   /** The number of keys that `--key` did not select. */
   readonly leftOut: number;
-  /**
-   * The keys that another client wrote after this command had compared them with the salvage file. The
-   * command left them unchanged.
-   */
+  /** The keys that were not written back, because another client changed them while this command ran. */
   readonly supersededMeanwhile: readonly string[];
   /** The keys whose write may or may not have happened. */
   readonly unknown: readonly string[];
@@ -51,8 +50,8 @@ export interface ApplyPlan {
   readonly chosenPuts: number;
   readonly chosenDeletes: number;
   /**
-   * Maps each key to be written to the position of its last write in the cluster, or to null if the cluster
-   * lacks the key. The key is written only if that position is still the same.
+   * The keys to write back. Each maps to the key's log position in the cluster at the time of planning, or to
+   * null if the key was missing. A key is written only if it has not changed since then.
    */
   readonly chosen: ReadonlyMap<string, string | null>;
 }
@@ -90,8 +89,8 @@ function isChosen(classified: ClassifiedWrite, { absent, overwrite }: ApplyRules
 }
 
 /**
- * Writes the planned keys back to the cluster. It stops early at a signal, or at a failure that later writes
- * would hit too. Even then, the result counts every key of the salvage file.
+ * Writes the planned keys back to the cluster. It stops early on SIGINT or SIGTERM, or after an error that
+ * would make the remaining writes fail too. The result also counts the keys that were never tried.
  */
 export async function executeApply(
   context: CommandContext,
@@ -208,27 +207,27 @@ async function writeBack(
       });
       return { kind: 'applied' };
     }
-    // If the key is already gone, report `in-place`: the cluster has the wanted state without this delete.
+    // `del` returns undefined if the key was already gone. Nothing was written then, so report `in-place`.
     return { kind: (await client.del(write.key, options)) === undefined ? 'in-place' : 'applied' };
   } catch (error) {
     if (isShiplogError(error, 'precondition-failed')) return { kind: 'superseded' };
-    // This error still means success. The primary stored the write, and only the replica that forwarded it
-    // has not applied it yet.
+    // `not-shown-yet` means that the primary stored the write. The request went through a replica, and that
+    // replica has not caught up with the write yet.
     if (isShiplogError(error, 'not-shown-yet')) return { kind: 'applied' };
     return { kind: isShiplogError(error) && mayBeWritten(error) ? 'unknown' : 'refused', error };
   }
 }
 
 /**
- * Returns true if the write may have been stored despite the error. A refused request or a failed connection
- * attempt proves that nothing was written.
+ * Returns true if a write that failed with `error` may have been stored anyway. Returns false if the error
+ * proves that nothing was stored, as a refused request or a failed connection attempt does.
  */
 function mayBeWritten(error: ShiplogError): boolean {
   const { status, retryable } = ERROR_KINDS[error.code];
   return error.code === 'peer-protocol' || (status >= 500 && status !== 503 && !retryable);
 }
 
-/** Returns the message for a run that stopped early. */
+/** Returns the message that says why writing the keys back stopped early, and how to continue. */
 export function describeStop(account: ApplyAccount): string {
   return (
     `stopped before the end: ${messageOf(account.stoppedBy)}; run the command again, ` +

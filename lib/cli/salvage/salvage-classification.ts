@@ -1,13 +1,13 @@
 /**
- * Classifies the keys of a salvage file. For each key, the last operation in the file is compared with the
- * key's last write in the cluster:
+ * Compares each key of a salvage file with the cluster, and puts the key into one of four classes.
  *
- *   in place      the cluster already has the same state, so there is nothing to do
- *   still newest  the cluster's last write is at or before the fork
- *   superseded    the cluster's last write is after the fork
- *   absent        the cluster lacks the key: it was deleted after the fork, or it is new
+ * A salvage file holds the writes that a failover discarded. They come after the fork, which is the last LSN
+ * that the logs of the old and the new primary share.
  *
- * The fork is the last LSN that the logs of the old and the new primary share.
+ *   in place      the cluster already matches the key's last write in the file
+ *   still newest  the cluster has not written the key since the fork
+ *   superseded    the cluster has written the key since the fork
+ *   absent        the cluster lacks the key: it never had it, or deleted it after the fork
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { parsePosition } from '../../protocol/position.ts';
@@ -29,8 +29,8 @@ export interface ClassifiedWrite {
 }
 
 /**
- * Describes the log whose last operations a failover discarded: its epochs, and the last LSN that it shares
- * with the new primary's log.
+ * Describes the old primary's log, whose end was discarded in a failover. `forkLsn` is the last LSN that this
+ * log shares with the new primary's log.
  */
 export interface AbandonedHistory {
   readonly history: EpochHistory;
@@ -54,11 +54,11 @@ export function classifyWrite(
 }
 
 /**
- * Returns true if the position is in the part of the log that the old and the new primary share. That part
+ * Returns true if a position lies in the part of the log that the old and the new primary share. That part
  * ends at `forkLsn`.
  *
- * Comparing LSNs is not enough. A later failover may have cut the log back further, so that new writes reuse
- * LSNs below `forkLsn`. The position must therefore also belong to an epoch of the old primary's log.
+ * The position's epoch must be checked as well as its LSN. A later failover may have cut the log back to
+ * before `forkLsn`. New writes then reuse those LSNs, but in an epoch that the old primary never had.
  */
 function isBeforeFork(text: string, { history, forkLsn }: AbandonedHistory): boolean {
   const position = parsePosition(text);
@@ -74,8 +74,8 @@ export class LastWrites {
   }
 
   /**
-   * Remembers an operation if it has the highest LSN so far for its key. The order in the file does not show
-   * which write is the last, because a salvage file may begin with unordered rows copied from the table.
+   * Records the LSN of a write, unless a later write to the same key is already known. LSNs must be compared
+   * because a salvage file is not always in log order: it may begin with rows copied from the table.
    */
   note(operation: SalvagedOperation): void {
     if (!isWrite(operation)) return;
@@ -88,8 +88,8 @@ export class LastWrites {
   }
 
   /**
-   * Reads the file again and yields each key's last write, in batches that are small enough to send
-   * concurrently.
+   * Reads the salvage file a second time, and yields the last write of each key. The writes come in batches.
+   * Each batch is small enough that all its writes can be sent at once.
    */
   async *batches(
     reader: SalvageReader,
@@ -119,7 +119,10 @@ export class LastWrites {
 }
 
 const BATCH_COUNT_MAX = 16;
-/** A batch of salvaged writes ends once its values reach this total length. A single value may exceed it. */
+/**
+ * A batch of writes from a salvage file is full once its values have this total length. This is not a strict
+ * limit: one large value can exceed it.
+ */
 const BATCH_LENGTH_MAX = 4 * 1024 * 1024;
 
 /**

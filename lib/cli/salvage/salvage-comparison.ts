@@ -14,7 +14,10 @@ export interface ComparisonOptions {
   readonly url?: string;
   /** If set, only these keys are compared. */
   readonly keys?: readonly string[];
-  /** If false and there is no primary, the comparison uses the node at `url`, which may be behind. */
+  /**
+   * If true, the comparison fails when there is no primary. If false, it falls back to the node at `url`,
+   * whose data may be stale.
+   */
   readonly needsPrimary: boolean;
 }
 
@@ -45,9 +48,12 @@ export class SalvageComparison {
   }
 
   /**
-   * Reads the file and finds the node to compare it with.
-   * @throws ShiplogError `data-directory-invalid` if the file is damaged, `not-found` if it lacks a requested
-   * key, `other-cluster` or `no-primary`.
+   * Reads the salvage file, and finds the node to compare it with.
+   * @throws ShiplogError with one of these codes:
+   * - `data-directory-invalid`: the file is damaged
+   * - `not-found`: the file lacks a requested key
+   * - `other-cluster`: the file and the node belong to different clusters
+   * - `no-primary`: a primary is required, but there is none
    * @throws TransportError if the node is unreachable.
    */
   static async open(

@@ -58,8 +58,9 @@ export async function locateSalvage(
 }
 
 /**
- * Returns the file with the given name. Without a name, returns the only file, or undefined if there is none.
- * @throws ShiplogError `not-found`, or `bad-request` if the choice is ambiguous.
+ * Picks the salvage file called `name`. Without a name, picks the only file, if there is one.
+ * @throws ShiplogError `not-found` if no file has that name.
+ * @throws ShiplogError `bad-request` if several files could be meant.
  */
 export function chooseSalvage(
   files: readonly LocatedSalvage[],

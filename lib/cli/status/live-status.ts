@@ -21,8 +21,8 @@ export interface LiveStatusOptions {
 /** The chart keeps this many lag samples for each node. */
 const SAMPLES_MAX = 20;
 /**
- * The scale of the lag chart goes up to at least this value, so that small lags look small. The value equals
- * the interval between replication heartbeats.
+ * The top of the lag chart's scale is never lower than this, so that small lags look small. The value is one
+ * replication heartbeat interval.
  */
 const LAG_CEILING_MS = 1_000;
 const LAG_COLUMN = STATUS_HEADING.indexOf('lag');
@@ -97,7 +97,7 @@ export class LiveStatus {
   #printLines(answers: readonly NodeAnswer[]): void {
     const { terminal } = this.#context;
     const time = this.#time();
-    // Print tab-separated lines rather than a table, even on a terminal that can't be repainted.
+    // Always print tab-separated lines here, never a table, even if the output goes to a terminal.
     const lines = answers.map((answer) => [time, ...statusRow(answer, answers)]);
     const heading = this.#hasHeading ? [] : [['time', ...STATUS_HEADING]];
     this.#hasHeading = true;

@@ -1,8 +1,4 @@
-/**
- * If a node has not answered after this time, the command prints what the other nodes have said, and keeps
- * waiting. A frozen node accepts connections but never answers, so the user would otherwise see nothing until
- * the request times out. A shorter request timeout would fail on slow links.
- */
+/** Keeps the user informed while a command waits for a node that is slow to report its status. */
 import { type FoundPrimary, findPrimary } from '../../client/admin/find-primary.ts';
 import { ShiplogClient, type ShiplogClientOptions } from '../../client/admin/shiplog-client.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
@@ -11,6 +7,11 @@ import type { CommandContext } from '../command-context.ts';
 import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { type NodeAnswer, failedAnswer } from './status-survey.ts';
 
+/**
+ * If a node has not answered after this time, the command prints the other answers and keeps waiting.
+ * Otherwise a frozen node would leave the user with no output until the request times out. The timeout itself
+ * can't be this short, because requests over slow links would fail.
+ */
 const SLOW_AFTER_MS = 1_000;
 
 /** Creates clients whose status requests are timed, and warns if a node takes over a second to answer. */
@@ -22,8 +23,8 @@ export class SlowNodes {
   readonly #reportedUrls = new Set<string>();
 
   /**
-   * @param showKnown This callback prints the responses so far. It runs before the warning, if any node has
-   * answered.
+   * @param showKnown Prints the statuses received so far. It is called just before the warning about slow
+   * nodes, unless no node has answered yet.
    */
   constructor(
     context: CommandContext,

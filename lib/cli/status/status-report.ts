@@ -27,8 +27,8 @@ export class StatusReport {
   }
 
   /**
-   * Prints the rows and remarks that were not printed before. `isWhole` is true if `answers` covers all known
-   * members.
+   * Prints the rows and remarks that have not been printed yet.
+   * @param isWhole True if every known member of the cluster has an entry in `answers`.
    */
   show(answers: readonly NodeAnswer[], isWhole: boolean): void {
     this.#showRows(answers);

@@ -1,6 +1,6 @@
 /**
- * Asks the nodes of a cluster for their status, once or repeatedly. A node that does not answer is still part
- * of the result. It can then be listed under the name that the other nodes report for it.
+ * Asks the nodes of a cluster for their status, once or repeatedly. The result also includes the nodes that
+ * did not answer, so that they can be listed too.
  */
 import { type ErrorCode, isShiplogError, messageOf } from '../../base/errors.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
@@ -19,7 +19,7 @@ export interface StatusSurveyOptions {
   readonly clientAt: (url: string) => ShiplogClient;
   /** The survey asks these URLs in every round. */
   readonly urls: readonly string[];
-  /** If true, the survey also asks the members that the nodes at `urls` report. */
+  /** If true, the survey also asks the other cluster members. It learns of them from the nodes at `urls`. */
   readonly followsMembers: boolean;
 }
 
@@ -38,8 +38,8 @@ const NODES_MAX = 1_000;
 export class StatusSurvey {
   readonly #options: StatusSurveyOptions;
   /**
-   * The URLs of the members that the nodes have reported, apart from the nodes that the user named. They come
-   * from the last round in which any node answered.
+   * The URLs of the members that the survey has discovered, without the nodes that the user named. If no node
+   * answers in a round, the list stays as it was.
    */
   #memberUrls: readonly string[] = [];
 
@@ -61,21 +61,21 @@ export class StatusSurvey {
   }
 
   /**
-   * Returns the URLs of the members that the answers list, apart from the nodes that the user named. Returns
-   * undefined if no node answered.
+   * Returns the URLs of the cluster members that appear in `answers`. Nodes that the user named are left out.
+   * Returns undefined if no node answered.
    */
   #membersOf(answers: readonly NodeAnswer[]): readonly string[] | undefined {
     const { urls } = this.#options;
     const said = answers.flatMap(({ status }) => (status === null ? [] : [status]));
     if (said.length === 0) return undefined;
-    // Collect the statuses of the nodes that the user named. Such a node may advertise another URL than the
-    // user typed, so it is also recognized by its node id. Otherwise it would be listed twice.
+    // Find the node ids of the nodes that the user named. URLs alone would not do: a node may advertise a
+    // different URL from the one that the user typed, and would then be listed twice.
     const named = answers.flatMap(({ url, status }) =>
       status === null || !urls.includes(url) ? [] : [status],
     );
     const isShown = ({ nodeId, url }: { readonly nodeId: string; readonly url: string }): boolean =>
       urls.includes(url) || named.some((status) => status.nodeId === nodeId || status.url === url);
-    // Remove duplicate URLs. After a machine is replaced, the old and the new member have the same URL.
+    // Remove duplicate URLs. Two members can share a URL, for example if a new machine replaced an old one.
     return [
       ...new Set(
         said.flatMap((status) =>
