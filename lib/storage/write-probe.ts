@@ -1,9 +1,9 @@
 /**
- * Checks for a watchdog that this node can still write to its disk. If the disk hangs, the probe never
- * finishes.
+ * Checks that this node can still write to its disk. If the disk hangs, the probe never finishes, which a
+ * watchdog can detect.
  *
- * A finished commit is proof enough. If no commit has finished since the last probe, the probe writes and
- * syncs a few bytes. It uses an unlinked file on the log's disk, so that the log does not grow.
+ * If a commit has finished since the last probe, the disk works. Otherwise the probe writes and syncs a few
+ * bytes itself. They go to an unlinked file on the log's disk, so that the log does not grow.
  */
 import { isDiskFull } from '../base/errors.ts';
 import type { Committer } from './committer.ts';
@@ -23,7 +23,7 @@ export interface WriteProbeOptions {
 export class WriteProbe {
   readonly #options: WriteProbeOptions;
   #file: Promise<DiskFile> | undefined;
-  /** The committer's `writtenCount` at the previous probe. */
+  /** How many commits had finished at the time of the previous probe. */
   #seenCount = -1;
 
   constructor(options: WriteProbeOptions) {

@@ -20,15 +20,15 @@ export interface Backlog {
   /** The bytes left until the backlog reaches its target size. Negative if it is above the target. */
   readonly headroomBytes: number;
   /**
-   * How long the background task needs for one step (a transaction or a checkpoint). It is 0 if slowing
-   * commits down would not help the task.
+   * How long the background task takes for one transaction or checkpoint. Set it to 0 if slower commits would
+   * not help the task: this backlog then throttles nothing.
    */
   readonly stepMs: number;
 }
 
 /**
- * The throttle assumes at least this much headroom in a backlog. Commits therefore keep moving when a backlog
- * is above its target, until it reaches its hard limit.
+ * The allowed write rate is computed as if a backlog always had at least this much room left. Otherwise the
+ * rate would fall to zero at the backlog's target size. Only the hard limit should stop commits.
  */
 const HEADROOM_BYTES_MIN = 8 * MIB;
 /**
@@ -55,9 +55,10 @@ export class WriteThrottle {
   }
 
   /**
-   * Admits a commit of `bytes`, and returns a promise only if the commit has to wait first. The wait is
-   * capped at the time needed to write `2 * bytes` at the allowed rate. The cap keeps a small write from
-   * waiting long because a large batch came before it.
+   * Admits a commit of `bytes`. Returns a promise if the commit has to wait first, and otherwise undefined.
+   *
+   * A commit waits at most as long as writing twice its own size would take at the allowed rate. So a small
+   * write does not wait long just because a large batch came before it.
    */
   admit(bytes: number): Promise<void> | undefined {
     this.#settle();
@@ -82,9 +83,9 @@ export class WriteThrottle {
   }
 
   /**
-   * Pays off debt: subtracts from `#debtBytes` what could have been written at the allowed rate since the
-   * last call.
-   * @returns the current allowed rate, as milliseconds per byte.
+   * Reduces the debt, the bytes that commits have written in excess of the allowed rate. It subtracts the
+   * bytes that the rate has allowed since the last call.
+   * @returns the current allowed rate, in milliseconds per byte.
    */
   #settle(): number {
     let msPerByte = 0;

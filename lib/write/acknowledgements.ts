@@ -16,8 +16,10 @@ import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from
 export interface ConfirmedMember {
   readonly nodeId: string;
   /**
-   * The last LSN that the member has confirmed. It is null while the member's confirmations don't count: it
-   * is disconnected, has no consistent state, or is not yet known to all other members.
+   * The last LSN that the member has confirmed. It is null if the member's confirmations don't count now:
+   * - The member is disconnected.
+   * - It has no consistent state.
+   * - Some other member does not know about it yet.
    */
   readonly durableLsn: number | null;
 }
@@ -27,9 +29,9 @@ export interface AcknowledgementsOptions {
   /** Returns all members except this node. */
   readonly others: () => readonly ConfirmedMember[];
   /**
-   * Returns the highest LSN that all "in step" replicas have made readable, or Infinity if no replica is in
-   * step. A replica is in step while it holds a lease from the primary. The lease promises that writes wait
-   * until that replica can serve them.
+   * Returns the highest LSN that is readable on every replica that holds a lease, or Infinity if none does. A
+   * lease is the primary's promise that writes wait until that replica can serve them. Such a replica is
+   * called "in step".
    */
   readonly minAppliedLsn: () => number;
 }
@@ -42,8 +44,8 @@ export class Acknowledgements implements AckPolicy {
   readonly #waiting = new Map<ReplicaLevel, AcknowledgementWaiter[]>();
   #lastWaitMs = Number.NEGATIVE_INFINITY;
   /**
-   * The highest LSN that any other member has confirmed. No replica has a write above it, so `add` skips
-   * counting replicas for such a write.
+   * The highest LSN that any other member has confirmed. It is a shortcut for `add`: a write with a higher
+   * LSN is on no replica yet, so there is nothing to count.
    */
   #heldLsn = Number.POSITIVE_INFINITY;
   readonly #timer: SharedTimer<AcknowledgementWaiter>;
@@ -67,10 +69,10 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Returns the ack level that applies to a write. It refuses the write if too few replicas are available for
-   * `ackMinimum`. A primary that is cut off from its replicas thus does not pile up writes that only it has.
-   * @throws ShiplogError `too-few-members` if the write asks for more replicas than exist, or
-   * `too-few-replicas`.
+   * Returns the ack level that applies to a write, or refuses the write.
+   * @throws ShiplogError `too-few-members` if the write asks for more replicas than the cluster has.
+   * @throws ShiplogError `too-few-replicas` if too few replicas are available for `ackMinimum`. This keeps an
+   * isolated primary from piling up writes that no other node has.
    */
   admit(requested: AckLevel | undefined, settings: AckSettings): AckLevel {
     const level = strongerAck(requested ?? settings.ackDefault, settings.ackMinimum);
@@ -180,19 +182,18 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Ends the wait of all writes, because this node will get no more confirmations. A write succeeds if its
-   * ack level needs at most `heldBy` replicas, and fails otherwise.
-   * @param heldBy the number of other nodes known to have the whole log, such as the new primary after a
-   * handover.
+   * Completes all waiting writes now. Call it when this node will get no more confirmations.
+   * @param heldBy how many other nodes are known to have the whole log. After a handover, for example, the
+   * new primary has it. A write succeeds if that many replicas satisfy its ack level, and fails otherwise.
    */
   release(errorOf: (lsn: number) => ShiplogError, heldBy = 0): void {
     this.#timer.cancel();
     const others = this.#waiting.size === 0 ? 0 : this.#options.others().length;
     for (const [level, waiters] of this.#waiting) {
       for (const waiter of waiters.splice(0)) {
-        // If `heldBy` is 0, every write fails. That includes `ack=all` after all other members were removed,
-        // although it then needs no replica. `ack=step` counts as `all` here, because any replica may hold a
-        // lease that the write has to wait for.
+        // A write succeeds if enough other nodes have the whole log. Two special cases:
+        // - If no other node has it, every write fails, even `ack=all` in a cluster that has shrunk to one.
+        // - `ack=step` waits for the replicas that hold a lease. Any replica might, so treat it as `all`.
         if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
           waiter.onReached(heldBy);
         } else {
@@ -227,8 +228,8 @@ export class Acknowledgements implements AckPolicy {
 }
 
 /**
- * Returns whether `ack=step` is enabled. The primary then grants leases to replicas, and a write waits until
- * every lease holder can serve it to readers.
+ * Returns whether `ack=step` is enabled. At that level, a write waits until it is readable on every replica
+ * that holds a lease. The primary grants such leases only while the level is enabled.
  */
 export function keepsStep({ ackDefault, ackMinimum }: AckSettings): boolean {
   return ackDefault === 'step' || ackMinimum === 'step';

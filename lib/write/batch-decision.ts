@@ -23,8 +23,8 @@ export interface DecidedOperations {
 }
 
 /**
- * The current row of a key. It has no LSN if it comes from an earlier write of the same commit group, which
- * is not in the log yet.
+ * The current row of a key. `lsn` is missing if an earlier write in the same commit group produced the row.
+ * That write is not in the log yet, so it has no LSN.
  */
 export type PresentRow = RowContent & { readonly lsn?: number };
 
@@ -46,8 +46,8 @@ export function decideBatch(
   for (const [index, { operation: requested }] of batch.entries()) {
     const { key } = requested;
     const before = (): PresentRow | undefined => (last.has(key) ? last.get(key) : present(key));
-    // Turn an increment, a touch (a change of expiry) or a put with a TTL into a plain put. A touch of a
-    // missing key becomes a delete of that key, which writes nothing.
+    // An increment, a touch (a change of expiry) and a put with a TTL are logged as ordinary puts. Touching a
+    // missing key must write nothing. It is treated as a delete, which is skipped for a missing key.
     const operation = isDerived(requested)
       ? (derive(requested, before, nowMs) ?? ({ kind: 'delete', key } as const))
       : requested;

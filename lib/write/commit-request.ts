@@ -7,8 +7,8 @@ import type { AliasedRequest, RequestedOperation } from '../protocol/requested-o
 export type CommitRequest = PlainSetCommit | SingleCommit | BatchCommit | PlainBatchCommit | DeletesCommit;
 
 /**
- * Stores one value without a condition or an idempotency key. Most writes are of this kind, so this form
- * avoids allocating a string, closure or promise. Key and value are UTF-8 bytes; the queue copies them before
+ * A put without a condition or an idempotency key. Most writes are like this, so this request is designed to
+ * need no string, closure or promise. The key and the value are UTF-8 bytes. The queue copies them before
  * `execute` returns.
  */
 export interface PlainSetCommit {
@@ -38,9 +38,10 @@ export interface ResultCallbacks<Result> {
 
 export interface CommitOptions {
   /**
-   * If false, the result `accepted` is reported before the sync, as soon as the write has passed all checks.
-   * A callback is then called a second time after the sync, and must ignore that call. A promise's `resolve`
-   * and `reject` already behave this way.
+   * Whether the result waits for the sync. If false, the write reports twice:
+   * 1. It reports `accepted` as soon as it has passed all checks.
+   * 2. It calls a callback again after the sync. The callback must ignore this call, as a promise's `resolve`
+   *    and `reject` do.
    */
   readonly awaitsSync: boolean;
   /** Identifies a request with an idempotency key. A retry gets the outcome of the first attempt. */
@@ -80,7 +81,10 @@ export interface DeletesCommit extends ResultCallbacks<Deletion> {
   readonly cause: 'request' | 'expired';
 }
 
-/** Decides whether an operation may happen, given the LSN of the key's last write (null if it is missing). */
+/**
+ * Returns whether an operation may go ahead. `currentLsn` is the LSN of the key's last write, or null if the
+ * key does not exist.
+ */
 export type CommitCondition = (currentLsn: number | null) => boolean;
 
 export interface BatchedOperation {
@@ -115,8 +119,8 @@ export type NotWritten =
 
 export type BatchOutcome =
   /**
-   * `lsns` has the LSN of each operation, or null for a delete of a missing key. The outcome reflects the
-   * data as of `endLsn`, and no later write.
+   * The batch was written. `lsns` has one LSN per operation, or null for a delete of a missing key. The
+   * outcome describes the data as it was at `endLsn`.
    */
   | {
       readonly outcome: 'written';

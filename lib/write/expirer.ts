@@ -1,7 +1,9 @@
 /**
- * Deletes expired keys on the primary. Reads hide a key from its deadline on, but only a delete in the log
- * removes it from the tables of all nodes. The expirer finds keys through an index, and deletes them in
- * rounds between clients' writes. The more clients write, the larger the rounds are.
+ * Deletes expired keys on the primary. Reads already hide a key once it has expired. But its row stays in
+ * every node's table until a delete is logged.
+ *
+ * The expirer finds the keys through an index, and deletes them in rounds between clients' writes. The more
+ * clients write, the larger the rounds are.
  */
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import { type Clock, type Timer, sleep } from '../env/time/clock.ts';
@@ -22,8 +24,8 @@ export interface ExpirerOptions {
   /** Returns whether this node accepts writes now. */
   readonly isWritable: () => boolean;
   /**
-   * Is called once a second, on replicas too. The calls begin when the table first holds a key with an expiry
-   * time.
+   * Called once a second, starting when the table first holds a key with an expiry time. Replicas call it
+   * too.
    */
   readonly onSecond: () => void;
 }
@@ -99,10 +101,10 @@ export class Expirer {
       if (due.length === 0) return;
       last = due.at(-1);
       const deletedCount = await this.#delete(due, foundAtLsn);
-      // Pause as long as the round took, which leaves half of the time to clients.
+      // Pause for as long as this round took, so that deleting expired keys uses at most half of the time.
       await sleep(clock, clock.monotonicMs() - begunMs, signal);
-      // Size the next round to delete about twice as many keys as clients wrote during this one. Every key
-      // that clients write may expire later, so deleting must outpace writing to clear a backlog.
+      // Deleting must outpace writing, because every key that clients write may expire later. So the next
+      // round deletes about two keys for each write that clients made during this round.
       const clientWrites = table.visible.lsn - begunLsn - deletedCount;
       batchCount = Math.min(1 + Math.floor((2 * clientWrites) / KEYS_PER_BATCH), BATCHES_PER_ROUND_MAX);
     }
@@ -112,8 +114,8 @@ export class Expirer {
   async #delete(due: readonly DueKey[], foundAtLsn: number): Promise<number> {
     const { table, groupCommit, expired } = this.#options;
     const shouldDelete = (key: string): boolean => !table.hasChanged(key, foundAtLsn);
-    // Skip keys that were written or deleted after `foundAtLsn`. The keys were found in SQLite, which lags
-    // behind the log and may still list keys that are already deleted.
+    // Skip keys that have been written or deleted since they were found. The keys come from SQLite, which may
+    // not have applied the latest writes yet.
     const keys = due.map(({ key }) => key).filter(shouldDelete);
     const batches = [];
     for (let start = 0; start < keys.length; start += KEYS_PER_BATCH) {

@@ -65,7 +65,7 @@ export interface GroupCommitOptions {
    */
   readonly queueBytesMax: () => number;
   /**
-   * Returns the error with which to refuse all writes but deletes, or undefined if all writes are allowed.
+   * Returns an error if only deletes may be written now. All other writes then fail with that error.
    * The result is a promise while the free disk space is being checked.
    */
   readonly refusalOfPuts?: () => Promise<ShiplogError | undefined> | undefined;
@@ -77,15 +77,16 @@ export interface GroupCommitOptions {
  */
 const GATHER_TURNS_MAX = 8;
 /**
- * The queue stops waiting for more writes once it holds this many bytes. Beyond this size the time of a disk
- * write grows with its length, so a larger group saves nothing, and waiting would leave the disk idle.
+ * The queue stops waiting for more writes once it holds this many bytes. Grouping saves the fixed cost of a
+ * disk write, which hardly matters above this size. Waiting longer would only leave the disk idle.
  */
 const GATHER_BYTES_MAX = 256 * KIB;
 const WARNING_INTERVAL_MS = 60_000;
 /**
- * A touch (a change of a key's expiry) logs the key's whole value again, but the queue's size accounting does
- * not include that value. If the value is longer than this, the touch starts a new group, so that it can not
- * overflow a frame.
+ * A touch of a value longer than this starts a new group, so that it can not overflow a log frame.
+ *
+ * A touch only changes a key's expiry, but it logs the whole value again. Those bytes were not counted when
+ * the touch was queued.
  */
 const TOUCHED_LENGTH_MAX = 16 * KIB;
 
@@ -150,9 +151,10 @@ class EarlierWrites {
   }
 
   /**
-   * Records the put that was computed for an increment, a touch or a put with a TTL. If no earlier write is
-   * still undecoded, the put goes straight into the map by key, which saves decoding it later. That matters
-   * for a busy counter, which may have thousands of increments in one group.
+   * Records the put that was computed for an increment, a touch or a put with a TTL.
+   *
+   * Writes are normally kept encoded until a lookup needs them. If none is waiting to be decoded, this put is
+   * indexed by its key right away. That saves decoding thousands of increments of a busy counter.
    */
   noteResult(write: Encoded, put: PutOperation): void {
     if (this.#noted.length > 0) this.#noted.push(write);
@@ -163,8 +165,8 @@ class EarlierWrites {
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
   /**
-   * A pool of reusable buffers for encoded writes. It is sized for the group being synced plus the group
-   * being collected.
+   * Reusable buffers for encoded writes. The pool must serve two groups at once: one is being synced while
+   * the next is being collected.
    */
   readonly #spare = new SpareMemory(3 * LIMITS.batchBytesMax);
   #queue: QueueEntry[] = [];
@@ -173,8 +175,8 @@ export class GroupCommit {
   #isRunning = false;
   #isClosed = false;
   /**
-   * The error with which all writes but deletes are refused, if any. It is refreshed before each group is
-   * formed.
+   * While this error is set, only deletes are accepted, and other writes fail with it. It is refreshed before
+   * each group is formed.
    */
   #refusalOfPuts: ShiplogError | undefined;
   #nextWarningMs = Number.NEGATIVE_INFINITY;
@@ -482,8 +484,11 @@ export class GroupCommit {
   }
 
   /**
-   * Computes the plain put that the log stores for an increment, a touch (a change of expiry) or a put with a
-   * TTL. Returns undefined on success, and otherwise the reason why there is no put.
+   * Turns an increment, a touch (a change of expiry) or a put with a TTL into an ordinary put for the log.
+   * @returns one of:
+   * - undefined on success
+   * - `depends` if the write must wait for the next group
+   * - otherwise the reason why nothing is written
    */
   #derive(
     write: QueuedWrite,
@@ -499,8 +504,8 @@ export class GroupCommit {
     );
     if (put === undefined) return { outcome: 'absent', restsOnLsn: table.visible.lsn };
     if ('code' in put) return { outcome: 'not-counted', refusal: put, restsOnLsn: table.visible.lsn };
-    // Move a touch of a long value to the next group. A touch logs the whole value again, which the queue's
-    // size accounting does not include, so it could overflow the frame.
+    // A touch logs the whole value again, and those bytes were not counted when it was queued. A long value
+    // could overflow the frame, so move the touch to the next group.
     if (requested.kind === 'touch' && !isFirst && put.value.length > TOUCHED_LENGTH_MAX) return 'depends';
     write.become(put);
     earlier.noteResult(write, put);
@@ -560,8 +565,8 @@ export class GroupCommit {
     );
     if ('refusal' in decided) {
       const refusal = { outcome: 'not-counted', ...decided, restsOnLsn } as const;
-      // Report the refused increment only after the group's sync. The refusal may be caused by an earlier
-      // write of this group, and that write could still fail.
+      // The increment may have been refused because of an earlier write in this group. That write could still
+      // fail, so answer only after the group is synced.
       if (batch.awaitsSync && group.frames.length > 0) {
         group.dependents.push({
           resolve: (endLsn) => batch.resolve({ ...refusal, restsOnLsn: endLsn }),
@@ -626,7 +631,8 @@ export class GroupCommit {
     }));
     try {
       const batches = await committer.commit(sources);
-      // Check the role again after the sync: a node that took over meanwhile may lack these operations.
+      // Check that this node is still the primary. If another node took over during the sync, the new primary
+      // may not have these operations.
       if (writableEpoch()?.id !== group.epoch.id) {
         throw new ShiplogError(
           'outcome-unknown',
@@ -723,8 +729,8 @@ function unknownOutcome(cause: unknown): ShiplogError {
 }
 
 /**
- * Returns whether the set contains the request's id or its `aliasId`. The alias is the id for another
- * spelling of the same idempotency key.
+ * Returns whether the set contains either of the request's ids. A request has a second id, `aliasId`, if its
+ * idempotency key can be written in two ways.
  */
 function isAmong(requestIds: ReadonlySet<string>, { requestId, aliasId }: AliasedRequest): boolean {
   return requestIds.has(requestId) || (aliasId !== undefined && requestIds.has(aliasId));

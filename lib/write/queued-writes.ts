@@ -38,7 +38,7 @@ export interface Encoded {
   readonly operationCount: number;
 }
 
-/** Writes that may share a log frame with the writes of other clients. */
+/** Writes that need no log frame of their own. Several clients' writes may go into one frame. */
 export interface SharedWrites extends Encoded {
   /** Reports that the operations are synced, with consecutive LSNs from `firstLsn` on. */
   onWritten(firstLsn: number): void;
@@ -49,8 +49,8 @@ export class QueuedWrite implements SharedWrites {
   readonly kind = 'write';
   readonly operationCount: number;
   /**
-   * The bytes that this write counts against the queue's size limit. For an increment, a touch or a put with
-   * a TTL this is an estimate, because the put to log is computed later.
+   * How many bytes of the queue's size limit this write uses. It is an estimate for an increment, a touch or
+   * a put with a TTL. Those are logged as ordinary puts, which are computed only when they leave the queue.
    */
   readonly queuedBytes: number;
   /**
@@ -86,7 +86,10 @@ export class QueuedWrite implements SharedWrites {
     this.reject = write.onFailed;
   }
 
-  /** Sets the payload to the plain put that was computed for an increment, a touch or a put with a TTL. */
+  /**
+   * Sets the put that the log will store for this write. An increment, a touch (a change of expiry) and a put
+   * with a TTL are all logged as ordinary puts.
+   */
   become(put: PutOperation): void {
     if (this.operation.kind === 'increment') this.#count = put.value;
     this.payload = encodeOperations(withIdempotencyRecord([put], this.request, countOf(this.#count)));
@@ -112,8 +115,8 @@ function countOf(count: string | undefined): { readonly count?: string } {
 }
 
 /**
- * Encodes operations for the queue. An operation whose put is computed later, such as an increment, is
- * encoded as a placeholder of the estimated size.
+ * Encodes operations for the queue. Some, such as increments, can not be encoded yet because their result is
+ * unknown. Each of those is replaced by a placeholder of about the right size.
  */
 export function encodeRequested(
   requested: readonly Pick<BatchedOperation, 'operation'>[],
@@ -143,8 +146,8 @@ function withIdempotencyRecord(
 }
 
 /**
- * The stored outcome of a request that has an idempotency key but changed no data, for example because its
- * condition failed. The record shares a log frame with other writes.
+ * Logs only the idempotency record of a request that changed no data, for example because its condition
+ * failed. The record lets a retry get the same outcome. It shares a log frame with other writes.
  */
 export class LoneIdempotencyRecord implements SharedWrites {
   readonly operationCount = 1;
@@ -257,8 +260,9 @@ export class QueuedDeletes implements SharedWrites {
   }
 
   /**
-   * Drops from the list the keys that an earlier write of the same commit group has changed, and those that
-   * `shouldDelete` rejects. Returns whether any key is left.
+   * Drops the keys that must no longer be deleted, and returns whether any are left. A key is dropped if:
+   * - `isWritten` says that an earlier write in the same commit group has changed it, or
+   * - `shouldDelete` returns false.
    */
   keepUnless(isWritten: (key: string) => boolean): boolean {
     const left = this.deletes.filter(({ key }) => !isWritten(key) && this.shouldDelete(key));
@@ -292,9 +296,10 @@ export interface QueuedBatch extends Encoded {
 }
 
 /**
- * A batch of unconditional puts. It needs no checks, so it stays encoded while it is queued. Decoded, its
- * thousands of objects would survive V8's young generation during the sync, and collecting them would be the
- * main cost of the write.
+ * A batch of unconditional puts. It needs no checks, so it stays encoded in the queue.
+ *
+ * Decoding would create thousands of objects. They would live through the sync, long enough to reach V8's old
+ * generation. Collecting them there would be the main cost of the write.
  */
 export class QueuedPutBatch implements Encoded {
   readonly kind = 'put-batch';
@@ -388,8 +393,8 @@ export class BatchFrame implements Frame, Encoded {
 
   constructor(batch: QueuedBatch, decided: DecidedOperations) {
     const { request, payload } = batch;
-    // A batch of only puts is logged as it was encoded for the queue. Only its idempotency record is encoded
-    // again, because the record now holds the outcome.
+    // If the batch has only puts, reuse the bytes that were encoded when it was queued. Its idempotency
+    // record must still be encoded here, because the outcome was not known then.
     const isAsQueued = decided.operations === batch.operations;
     const changed = isAsQueued
       ? []

@@ -1,23 +1,23 @@
 /**
- * A digest of the whole table that each write updates: the sum of one number for each row (`digestOfRow`). A
- * write subtracts the row's old number and adds the new one, so the order of rows does not matter. Equal
- * tables have equal digests; different tables collide once in four billion times.
+ * A checksum of the whole table that is cheap to keep up to date. Each row is hashed to a number
+ * (`digestOfRow`), and the digest is the sum of these numbers. A write subtracts the row's old number and
+ * adds the new one. Equal tables have equal digests; different tables collide once in four billion times.
  *
- * A scan of the table computes the first sum, in slices between transactions. A concurrent write changes the
- * scan's sum only if the scan has already read that row:
+ * After a start, a scan of the table computes the sum. The scan runs in slices between transactions. A write
+ * during the scan updates the scan's sum only if the scan has already read that row:
  *
  *   row id   1 ............ scanned ............ last
  *            in the scan's sum  │  still to be read
  *
- * Every later scan computes a second sum in the same way. If the two differ, another program or the disk has
+ * Later scans recompute the sum. If the result differs from the digest, another program or the disk has
  * changed rows.
  *
  * The sum lives in memory only, so the first scan after a start trusts the table. Changes made while the node
  * was stopped show in the comparison with the primary.
  *
- * Two alternatives were rejected. Storing digests in a column would survive a restart, but an older release
- * would write rows without updating that column. Hashing the stream of changes instead of the rows would be
- * cheaper, but a scan of the table could not verify that hash.
+ * Two alternatives were rejected:
+ * - Storing each row's number in a column. An older release would write rows without updating the column.
+ * - Hashing the stream of changes instead of the rows. A scan of the table could not verify that hash.
  *
  * Rows are identified by row id. A manual `VACUUM` renumbers them, which looks like damage until the node
  * restarts.
@@ -82,8 +82,8 @@ export class RollingDigest {
   /** Records a change of a row; call it before writing the row. For a delete, `digest` is 0. */
   note(rowId: number, digest: number, isNew: boolean): void {
     const isScanned = rowId <= this.#scannedRowId;
-    // There is no sum to update yet: the first full scan of the table has not reached this row. That scan
-    // will read the row's new content.
+    // Ignore the change if the first full scan has not reached this row yet. No sum includes the row so far,
+    // and the scan will read its new content.
     if (this.#sums.all === undefined && !isScanned) return;
     const change = digest - (isNew ? 0 : this.#remembered.get(rowId) || this.#readRow(rowId));
     this.#allChange += change;
@@ -120,8 +120,8 @@ export class RollingDigest {
 
   /**
    * Ends the running full table scan.
-   * @returns whether the scan's sum of row digests equals the sum that writes have maintained. Null after the
-   * first scan, which has nothing to compare with.
+   * @returns whether the scanned rows add up to the table's expected digest. The first scan returns null,
+   * because it only establishes that digest.
    */
   endScan(): boolean | null {
     this.settle();
@@ -137,8 +137,8 @@ const PAGE_ROWS = 4096;
 const PAGES_MAX = 4096;
 
 /**
- * Caches row digests, four bytes each. Overwriting a row needs its old digest, and rereading the row for that
- * would cost half as much as the write. An evicted digest can be computed from the table again.
+ * Caches the digest of each row, in four bytes. A write needs the old digest of the row that it replaces.
+ * Reading that row from the table would make the write 50% more expensive, so only a cache miss does it.
  */
 class RememberedRows {
   readonly #pages = new Map<number, Uint32Array>();

@@ -1,16 +1,18 @@
 /**
- * Caches recently read rows as bytes in one ring buffer. A hot key costs no read of the store, and a million
- * rows give the garbage collector nothing to trace.
+ * Caches recently read rows, so that a hot key needs no read of the store. The rows are kept as bytes in one
+ * ring buffer, which gives the garbage collector nothing to trace.
  *
  *   ring    entry ▸ entry ▸ … ▸ head ▸ (free) ▸ tail ▸ entry ▸ … ▸ lapEnd
  *   entry   hash u32 | key bytes 11 bits | value bytes 21 bits | LSN u64 |
  *           1 + deadline u64, 0 = never | key | value | padding to a multiple of 4
  *   index   buckets of 8 slots: hash u32 | 1 + place of the entry, 0 = free
  *
- * An entry's place (its offset in the ring) and size count in words of 4 bytes. New rows are written at the
- * head and overwrite the oldest. A row that is read shortly before its eviction moves to the head, so rows in
- * regular use stay. A full bucket evicts one row. Keys are bytes, so a request finds its row without creating
- * a string. A missing key is cached as an entry with LSN 0 and no value.
+ * - An entry's "place" is its offset in the ring. Places and sizes are counted in 4-byte words.
+ * - New rows are written at the head, and overwrite the oldest.
+ * - A row that is read shortly before its eviction moves to the head, so rows in regular use stay.
+ * - Adding a row to a full index bucket evicts another row of that bucket.
+ * - Keys are compared as bytes, so a lookup creates no string.
+ * - A key that does not exist is cached as an entry with LSN 0 and no value.
  */
 import { KIB, MIB } from '../../base/limits.ts';
 import type { OperationCursor } from '../../protocol/operation-codec.ts';
@@ -43,14 +45,13 @@ const BUCKETS_AT_FIRST = 1024;
  */
 const USED_SLOTS_MAX = 2 / 8;
 /**
- * The hash index may take at most this share of the cache's memory. An index slot has 8 bytes, and a typical
- * cached row 80.
+ * The hash index may take at most this share of the cache's memory. For scale: an index slot takes 8 bytes,
+ * and a typical cached row takes 80 bytes.
  */
 const INDEX_SHARE = 1 / 4;
 /**
  * Rows larger than this are not cached, because they would evict too many others. The limit is high because
- * even a row of 100 KB is worth caching. Reading and encoding such a row takes as long as sending it to the
- * client.
+ * large rows gain from the cache too. For a row of 100 KB, the cache saves about half of the work of a read.
  */
 const ENTRY_BYTES_MAX = 1 * MIB;
 
@@ -81,7 +82,7 @@ export class RowCache {
   #head = 0;
   /** The ring buffer offset of the oldest entry. The space between `#head` and `#tail` is free. */
   #tail = 0;
-  /** Where `#head` stood when it last wrapped around to 0. The entries of the previous lap end here. */
+  /** The offset at which the oldest entries end. `#head` stood here when it last wrapped around to 0. */
   #lapEnd = 0;
 
   /**
@@ -135,9 +136,10 @@ export class RowCache {
   }
 
   /**
-   * Loads the index buckets and entries of several keys into the processor's caches. A single lookup waits
-   * for memory twice: for its bucket, then for its entry. These short loops let the processor overlap the
-   * waits of many keys.
+   * Speeds up the coming lookups of several keys, by loading their data into the processor's caches.
+   *
+   * A lookup waits for memory twice: for its index bucket, then for its entry. This method does each step for
+   * all keys in one tight loop, so that the processor can overlap the waits.
    * @param ends key `i` is `keys[ends[i], ends[i + 1])`.
    */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void {
@@ -156,8 +158,8 @@ export class RowCache {
       seen ^=
         words[fetched[index]!]! ^ words[Math.min(fetched[index]! + CACHE_LINE_WORDS, words.length - 1)]!;
     }
-    // The loops above read memory only to get it into the processor's cache. Store their result, or the
-    // compiler would remove them as dead code.
+    // Store `seen`, so that the compiler does not remove the reads above as dead code. Their only purpose is
+    // to load memory into the processor's cache.
     fetched[count] = seen;
   }
 
@@ -338,9 +340,9 @@ export class RowCache {
   }
 
   /**
-   * Keeps a row that was just read from being evicted: if it would soon be overwritten, it moves to the head
-   * of the ring buffer.
-   * @returns the row's current offset in the ring buffer.
+   * Call this when a row is read. If the row is close to eviction, this moves it to the head of the ring
+   * buffer, so that it stays cached.
+   * @returns the row's offset in the ring buffer afterwards.
    */
   #used(place: number): number {
     const ahead = place >= this.#head ? place - this.#head : place - this.#head + this.#words.length;
@@ -348,8 +350,8 @@ export class RowCache {
     const hash = this.#words[place + HASH]!;
     const size = this.#entrySizeAt(place);
     this.#clearSlot(place);
-    // The new location may overlap the old one. The entry stays intact until it is copied, because
-    // `#allocate` writes nothing to the ring buffer.
+    // Allocating may hand out the space that this entry still occupies. That is safe: `#allocate` writes
+    // nothing to the ring buffer, so the entry is still intact for the copy below.
     const newPlace = this.#allocate(size);
     this.#words.copyWithin(newPlace, place, place + size);
     this.#setSlot(hash, newPlace);

@@ -24,8 +24,8 @@ export class StepTimer {
   }
 
   /**
-   * Ends a step. Pass the duration of its last attempt only, because failed attempts do not predict how long
-   * the next step will take.
+   * Ends a step. If the step was retried, `durationMs` must cover only the attempt that succeeded. Failed
+   * attempts say nothing about how long the next step will take.
    */
   finish(durationMs: number): void {
     this.#startedAtMs = undefined;

@@ -1,8 +1,11 @@
 /**
- * The interface of the stored table, a materialised view of the log. The log is the authority: after a crash
- * the store may have lost whole transactions back to its last checkpoint, and replay restores them.
- * `SqliteStore` implements it; the simulation's memory store passes the same conformance tests
- * (test/storage/sqlite).
+ * The interface of the stored table, which holds the result of applying the log.
+ *
+ * The log is the authority. A crash may undo the store's transactions since its last checkpoint, and
+ * replaying the log restores them.
+ *
+ * There are two implementations: `SqliteStore`, and an in-memory store for the simulation. Both pass the same
+ * tests (test/storage/sqlite).
  */
 import type { DigestPoint } from '../../protocol/digest-point.ts';
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
@@ -27,8 +30,8 @@ export interface TableDigest extends LogPoint {
 export interface RowsCheck extends DigestPoint {
   readonly rowCount: number;
   /**
-   * False if the rows differ from what this node wrote. Null after the first full scan since the node's
-   * start, which only computes the digest that later scans compare with.
+   * Whether the rows are still as this node wrote them. The first scan after a start can not tell, and gives
+   * null. It only computes the digest that later scans compare with.
    */
   readonly isSound: boolean | null;
 }
@@ -85,8 +88,9 @@ export interface KeyPageRequest extends ListedRange {
   /** The maximum total size of the page's values. A page of one entry may exceed it. */
   readonly bytesMax: number;
   /**
-   * Only used with `delimiter`. Keys that are equal up to the first delimiter after this prefix are listed as
-   * one entry, like the files of a subdirectory.
+   * The search for `delimiter` in a key starts after this prefix. Keys that are equal up to the delimiter
+   * become one entry. With the prefix `a/` and the delimiter `/`, the keys `a/b/1` and `a/b/2` become `a/b/`.
+   * Without a delimiter, the prefix is not used.
    */
   readonly prefix: string;
   readonly delimiter: string | undefined;
@@ -120,8 +124,8 @@ export interface Store {
   readonly writeLevel: number;
 
   /**
-   * The checksum of all rows at the position `applied`, which every write updates. Undefined until
-   * `checkRows` has scanned the whole table once.
+   * A checksum of all applied rows. Every write updates it. It is undefined until `checkRows` has scanned the
+   * whole table once.
    */
   readonly rollingDigest: DigestPoint | undefined;
 
@@ -129,8 +133,8 @@ export interface Store {
   get(key: string): StoredRow | undefined;
 
   /**
-   * Returns a promise if `get` would probably wait for the disk. It resolves once the rows of these keys are
-   * in memory, and never rejects.
+   * Loads the rows of these keys into memory, so that `get` does not have to wait for the disk.
+   * @returns undefined if they are probably in memory already. Otherwise a promise, which never rejects.
    */
   prefetch(keys: readonly string[]): Promise<void> | undefined;
 
@@ -147,10 +151,10 @@ export interface Store {
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[];
 
   /**
-   * Applies whole batches, in LSN order, the first one directly after `applied`, in one
-   * transaction; an epoch-begin record changes the history in that same transaction.
-   * Calls don't overlap: the caller waits for one before it makes the next.
-   * @throws ShiplogError `store-failed`, or DiskFullError after which the same call may be made again.
+   * Applies whole batches in one transaction, including any change to the epoch history. The batches must be
+   * in LSN order and start directly after `applied`. Calls must not overlap.
+   * @throws ShiplogError `store-failed`.
+   * @throws DiskFullError, after which the same call may be retried.
    */
   apply(batches: readonly Batch[]): Promise<void>;
 
@@ -163,22 +167,27 @@ export interface Store {
   checkRows(): Promise<RowsCheck | undefined>;
 
   /**
-   * Brings what is applied into the database file and syncs it. May overlap with `apply`.
+   * Makes the applied transactions durable in the database file. It may run concurrently with `apply`.
    * @returns the position that now survives a crash without the log, or undefined if a reader blocked the
    * checkpoint.
    */
   checkpoint(): Promise<LogPoint | undefined>;
 
   /**
-   * Writes a consistent copy to `path`, which must not exist. The copy has the currently applied position or
-   * a later one, as the result says. The file is not synced, because only this process uses it.
+   * Writes a consistent copy of the table to `path`, which must not exist. The copy includes at least
+   * everything applied so far; the result gives its exact position. The file is not synced, because only this
+   * process uses it.
    */
   exportSnapshot(path: string): Promise<SnapshotFile>;
 
   /**
-   * Starts a digest over the whole table at exactly the position that is applied now. The caller must not
-   * call `apply` until `begun` resolves, which means that a read transaction holds that position. No
-   * checkpoint gets past the position until the digest is finished, which takes 20 s for a million rows.
+   * Starts computing a digest of the whole table, at exactly the position that is applied now.
+   *
+   * The caller must not call `apply` until `begun` resolves. From then on, a read transaction keeps the
+   * digest's view of the table fixed.
+   *
+   * Checkpoints can not advance past that position until the digest is done. A digest takes about 20 s for a
+   * million rows.
    */
   beginDigest(): { readonly begun: Promise<void>; readonly digest: Promise<TableDigest> };
 
@@ -194,7 +203,10 @@ export interface Store {
   /** Returns the bytes by which the next checkpoint will extend the database file. */
   growthBytes(): number;
 
-  /** The free disk space after the last transaction, minus `growthBytes`. */
+  /**
+   * The disk space that will be free once the next checkpoint has extended the database file. It is measured
+   * after each transaction.
+   */
   readonly freeBytes: number;
 
   /** True if the database file shrinks when rows are deleted. If false, a finished `vacuum` makes it true. */
@@ -225,24 +237,26 @@ export interface Store {
   countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }>;
 
   /**
-   * Yields the rows last written after `afterLsn`, in no particular order, by a full scan in a worker thread.
-   * All rows come from one state of the table, taken no earlier than when the caller asks for the first row.
-   * Memory is bounded by a page of rows. The scan blocks checkpoints, so the caller must keep reading or
-   * leave the loop.
+   * Yields the rows last written after `afterLsn`, in no particular order.
+   *
+   * A worker thread scans the whole table, and only one page of rows is in memory at a time. All rows come
+   * from one state of the table. That state includes everything applied before the first row was requested.
+   *
+   * The scan blocks checkpoints, so the caller must keep reading or leave the loop.
    * @throws ShiplogError `store-failed`.
    */
   rowsAfter(afterLsn: number): AsyncIterable<KeyedRow>;
 
   /**
-   * Copies the table to `path`, which must not exist, and opens the copy. It has the currently applied
-   * position or a later one, is not synced, and closes with the store.
+   * Copies the table to `path`, which must not exist, and opens the copy. The copy includes at least
+   * everything applied so far. Its file is not synced. Closing the store also closes the copy.
    * @throws ShiplogError `store-failed`, `disk-full`.
    */
   copyTable(path: string): Promise<TableCopy>;
 
   /**
-   * Waits for running work and closes the store. If `isProcessEnding` is set, running table copies and
-   * digests are aborted instead, because they may take minutes. Their callers then get an error.
+   * Closes the store once running work has finished. Table copies and digests can take minutes. With
+   * `isProcessEnding`, they are aborted, and their callers get an error.
    */
   close(options?: { readonly isProcessEnding: boolean }): Promise<void>;
 }

@@ -1,7 +1,9 @@
 /**
- * Checks whether this replica's table equals the primary's. Each node remembers its rolling digest after its
- * recent transactions, and the primary sends its digests in heartbeats. Two digests are compared if they have
- * the same LSN. That happens every few seconds (see `VisibleTable.show`) and whenever writes pause.
+ * Checks whether this replica's table equals the primary's.
+ *
+ * Each node records a digest of its table after each transaction, and the primary sends its digests in
+ * heartbeats. Only digests taken at the same LSN can be compared. The nodes end a transaction at the same LSN
+ * every few seconds (see `VisibleTable.show`), and whenever writes pause.
  */
 import type { DigestPoint, TableFinding } from '../../protocol/digest-point.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
@@ -25,16 +27,16 @@ export class TableAgreement {
   }
 
   /**
-   * Whether this replica's table matches the primary's. Undefined until both have had a digest at the same
-   * LSN.
+   * Whether this replica's table matches the primary's. Undefined until the first comparison, which needs a
+   * digest from each node for the same LSN.
    */
   get finding(): TableFinding | undefined {
     return this.#finding;
   }
 
   /**
-   * Forgets the former primary's digests and the result of comparing with them. A mismatch must not count
-   * against this node any longer, because the former primary may have had the damaged table.
+   * Forgets the former primary's digests, and whether this table matched them. An earlier mismatch does not
+   * prove that this table is damaged: the former primary's table may have been the damaged one.
    */
   forgetPrimary(): void {
     this.#primaryPoints = [];
@@ -53,8 +55,8 @@ export class TableAgreement {
 
   /** Records digests that the primary of the epoch `epochId` has sent. */
   notePrimary(points: readonly DigestPoint[], epochId: string): void {
-    // Discard the digests from an earlier epoch. A new primary may start at a lower LSN than the previous one
-    // reported. If the old digests stayed, the filter below would drop the new ones as already seen.
+    // Discard the digests of an earlier epoch. The filter below accepts only LSNs above the last one stored,
+    // and a new primary may start at a lower LSN than the former primary had reached.
     const before = this.#primaryPoints.at(-1)?.epochId === epochId ? this.#primaryPoints : [];
     const added = points.filter(({ lsn }) => lsn > (before.at(-1)?.lsn ?? 0));
     if (added.length === 0) return;
@@ -73,8 +75,9 @@ export class TableAgreement {
   }
 
   /**
-   * Returns whether this node's history contains the operation `lsn` of the epoch `epochId`. If not, a former
-   * primary wrote it after the histories diverged, and the digests are not comparable.
+   * Returns whether the operation at `lsn` in the epoch `epochId` is part of this node's history. It is not
+   * if a former primary wrote the operation after the histories diverged. A digest taken at such an operation
+   * can not be compared with this node's digests.
    */
   #isShared(lsn: number, epochId: string): boolean {
     const epoch = this.#history().find(epochId);

@@ -1,7 +1,7 @@
 /**
  * Computes a digest that is equal on two nodes exactly if their tables are equal.
  *
- * SHA-256 over all rows in the ascending order of their keys' UTF-8 bytes. A row enters as
+ * The digest is the SHA-256 of all rows, sorted by their keys' UTF-8 bytes. Each row is encoded as:
  *
  *   u32  length of the key in bytes      (all numbers big endian)
  *   ...  key, UTF-8
@@ -10,7 +10,8 @@
  *   u64  LSN of the row's last write, plus 2^63 if the row has a deadline
  *   u64  the deadline, only if there is one
  *
- * The lengths keep ("a", "bc") and ("ab", "c") apart; the LSN keeps two writes of the same value apart.
+ * Without the lengths, the rows ("a", "bc") and ("ab", "c") would hash the same. Without the LSN, so would
+ * two different writes of the same value.
  */
 import { createHash } from 'node:crypto';
 import type { StoredRow } from '../../protocol/row.ts';

@@ -1,7 +1,9 @@
 /**
- * Tracks whether this node's table is sound, from two sources. Full scans find rows that another program or
- * the disk has changed. The primary's digests find operations that were applied wrongly. A mismatch between
- * two nodes does not show which one is wrong, so the node only reports it and an operator decides.
+ * Tracks whether this node's table is sound. There are two checks:
+ * - Full scans find rows that another program or the disk has changed.
+ * - Comparing table digests with the primary finds operations that were applied wrongly.
+ *
+ * If two nodes differ, either could be wrong. So the node only reports the mismatch, and an operator decides.
  */
 import type { DigestPoint, TableFinding } from '../../protocol/digest-point.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
@@ -36,8 +38,8 @@ export class TableHealth {
   readonly #agreement: TableAgreement;
   readonly #scrubber: TableScrubber;
   /**
-   * The result of the last full scan of the table. The first scan has nothing to compare with, and leaves
-   * this undefined.
+   * The result of the last full scan of the table. Undefined until the second scan, because the first only
+   * computes the checksum that later scans compare with.
    */
   #checked: (TableFinding & { readonly reason: string }) | undefined;
   #isReported = false;
@@ -86,8 +88,8 @@ export class TableHealth {
   }
 
   /**
-   * Called when this node becomes the primary. Its table is now the reference for the replicas, and is no
-   * longer compared with another node's. Only this node's own full scans still check the table.
+   * Call this when the node becomes the primary. It stops comparing its table with another node's, and the
+   * replicas compare theirs with this one. Full scans still check the table.
    */
   beginTerm(): void {
     if (this.#agreement.finding?.isSound === false) {

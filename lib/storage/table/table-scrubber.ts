@@ -1,7 +1,10 @@
 /**
  * Scans the whole table slowly and repeatedly while the node runs. This finds rows that another program or
- * the disk has changed, while healthy nodes still exist to reseed from. The first scan initialises the
- * rolling digest.
+ * the disk has changed. Finding them early matters: the repair copies the table from a node that is still
+ * healthy.
+ *
+ * The first scan only computes the table's digest. Writes keep that digest up to date, and later scans are
+ * compared with it.
  */
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { RowsCheck, Store } from './store.ts';
@@ -49,8 +52,8 @@ export class TableScrubber {
     this.#waiterCount += 1;
     try {
       const check = await this.#queueScan();
-      // The first scan after the node's start has no earlier checksum to compare with. Scan again for a
-      // verdict.
+      // The first scan after a start only computes the checksum that later scans compare with. If this was
+      // the first scan, run a second one.
       return check.isSound === null ? await this.#queueScan() : check;
     } finally {
       this.#waiterCount -= 1;

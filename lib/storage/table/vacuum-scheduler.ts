@@ -39,8 +39,8 @@ export class VacuumScheduler {
 
   constructor(options: VacuumSchedulerOptions) {
     this.#options = options;
-    // Only a file that does not shrink by itself needs the loop. Ignore the loop's rejection, which means
-    // that the scheduler was stopped.
+    // A database file that already shrinks after deletes never needs a vacuum. `#run` rejects only when the
+    // scheduler is stopped, so ignore the rejection.
     this.#running = options.store.givesSpaceBack ? Promise.resolve() : this.#run().catch(() => {});
   }
 

@@ -1,10 +1,9 @@
 /**
- * The table as reads see it: the store, overlaid with durable operations that are still in memory. An
- * operation is visible as soon as it is durable in the log.
+ * The table as reads see it: the store, plus the operations that are in the log but not yet in the store. An
+ * operation is visible as soon as it is durable in the log. It stays in memory until the store has it.
  *
- * Operations move to the store in transactions much larger than a write group, which cuts the cost per row to
- * a third. The table therefore lets them accumulate, unless a caller waits for the store. An operation stays
- * in memory until reads from the store return it.
+ * Operations are collected and applied to the store in large transactions. Per row, that costs a third as
+ * much as one transaction per write group. If a caller waits for the store, they are applied at once.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
@@ -53,8 +52,8 @@ const BUFFER_OPERATIONS_MAX = 65_536;
 /** Only transactions of at least this size measure the store's speed. Fixed costs dominate smaller ones. */
 const MEASURED_BYTES_MIN = 1 * MIB;
 /**
- * A buffer of unapplied operations is reused only up to this size. One that very large values have grown
- * further is dropped to free its memory.
+ * The largest buffer that is kept for reuse after its operations are applied. Very large values can make a
+ * buffer grow beyond this size. Such a buffer is dropped to free its memory.
  */
 const SPARE_BYTES_MAX = 3 * BUFFER_BYTES;
 /** One UTF-16 code unit takes at most this many bytes in UTF-8. */
@@ -65,8 +64,9 @@ const CHARACTER_BYTES_MAX = 3;
  */
 const REST_MS_MAX = 2_000;
 /**
- * All nodes end a SQLite transaction whenever the log's timestamps cross a multiple of this interval. Their
- * table digests are then taken at the same LSNs, so that `TableAgreement` can compare them.
+ * Makes all nodes end their SQLite transactions at the same LSNs. The log is divided by timestamp into
+ * intervals of this length, and a transaction ends where an interval ends. A table digest is taken after each
+ * transaction, so `TableAgreement` gets digests that it can compare.
  */
 const COMMON_END_MS = 1_000;
 
@@ -84,8 +84,8 @@ export class VisibleTable implements Backlog {
   #appliedBytesPerMs = 0;
   #plan = planApplying(0, 0);
   /**
-   * The number of pending buffers that the next transaction must take to end at the same LSN as on the other
-   * nodes (see `COMMON_END_MS`). It is 0 if no such boundary is pending.
+   * How many pending buffers the next transaction must apply, or 0 if it may end anywhere. This makes the
+   * transaction end at the same LSN as on the other nodes (see `COMMON_END_MS`).
    */
   #buffersToCommonEnd = 0;
   readonly #cache: RowCache;
@@ -97,8 +97,8 @@ export class VisibleTable implements Backlog {
   #unappliedBytes = 0;
   #writeLevel: number;
   /**
-   * The highest LSN that a caller has waited for in `appliedThrough`. Operations up to it go to the store at
-   * once, without waiting for a larger transaction.
+   * The highest LSN passed to `appliedThrough`. A caller is waiting for the operations up to this LSN, so
+   * they are applied without the usual delay.
    */
   #hurryLsn = 0;
   /** The timer that runs while operations accumulate for the next transaction. */
@@ -146,8 +146,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * The highest write level of any write that the table has ever held. The level is a format version: it
-   * tells which kinds of writes a release must understand. See `protocol/write-level`.
+   * The table's format version: a release must support this level to read the table. Newer kinds of write
+   * raise the level, and it never falls. See `protocol/write-level`.
    */
   get writeLevel(): number {
     return this.#writeLevel;
@@ -170,8 +170,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Returns whether a key that the store held at `foundAtLsn` has been written or deleted since. It reads the
-   * store only if the store has advanced past that LSN.
+   * Returns whether a key has been written or deleted after `foundAtLsn`. The key must have been in the store
+   * at that LSN.
    */
   hasChanged(key: string, foundAtLsn: number): boolean {
     const end = this.#keyBytes.write(key, 'utf8');
@@ -181,7 +181,10 @@ export class VisibleTable implements Backlog {
     return row == null || row.lsn > foundAtLsn;
   }
 
-  /** Returns the LSN of the last pending operation on the key, or else the applied LSN as an upper bound. */
+  /**
+   * Returns an upper bound for the LSN of the key's last write. It is exact if that write is still pending.
+   * Otherwise it is the LSN that the store has applied.
+   */
   lastLsnOf(key: string): number {
     const end = this.#keyBytes.write(key, 'utf8');
     const hash = hashOfKey(this.#keyBytes, 0, end);
@@ -193,8 +196,8 @@ export class VisibleTable implements Backlog {
   }
 
   #rowOf(key: string): StoredRow | undefined {
-    // Return early for a key above the size limit: it can't exist, and might overflow `#keyBytes`. A string
-    // never has fewer UTF-8 bytes than its `length`.
+    // A key above the size limit can't exist, and might overflow `#keyBytes`. If `length` exceeds the limit,
+    // so does the size in UTF-8, because each character takes at least one byte.
     if (key.length > LIMITS.keyBytesMax) return undefined;
     const bytes = this.#keyBytes;
     const end = bytes.write(key, 'utf8');
@@ -265,8 +268,9 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Returns whether a transaction should end before this batch, because its timestamp starts a new interval
-   * (see `COMMON_END_MS`). A node that is catching up ignores these boundaries and makes large transactions.
+   * Returns whether the next transaction should end just before this batch. All nodes end one when the
+   * batches' timestamps enter a new interval (see `COMMON_END_MS`). A node that is catching up does not,
+   * because it needs large transactions.
    */
   #isCommonEnd({ wallMs }: Batch): boolean {
     if (this.#isApplying || this.#buffersToCommonEnd > 0 || this.#pending.at(-1)!.isEmpty) return false;
@@ -335,8 +339,9 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Computes a digest of the table at the end of the first batch that reaches `atLsn`. That position is the
-   * same on every node. Rejects with the signal's reason if the signal aborts before the position is reached.
+   * Computes a digest of the table at `atLsn`. If that LSN is inside a batch, the end of the batch is used.
+   * All nodes have the same batches, so they use the same position.
+   * @throws the signal's reason, if it aborts before the table reaches that position.
    */
   digestAt(atLsn: number, signal?: AbortSignal): Promise<TableDigest> {
     return new Promise((resolve, reject) => {
@@ -382,11 +387,11 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Applies the pending operations before the store closes. Operations that take too long or find no disk
-   * space are left for the next start to replay from the log.
+   * Applies the pending operations before the store closes. If time or disk space runs out, the next start
+   * replays the rest from the log.
    *
-   * Replay could restore all of them, but applying them now helps to detect data loss. If the log is
-   * truncated while the node is stopped, the next start notices only if the store is ahead of the log.
+   * Applying them now helps to detect data loss. Suppose that the log loses its end while the node is
+   * stopped. The next start notices this only if the store has operations that the log lacks.
    */
   async applyRest(): Promise<void> {
     const { clock, store, logger } = this.#options;

@@ -24,7 +24,7 @@ export interface VerifiedGeneration {
   readonly databasePath: string;
   readonly walDirectory: string;
   readonly clusterId: string;
-  /** The position of the generation's initial database. The log continues from there. */
+  /** The log position of the database that this log started from, for example a snapshot. */
   readonly base: LogPoint;
 }
 
@@ -61,9 +61,11 @@ export interface DirectoryVerification {
 }
 
 /**
- * Locks a data directory and verifies its current generation.
- * @throws ShiplogError `data-directory-in-use` while a node uses the directory, `data-directory-invalid` if
- * the database has another format, `store-failed` if SQLite can not open it.
+ * Locks a data directory, and verifies the database and log that it currently uses.
+ * @throws ShiplogError with one of these codes:
+ * - `data-directory-in-use`: a node is using the directory.
+ * - `data-directory-invalid`: the database has a different format.
+ * - `store-failed`: SQLite can not open the database.
  */
 export async function verifyDirectory(options: DirectoryVerificationOptions): Promise<DirectoryVerification> {
   const lock = await options.disk.lock(options.lockPath);
@@ -126,9 +128,9 @@ export async function verifyGeneration(
 }
 
 /**
- * Returns the -wal and -shm files that SQLite will create when the verification opens a cleanly closed
- * database. The caller removes them afterwards. That is safe, because the directory lock keeps other
- * processes out.
+ * Returns the -wal and -shm files that opening the database will create, if it was closed cleanly. The caller
+ * removes them afterwards, to leave the directory as it was. No other process can be using them, because the
+ * caller holds the directory lock.
  */
 async function filesOfReader(disk: Disk, databasePath: string): Promise<string[]> {
   if (await disk.exists(`${databasePath}-wal`)) return [];
@@ -231,8 +233,8 @@ function historyDifference(
   }
   for (const [index, epoch] of logged.entries()) {
     const own = stored.epochs[stored.epochs.length - logged.length + index];
-    // Compare an epoch's first LSN exactly only if the log contains it. The log may begin in the middle of
-    // its oldest epoch.
+    // The log may start in the middle of its oldest epoch. It then does not show that epoch's first LSN, so
+    // an exact comparison of first LSNs is not possible.
     const isBegunInLog = startLsn === 0 || index > 0;
     const isSame =
       own !== undefined &&

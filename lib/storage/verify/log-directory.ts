@@ -73,7 +73,7 @@ export async function findMarkAbove(
   lsn: number,
 ): Promise<{ readonly offset: number; readonly durableLsn: number } | undefined> {
   const window = Buffer.alloc(1 * MIB);
-  // The read windows overlap by one byte less than a mark, so that a mark across a boundary is still found.
+  // The file is read in overlapping pieces, so that every mark lies completely inside one piece.
   for (let start = offset; start < segment.sizeBytes; start += window.length - MARK_BYTES + 1) {
     const count = await file.readAt(start, window);
     for (const { position, mark } of findMarks(window.subarray(0, count), start, segment.markSeed)) {

@@ -1,10 +1,13 @@
 /**
- * Verifies a whole log on disk without changing it: every header, seal, frame, chain checksum and mark, and
- * that each frame's epoch continues the previous one.
+ * Verifies a whole log on disk without changing it. It checks every header, seal, frame, chain checksum and
+ * mark. It also checks that the epochs follow each other correctly.
  *
- * Bytes after the last valid record are classified as in recovery (FORMAT.md, "The end of the log"). They are
- * either a torn tail, which the next start truncates, or damage. Unlike recovery, verification also reads
- * segments that the store no longer needs, and continues after damage so that it reports everything.
+ * Invalid bytes at the end are either damage or a torn tail: an unfinished write that the next start drops.
+ * Verification tells them apart as recovery does (FORMAT.md, "The end of the log").
+ *
+ * It differs from recovery in two ways:
+ * - It also reads the segments that the store no longer needs.
+ * - It continues after damage, so that it can report all of it.
  */
 import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch-history.ts';
 import { isShiplogError } from '../../base/errors.ts';
@@ -23,7 +26,7 @@ export interface LogVerificationOptions {
   readonly directory: string;
   /** The cluster that the log must belong to. If omitted, all segments must name the same cluster. */
   readonly clusterId?: string;
-  /** The position at which the log began: that of the initial database (for example a snapshot). */
+  /** The log position of the database that this log started from, for example a snapshot. */
   readonly base?: LogPoint;
   /**
    * The position up to which SQLite has applied the log. If omitted, the log is not checked against a
@@ -35,11 +38,11 @@ export interface LogVerificationOptions {
 
 export interface LogVerification {
   readonly clusterId: string | undefined;
-  /** The readable segments, oldest first, except those counted in `leftOverCount`. */
+  /** The readable segments, oldest first. Obsolete segments before a gap in the log are left out. */
   readonly segments: readonly Segment[];
   /**
-   * The number of obsolete segments: they lie before a gap in the log, and SQLite has applied everything up
-   * to the end of that gap. The node removes them at its next start.
+   * The number of obsolete segments, which the node removes at its next start. They lie before a gap in the
+   * log, and SQLite has applied all the operations that are missing in that gap.
    */
   readonly leftOverCount: number;
   readonly sizeBytes: number;
@@ -70,8 +73,9 @@ export type LogEndState =
 export interface AppliedInLog {
   readonly chain: number;
   /**
-   * The epoch history derived from the log, or undefined if the log's frames do not identify their epoch. If
-   * the log does not begin at LSN 1, the `firstLsn` of the first epoch is a placeholder.
+   * The epoch history according to the log, or undefined if the epoch of its frames could not be identified.
+   * The log may start in the middle of an epoch. That epoch's real start is then unknown, and its `firstLsn`
+   * is a dummy value.
    */
   readonly history: EpochHistory | undefined;
 }
@@ -145,8 +149,8 @@ class LogVerifier {
   }
 
   /**
-   * Skips the segments before a gap in the log if SQLite has applied everything up to the end of the gap.
-   * Recovery would remove those segments, so they are not damage.
+   * Leaves out the segments before a harmless gap in the log. A gap is harmless if SQLite has applied all the
+   * missing operations. Recovery would delete those segments, so they are not reported as damage.
    */
   async #withoutLeftOvers(files: readonly FoundSegment[]): Promise<readonly FoundSegment[]> {
     const { applied, disk } = this.#options;
@@ -276,8 +280,9 @@ class LogVerifier {
     const { lsn } = reader.point;
     const reason = reader.badReason!;
     const mark = isLast ? await findMarkAbove(file, segment, offset, lsn) : undefined;
-    // Read the invalid bytes again before reporting damage: a running node may have been writing them during
-    // the first read. A later mark shows that the write has finished, so the second read is final.
+    // The bytes may have looked invalid only because a running node was still writing them. If a mark further
+    // on says that they are durable, that write has finished. Read them once more, and report damage only if
+    // they are still invalid.
     if (
       mark !== undefined &&
       (await new SegmentReader(file, segment, reader, sizeBytes).next()) !== undefined
@@ -300,7 +305,10 @@ class LogVerifier {
     return { state: 'whole', lastMark: undefined };
   }
 
-  /** Checks that the log's start and end agree with the CURRENT file and the table's applied position. */
+  /**
+   * Checks that the log covers the right range. Its start must fit the initial database that the directory's
+   * CURRENT file describes. It must also reach the position that the table has applied.
+   */
   #checkReach(start: LogPoint, end: LogPoint, fileCount: number): void {
     const { applied, base, directory } = this.#options;
     const [first, last] = [this.#segments[0], this.#segments.at(-1)];
@@ -359,11 +367,13 @@ class LogVerifier {
   }
 
   /**
-   * Builds the initial epoch history. A log that begins in the middle of an epoch lacks the epoch-begin
-   * record, so the epoch's id must come from elsewhere.
+   * Builds the epoch history at the start of the log.
    *
-   * The segment header supplies the id if it has the same epoch number as the frame. Otherwise the database
-   * does. The numbers can differ if the segment was created for a write that never happened.
+   * If the log starts in the middle of an epoch, the first frame gives the epoch's number but not its id. The
+   * id is then taken from:
+   * 1. the segment header, if it names the same epoch number. It may name another one if the segment was
+   *    created for a write that never happened.
+   * 2. the database, otherwise.
    */
   #seededHistory(
     segment: Segment,

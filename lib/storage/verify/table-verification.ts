@@ -5,12 +5,12 @@
  *   a key whose last write in the log is …   its row must …
  *   a put                                    be there, with this LSN and this value
  *   a delete                                 not be there
- *   none (the key is not in the log)         be older than the start of the log
+ *   none (the key is not in the log)         have been written before the log starts
  *
- * Rows older than the log are counted separately, because this node has nothing to compare them with.
+ * Rows of the last kind are only counted, because this node has nothing to compare them with.
  *
- * To bound memory, a long log is verified in several passes over log and table. A key's checksum selects its
- * pass.
+ * To bound memory, a long log is verified in several passes. The keys are divided among the passes by their
+ * checksums.
  */
 import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
@@ -24,8 +24,8 @@ import type { Segment } from '../wal/segment.ts';
 import type { FindingList } from './finding.ts';
 
 /**
- * One pass over log and table handles about this many operations, to bound memory. That takes about 300 MiB
- * if all keys are distinct.
+ * A long log is verified in several passes, each for about this many operations. A pass needs about 300 MiB
+ * of memory if all its keys are distinct.
  */
 const OPERATIONS_PER_PASS_MAX = 1_000_000;
 /**
@@ -37,7 +37,10 @@ const VALUE_HASH_BYTES = 6;
 export interface TableVerificationOptions {
   readonly disk: Disk;
   readonly database: ReturnType<typeof openReader>;
-  /** The segments of a log that is already verified from its start through at least the applied position. */
+  /**
+   * The log's segments. The caller must already have verified them, at least up to the LSN that the table has
+   * applied.
+   */
   readonly segments: readonly Segment[];
   readonly startLsn: number;
   readonly appliedLsn: number;
@@ -53,7 +56,10 @@ export interface TableVerificationOptions {
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
-/** The counts of a table verification. Without findings, `rowCount` equals `checkedCount` + `olderCount`. */
+/**
+ * The counts from a table verification. In a sound table, every row either matches the log (`checkedCount`)
+ * or was written before the log starts (`olderCount`).
+ */
 export interface TableVerification {
   readonly rowCount: number;
   /** The number of rows that match the last write of their key in the log. */
@@ -73,7 +79,9 @@ interface LastWrite {
 }
 
 interface Row extends Omit<KeyedRow, 'value'> {
-  /** The row's value, or null if the row is older than the log or values are not compared. */
+  /**
+   * The row's value. Null if values are not compared, or if the row was last written before the log starts.
+   */
   readonly value: string | null;
 }
 
@@ -187,7 +195,8 @@ function compareRows(
 }
 
 /**
- * Checks a row whose key is not in the log. Returns the problem, or undefined if the row predates the log.
+ * Checks a row whose key has no write in the log. Such a row must have been written before the log starts.
+ * @returns what is wrong with the row, or undefined if it is fine.
  */
 function whyUnwritten(row: Row, startLsn: number, appliedLsn: number): string | undefined {
   if (row.lsn > appliedLsn) {

@@ -4,8 +4,10 @@ import { ShiplogError } from '../../base/errors.ts';
 import type { ControlOperation, EpochEndOperation } from '../../protocol/operation.ts';
 
 /**
- * Returns the epoch history after a frame. If the frame begins an epoch, its epoch-begin record must state
- * correctly where the previous epoch ended: at the preceding LSN, and with `chainBefore` if that is given.
+ * Returns the epoch history after a frame.
+ *
+ * A frame that begins an epoch states where the previous epoch ended. That must be the LSN just before the
+ * frame. If `chainBefore` is given, the stated chain checksum must equal it.
  * @param control the epoch-begin or epoch-end record in the frame, if any.
  * @throws ShiplogError `history-diverged` if the frame's epoch does not continue the history.
  */
@@ -44,12 +46,12 @@ export function historyAfter(
 }
 
 /**
- * Checks a frame against two rules, and returns the frame's epoch-end record if it has one.
- * - Only an epoch-begin record may follow an epoch-end record. This holds both for the writes of a
- *   restarted primary and for frames from a peer.
- * - An epoch that begins by switchover must directly follow an epoch-end record. This rule is skipped if the
- *   previous record is unknown.
- * @throws ShiplogError `history-diverged` if the frame breaks one of these rules.
+ * Checks that a frame may follow the previous record, and returns the frame's epoch-end record, if any. The
+ * rules apply to this node's own writes and to frames from a peer:
+ * - After an epoch-end record, the next record must be an epoch-begin record.
+ * - A switchover's epoch-begin record must directly follow an epoch-end record. This is checked only if
+ *   `isBeforeKnown` is true.
+ * @throws ShiplogError `history-diverged` if the frame breaks a rule.
  */
 export function endAfter(
   ended: EpochEndOperation | undefined,

@@ -20,11 +20,14 @@ export interface RetentionRules {
 
 /** How far back followers and open readers still need the log. They need everything after these LSNs. */
 export interface LogNeeds {
-  /** The lowest LSN that a known follower has confirmed or a reader has reached; null if there is neither. */
+  /**
+   * Followers or open readers still need the log after this LSN. It is the position of the one that is
+   * furthest behind, or null if there are none.
+   */
   readonly neededAfterLsn: number | null;
   /**
-   * The lowest LSN that an open reader of the log has reached, or null if there is no reader. If the segments
-   * after this LSN are removed, that reader must restart from a snapshot.
+   * The position of the open reader that is furthest behind, or null if there is no reader. If a segment that
+   * it has yet to read is removed, the reader must restart from a snapshot.
    */
   readonly readAfterLsn: number | null;
 }
@@ -41,9 +44,14 @@ export interface RetentionState extends LogNeeds {
 }
 
 /**
- * Returns how many segments, counted from the oldest, may be removed. Every node keeps a minimum window of
- * bytes and time. Older segments stay only while a follower needs them, the maximum size and age are not
- * exceeded, and the disk has enough free space. A lagging replica therefore can not fill the disk.
+ * Returns how many of the oldest segments may be removed.
+ *
+ * A segment is kept while it is recent (`bytesMin`, `msMin`), or while a follower needs it. But a lagging
+ * follower must not fill the disk, so such a segment is still removed if:
+ * - the newer segments hold `bytesMax`, or
+ * - they hold `bytesMin`, and the segment is older than `msMax` or the disk is low on space.
+ *
+ * A segment is never removed before SQLite has checkpointed all its operations.
  */
 export function planRetention(state: RetentionState, rules: RetentionRules): number {
   let newerBytes =

@@ -1,25 +1,25 @@
 /**
- * The segment file that the log appends to. It is opened with O_DSYNC, so data is durable when a write
- * returns. That takes one trip through the thread pool instead of two for a write and a sync.
+ * The segment file that the log appends to.
  *
- * The file is preallocated with zeros. Overwriting blocks that the file already owns takes two thirds of the
- * time of extending the file, which also writes the file system's journal. The cost is that every byte of the
- * log is written twice. Readers treat zeros after the last record as the end of the log.
+ * It is opened with O_DSYNC, so data is durable when a write returns. A separate sync would cost a second
+ * call through Node's thread pool.
+ *
+ * The file is filled with zeros ahead of the log's end. Overwriting zeros takes a third less time than
+ * extending the file, because the file system need not write its journal. The cost is that every byte is
+ * written twice. Readers treat zeros after the last record as the end of the log.
  */
 import { isDiskFull } from '../../base/errors.ts';
 import { KIB, MIB } from '../../base/limits.ts';
 import { type DiskFile, writeFully } from '../../env/disk/disk.ts';
 
 const ZEROS = Buffer.alloc(1 * MIB);
-/**
- * One preallocation of zeros covers at most this fraction of the segment size, so small segments get fewer
- * zeros.
- */
+/** The file is extended with zeros by at most this fraction of the segment size at a time. */
 const ZEROS_SHARE = 1 / 16;
 /**
- * Writes larger than this preallocate only `FEW_ZEROS_BYTES` of zeros. For such writes, extending the file is
- * faster than writing every byte twice (zeros, then data). A little space is still preallocated, so that
- * deletes can be logged when the disk is full.
+ * After a write larger than this, only `FEW_ZEROS_BYTES` are preallocated.
+ *
+ * Preallocating writes every byte twice: first zeros, then data. For large writes, that is slower than
+ * extending the file. The few zeros remain so that deletes can still be logged when the disk is full.
  */
 const SMALL_GROUP_BYTES_MAX = 128 * KIB;
 const FEW_ZEROS_BYTES = 64 * KIB;

@@ -14,8 +14,8 @@ const CHECKED_BYTES = 124;
 export interface SegmentHeader {
   readonly clusterId: string;
   /**
-   * The epoch of the frame for which the segment was created. A crash may have kept that frame from being
-   * written.
+   * The epoch of the first frame meant for this segment. After a crash, the segment may exist without that
+   * frame.
    */
   readonly epoch: EpochRef;
   /** The end of the log before this segment, whose first LSN is therefore `before.lsn + 1`. */
@@ -27,8 +27,8 @@ export interface SegmentHeader {
    */
   readonly frameSalt: Buffer;
   /**
-   * The salt for the checksums of marks, the log records that state which LSN was durable. It never leaves
-   * the node, so a client can not store a value that recovery would mistake for a mark.
+   * The salt for the checksums of marks. A mark is a log record that states which LSN was durable. The salt
+   * never leaves the node, so a client can not forge a mark inside a value to mislead recovery.
    */
   readonly markSalt: Buffer;
 }

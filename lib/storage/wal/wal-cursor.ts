@@ -1,8 +1,9 @@
 /**
- * A reader's position in the log. The cursor yields the bytes of frames, without marks, from any frame
- * boundary to the durable end, and continues as the log grows. The position is an offset in a segment, so the
- * same code serves recent bytes from memory and older bytes from the file. A stalled reader holds only its
- * position and at most one chunk.
+ * Reads the log from a frame boundary up to its durable end, and continues as the log grows. It yields the
+ * bytes of frames in chunks, and skips the marks between frames.
+ *
+ * Recent bytes come from memory and older bytes from the file. Both are addressed by their offset in a
+ * segment, so the same code reads both. A stalled reader keeps at most one chunk in memory.
  */
 import { crc32 } from 'node:zlib';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
@@ -136,7 +137,8 @@ export class WalCursor {
     let size = 0;
     while (size < this.#chunkBytes) {
       if (this.#segment === undefined || this.#offset === this.#segment.sizeBytes) {
-        // A chunk never spans two segments, because each segment has its own salt.
+        // End the chunk at the end of a segment. A chunk carries one salt for checking its frame headers, and
+        // the next segment has a different salt.
         if (size > 0 || !(await this.#enterNextSegment())) break;
         continue;
       }
@@ -208,8 +210,9 @@ export class WalCursor {
   }
 
   /**
-   * Advances over `available`, adds the bytes of frames to `parts`, and skips marks.
-   * @returns the number of bytes added.
+   * Appends the frame bytes in `available` to `parts`. Marks between the frames are skipped.
+   * @param available the segment's bytes from the cursor's offset on.
+   * @returns the number of bytes added to `parts`.
    */
   #take(available: Buffer, bytesMax: number, segment: Segment, parts: Buffer[]): number {
     let at = 0;
@@ -236,8 +239,8 @@ export class WalCursor {
         partStart = at;
         continue;
       }
-      // Never split a frame header. If the header is cut off in `available`, or does not fit into the chunk,
-      // stop here. A later call reads it whole.
+      // Never split a frame header. Stop if only part of it has been read, or if the chunk has no room for
+      // all of it. A later call reads the whole header.
       if (
         (left < FRAME_HEADER_BYTES && this.#offset + available.length < segment.sizeBytes) ||
         bytesMax - added < FRAME_HEADER_BYTES
@@ -283,7 +286,10 @@ export class WalCursor {
     throw isUnreadable(error) ? this.#damage(segment, offset, messageOf(error)) : error;
   }
 
-  /** Marks the segment as damaged, so that later requests for it are told to take a snapshot. */
+  /**
+   * Marks the segment as damaged, and returns the error to throw. From then on, followers that need the
+   * segment are told to fetch a snapshot.
+   */
   #damage(segment: Segment, offset: number, what: string): Error {
     const error = damaged(segment.path, offset, what);
     this.#wal.noteDamage(segment, error);
@@ -297,8 +303,8 @@ export class WalCursor {
 }
 
 /**
- * Joins the parts into one buffer. A single part is copied too if its underlying memory is larger than a
- * chunk. Otherwise a stalled reader that holds a small slice would keep a whole large group in memory.
+ * Joins the parts into one buffer. A single part is returned without copying, unless it is a slice of a
+ * buffer larger than a chunk. A stalled reader that held such a slice would keep the whole buffer in memory.
  */
 function joined(parts: readonly Buffer[], chunkBytes: number): Buffer {
   const only = parts.length === 1 ? parts[0]! : undefined;

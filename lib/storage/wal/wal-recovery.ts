@@ -1,14 +1,14 @@
 /**
  * Recovery turns a directory of segments into a log that can be appended to.
  *
- * 1. Remove the `*.spare` files: an unfinished segment and the disk space reserve.
- * 2. Verify every segment header, and that each segment continues the one before it (seals).
+ * 1. Remove the `*.spare` files. They are a half-created segment and the file that reserves disk space.
+ * 2. Verify every segment header. Check that each segment starts where the previous one was sealed.
  * 3. Read and verify every frame, starting with the segment that holds the store's applied position.
- * 4. Stop at the first bytes that are not a valid record. Accept preallocated zeros and a torn tail, but
- *    refuse damage. FORMAT.md defines the difference.
- * 5. Truncate the file there, rewrite the last group in place, and sync. A sync alone is not enough. If the
- *    group's sync failed just before the crash, Linux has marked its pages clean. A second sync would then
- *    succeed without writing them.
+ * 4. Stop at the first bytes that are not a valid record. Preallocated zeros and an unfinished write are
+ *    fine, but anything else is damage. FORMAT.md defines the difference.
+ * 5. Truncate the file there.
+ * 6. Write the last group again, and sync. The group's sync may have failed just before the crash. Linux then
+ *    treats its pages as written, so another sync alone would succeed without writing them.
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, assert } from '../../base/errors.ts';
@@ -30,8 +30,8 @@ export interface RecoveryOptions {
   readonly directory: string;
   readonly clusterId: string;
   /**
-   * The position at which this log began: that of the initial database (for example a snapshot). If there
-   * is no segment, this is also the log's end.
+   * The log position of the database that this log started from, for example a snapshot. A log without
+   * segments also ends here.
    */
   readonly base: LogPoint;
   /** The point up to which SQLite has durably applied the log. Earlier frames are not replayed. */
@@ -116,8 +116,10 @@ async function openSegments(options: RecoveryOptions): Promise<Segment[]> {
 }
 
 /**
- * Returns the newest segments that follow each other without a gap. Segments before a gap are deleted if
- * SQLite has applied everything up to the end of the gap. Any other gap is reported as damage.
+ * Returns the newest run of segments that has no gap.
+ *
+ * A gap is harmless if SQLite has applied all the missing operations. The segments before the gap are then
+ * deleted. Any other gap is reported as damage.
  */
 async function joinedSegments(options: RecoveryOptions, segments: readonly Segment[]): Promise<Segment[]> {
   const { disk, directory, applied, logger } = options;
@@ -213,8 +215,8 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
     );
   }
   await disk.syncDirectory(options.directory);
-  // Look for a final epoch-end record in the previous segment if the last segment has no frames. That happens
-  // after a crash right after the last segment was created.
+  // A crash right after creating a segment leaves it without frames. The log's last record is then in the
+  // previous segment, so look there for an epoch-end record.
   if (!hasFrames && start > 0) ended = await endOfSegment(disk, segments[start - 1]!);
   return { segments, end, history, isSealed, ended };
 }
@@ -290,9 +292,11 @@ interface BadBytes {
 }
 
 /**
- * Throws `log-damaged` unless the invalid bytes at the reader's offset are a torn write that is safe to drop.
- * They are not safe to drop if they were once durable. Three things prove that: a later segment, a later mark
- * with a higher durable LSN, or a higher LSN applied in SQLite.
+ * Throws `log-damaged` unless the invalid bytes at the reader's offset are an unfinished write. Such a write
+ * is safe to drop, but bytes that were once durable are not. The bytes were durable if:
+ * - another segment follows, or
+ * - a later mark says that the log was durable beyond the last valid frame, or
+ * - SQLite has applied operations beyond the last valid frame.
  */
 async function refuseUnlessTorn(options: RecoveryOptions, bad: BadBytes): Promise<void> {
   const { segment, reader } = bad;

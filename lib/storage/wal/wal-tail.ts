@@ -1,9 +1,10 @@
 /**
- * An in-memory cache of the newest write groups, byte for byte as in their segment. It serves followers near
- * the end of the log without a disk read. All followers share it, and its size is bounded.
+ * Caches the newest write groups in memory, byte for byte as they are in their segment. Followers near the
+ * end of the log read from here instead of from the disk. They all share this one bounded cache.
  *
- * Groups are encoded in one reused ring buffer. A buffer per group would be simpler, but V8 runs a full
- * garbage collection for every ten megabytes of such buffers: ten times a second with large values.
+ * All groups are encoded into one ring buffer. A new buffer for each group would be simpler but slow. V8 runs
+ * a full garbage collection after every 10 MB of new buffers. With large values, that would happen ten times
+ * a second.
  */
 import { KIB } from '../../base/limits.ts';
 import type { Segment } from './segment.ts';
@@ -13,8 +14,8 @@ interface TailGroup {
   readonly offset: number;
   readonly sizeBytes: number;
   /**
-   * The start of the group in the ring buffer, as a count that only grows. The index in the buffer is
-   * `at % #bytesMax`.
+   * Where the group starts. This position never wraps around: the index in the ring buffer is `at %
+   * #bytesMax`.
    */
   readonly at: number;
 }
@@ -26,8 +27,8 @@ export class WalTail {
   /** The ring buffer, which grows on demand up to `#bytesMax`. */
   #ring: Buffer = Buffer.alloc(0);
   /**
-   * Where the next group starts in the ring buffer, as a count that only grows. The index is
-   * `#head % #bytesMax`.
+   * Where the next group will start. This position never wraps around: the index in the ring buffer is `#head
+   * % #bytesMax`.
    */
   #head = 0;
   /** A queue of the cached groups in log order. Entries before index `#first` have been evicted. */
@@ -62,8 +63,8 @@ export class WalTail {
    * durable.
    */
   add(segment: Segment, offset: number, sizeBytes: number): void {
-    // Do not cache a group that is larger than the whole cache. Evict the older groups too: a reader of those
-    // would have to go to the file for this group anyway.
+    // This group is larger than the whole cache, so do not cache it. Empty the cache too: a reader that is
+    // still at an older group will have to read the file anyway when it gets to this one.
     if (sizeBytes > this.#bytesMax) return this.#dropBefore(Infinity);
     this.#groups.push({ segment, offset, sizeBytes, at: this.#head });
     this.#head += sizeBytes;

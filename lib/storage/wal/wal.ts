@@ -1,12 +1,17 @@
 /**
- * The write-ahead log of one node. It consists of segment files, to which it appends and syncs one group of
- * frames at a time. A primary appends new operations, and a replica appends the frames that it receives.
+ * The write-ahead log of one node, stored in segment files. A primary appends new operations, and a replica
+ * appends the frames that it receives.
  *
- *   append(group) ─▶ rotate? ─▶ encode in the tail ─▶ one write ─▶ one sync ─▶ durable rises ─▶ cursors
+ * Frames are appended one group at a time:
+ * 1. Start a new segment if needed.
+ * 2. Encode the group in the cache of recent writes (the "tail").
+ * 3. Write and sync it.
+ * 4. Advance `durable`, which lets readers see the group.
  *
- * The first failed sync poisons the log: it refuses all further appends, because the next sync could report
- * success for data that the kernel has dropped ("fsyncgate"). A full disk does not poison the log, which
- * then truncates the file to its last durable byte.
+ * A failed sync "poisons" the log: it refuses all further appends. The kernel may have dropped the data, and
+ * the next sync could still report success ("fsyncgate").
+ *
+ * A full disk does not poison the log. The file is truncated to its last durable byte instead.
  */
 import type { EpochHistory, EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, assert, messageOf, isDiskFull } from '../../base/errors.ts';
@@ -41,8 +46,8 @@ import { type RecoveredLog, recoverLog } from './wal-recovery.ts';
 const SPARE_NAME = 'next.spare';
 const RESERVE_NAME = 'reserve.spare';
 /**
- * A placeholder file reserves this much disk space. When the disk is full, the log deletes the file so that
- * it can still write an epoch-begin or epoch-end record.
+ * The size of the reserve file, whose only purpose is to hold disk space. When the disk is full, the log
+ * deletes this file to make room for an epoch-begin or epoch-end record.
  */
 const RESERVE_BYTES = 64 * KIB;
 
@@ -96,8 +101,8 @@ export interface WalOptions {
   readonly directory: string;
   readonly clusterId: string;
   /**
-   * The position at which this log began: that of the initial database (for example a snapshot). The
-   * CURRENT file records it.
+   * The log position of the database that this log started from, for example a snapshot. It is recorded in
+   * the data directory's CURRENT file.
    */
   readonly base: LogPoint;
   /** The point up to which the store has applied the log, and the epoch history at that point. */
@@ -118,8 +123,8 @@ export class Wal {
   readonly #options: WalOptions;
   readonly #tail: WalTail;
   /**
-   * The wall clock minus the monotonic clock when the log was opened. Segment ages are measured with the
-   * monotonic clock plus this offset, so setting the system clock does not change them until the next start.
+   * Adding this to the monotonic clock gives the time used for segment ages. The offset is fixed when the log
+   * is opened. Setting the system clock therefore does not change any age until the next start.
    */
   readonly #wallOffsetMs: number;
   #segments: Segment[];
@@ -130,8 +135,8 @@ export class Wal {
   #ended: EpochEndOperation | undefined;
   #checkpointedLsn: number;
   /**
-   * How many of the oldest segments are unusable: the newest damaged segment and all before it. It is 0
-   * without damage.
+   * The number of unusable segments at the start of the log. A damaged segment makes all older segments
+   * unusable too.
    */
   #damagedCount = 0;
   #isActiveDamaged = false;
@@ -257,8 +262,8 @@ export class Wal {
     try {
       return await this.#appendWithinSpace(sources);
     } catch (error) {
-      // If the disk is too full for an epoch-begin or epoch-end record, delete the file that reserves space
-      // for such records, and try once more.
+      // A reserve file sets disk space aside for epoch-begin and epoch-end records. If such a record failed
+      // because the disk is full, delete that file and try once more.
       if (
         !isDiskFull(error) ||
         !sources.some(({ control }) => control !== undefined) ||
@@ -276,8 +281,8 @@ export class Wal {
     if (!this.#needsRotation()) return this.#appendGroup(sources);
     await this.#rotate(sources[0]!);
     const batches = await this.#appendGroup(sources);
-    // Recreate the file that reserves disk space only after the group is written: the group may need that
-    // space.
+    // Restore the reserve file, which sets disk space aside for epoch records. Do it after the write, because
+    // on a nearly full disk the group may need that space.
     await this.#keepReserve();
     return batches;
   }
@@ -329,8 +334,8 @@ export class Wal {
         source.bytes.copy(bytes, offset);
         sealFrameHeader(bytes, offset, segment.frameSeed);
       }
-      // The last argument says whether the previous record is known. It is unknown for the first frame after
-      // a snapshot, so `endAfter` can not require that record to be an epoch-end.
+      // `endAfter` checks that a switchover directly follows an epoch-end record. The last argument turns
+      // that check off for the first frame after a snapshot, because the record before it is not in the log.
       ended = endAfter(ended, firstLsn, source.control, end.lsn > this.start.lsn);
       history = historyAfter(history, { firstLsn, epochNumber, chainBefore: end.chain }, source.control);
       end = { lsn: firstLsn + operationCount - 1, chain: frame.chain };
@@ -359,13 +364,12 @@ export class Wal {
       await file.cut(offset).catch((cause: unknown) => {
         throw this.#poisoned('cutting back after a full disk', cause);
       });
-      // Sync the truncation. Part of the refused group may be on the disk, and a power cut could otherwise
-      // undo the truncation and bring the group back.
+      // Sync the truncation. Otherwise a power cut could bring back parts of the refused group.
       //
-      // Earlier groups stay safe even if the write failed during its O_DSYNC flush. In that case the kernel
-      // has dropped the pages of this group only. The first of them also holds the end of the previous group,
-      // but the truncation rewrites that page. If this sync succeeds, the page is durable. If it fails, the
-      // log refuses all further appends.
+      // The previous group stays safe, even if the failed write made the kernel drop pages:
+      // - Only pages of the refused group are dropped. The first one also holds the previous group's end.
+      // - The truncation rewrites that shared page, and this sync makes it durable.
+      // - If this sync fails, the log refuses all further appends.
       await this.#sync(file);
       throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
         cause: error,
@@ -407,9 +411,9 @@ export class Wal {
   }
 
   /**
-   * Ends the active segment with a seal mark and creates the next one. The new header is synced under a
-   * temporary name, so a crash leaves no segment without a header. The directory is synced before any frame
-   * is written, so a crash can not lose the file.
+   * Ends the active segment with a seal mark, and creates the next segment. Two steps make this crash-safe:
+   * - The new file gets its final name only after its header is synced. So every segment has a header.
+   * - The directory is synced before any frame is written. So a crash can not lose a file with frames.
    */
   async #rotate(next: FrameSource): Promise<void> {
     const { disk, random, clock } = this.#options;
@@ -549,20 +553,20 @@ export class Wal {
   }
 
   /**
-   * Records that a frame of `segment` is damaged. Followers that need the segment then get HTTP 410 and take
-   * a snapshot.
+   * Records that a frame in `segment` is damaged. Followers that need this segment then get HTTP 410 and
+   * fetch a snapshot.
    *
-   * The node keeps running. Until the next checkpoint, the frame's operations may not be durable in SQLite,
-   * so stopping could lose them.
+   * The node keeps running, because stopping could lose data. The frame's operations may not be durable in
+   * SQLite until the next checkpoint.
    *
-   * If the last segment is damaged, the next write starts a new one. If the node restarts before that write,
-   * recovery refuses the log. It can not skip the last segment, which tells whether the last epoch was ended.
+   * If the last segment is damaged, the next write starts a new one. A restart before that write fails:
+   * recovery must read the last segment to learn whether the last epoch has ended.
    */
   noteDamage(segment: Segment, error: Error): void {
     const index = this.#segments.indexOf(segment);
     if (index === -1) return;
-    // Make the next append start a new segment. Recovery reads the whole last segment, and would fail on the
-    // damage.
+    // If the damaged segment is the last one, make the next append start a new segment. Recovery always reads
+    // the last segment in full, so it would fail as long as the damaged one is last.
     if (index === this.#segments.length - 1) this.#isActiveDamaged = true;
     this.#damagedCount = Math.max(this.#damagedCount, index + 1);
     this.#options.logger.error(
@@ -659,8 +663,8 @@ function checkedChain(header: FrameHeader, bytes: Buffer, before: LogPoint): num
   }
   const chain = chainOfFrame(bytes, before.chain);
   if (chain !== header.chain) {
-    // Report a checksum mismatch as a protocol error, not as diverged logs. A bit flip in transit causes the
-    // same mismatch, and reconnecting repairs that.
+    // The frame's chain checksum is wrong. Either the logs have diverged, or a bit flipped in transit. Report
+    // a protocol error, because reconnecting repairs a flipped bit.
     throw new ShiplogError(
       'peer-protocol',
       `the frame at LSN ${header.firstLsn} has chain ${header.chain}, ` +
