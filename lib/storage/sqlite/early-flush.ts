@@ -26,7 +26,7 @@ export class EarlyFlush {
    */
   #databaseFile: Promise<FileHandle | undefined> | undefined;
   #workCount = 0;
-  #flushing: Promise<void> | undefined;
+  #isFlushing = false;
 
   constructor(path: string, clock: Clock) {
     this.#path = path;
@@ -37,7 +37,7 @@ export class EarlyFlush {
   async during<Result>(work: Promise<Result>): Promise<Result> {
     this.#workCount += 1;
     const timer = this.#clock.setTimer(BEGIN_AFTER_MS, () => {
-      this.#flushing ??= this.#flushWhileWorking();
+      if (!this.#isFlushing) void this.#flushWhileWorking();
     });
     try {
       return await work;
@@ -57,12 +57,19 @@ export class EarlyFlush {
     await (await databaseFile)?.close().catch(() => {});
   }
 
+  /** Closes the database file if a vacuum has replaced it, so that the disk gets its space back. */
+  async closeIfReplaced(): Promise<void> {
+    const stats = await (await this.#databaseFile)?.stat().catch(() => undefined);
+    if (stats?.nlink === 0) await this.close();
+  }
+
   async #flushWhileWorking(): Promise<void> {
+    this.#isFlushing = true;
     while (this.#workCount > 0) {
       await Promise.allSettled([this.#flushDatabase(), this.#flushWal()]);
       await sleep(this.#clock, PAUSE_MS);
     }
-    this.#flushing = undefined;
+    this.#isFlushing = false;
   }
 
   async #flushDatabase(): Promise<void> {

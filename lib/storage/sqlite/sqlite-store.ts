@@ -407,7 +407,7 @@ export class SqliteStore implements Store {
       throw error;
     }
     this.#givesSpaceBack = true;
-    await this.#earlyFlush.close();
+    await this.#earlyFlush.closeIfReplaced();
     return true;
   }
 
