@@ -60,7 +60,8 @@ export class ReplacedMembers {
       if (witnesses.length < 2) continue;
       // The node with the new id claims to have the old member's URL. Verify that by calling the URL and
       // checking who answers.
-      if (successor !== own && !holdsAll((await this.#parts.peers.askStates([url])).get(successor.nodeId))) continue;
+      if (successor !== own && !holdsAll((await this.#parts.peers.askStates([url])).get(successor.nodeId)))
+        continue;
       // Keep the old id if a node with that id still streams from this primary. That node was not wiped;
       // another node has only taken over its URL. It may still confirm writes that no other replica has.
       if (this.#facts.state !== 'primary' || this.#facts.isStreamingTo(nodeId)) continue;

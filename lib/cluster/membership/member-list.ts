@@ -74,9 +74,18 @@ interface MemberListContent {
  * write it.
  */
 const CONTENT = v.object({
-  members: v.optional(v.array(v.object({
-    nodeId: v.string(), name: v.string(), url: v.string(), isSettled: v.exactOptional(v.boolean()), writeLevel: v.exactOptional(v.number()),
-  })), []),
+  members: v.optional(
+    v.array(
+      v.object({
+        nodeId: v.string(),
+        name: v.string(),
+        url: v.string(),
+        isSettled: v.exactOptional(v.boolean()),
+        writeLevel: v.exactOptional(v.number()),
+      }),
+    ),
+    [],
+  ),
   formerUrls: v.optional(v.array(v.string()), []),
 });
 
@@ -99,7 +108,10 @@ export class MemberList {
 
   static async load(disk: Disk, directory: string): Promise<MemberList> {
     const stored = await readValidatedJson(disk, directory, FILE_NAME, CONTENT);
-    return new MemberList(new DurableJsonFile(disk, directory, FILE_NAME), stored ?? { members: [], formerUrls: [] });
+    return new MemberList(
+      new DurableJsonFile(disk, directory, FILE_NAME),
+      stored ?? { members: [], formerUrls: [] },
+    );
   }
 
   get all(): readonly Member[] {

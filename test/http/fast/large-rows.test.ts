@@ -28,7 +28,13 @@ class NodeWithLargeRow extends FakeNode {
   }
 
   override hotReads(): HotReads {
-    return { rows: this.cache, history: HISTORY, visibleLsn: this.lsn, noteRead: () => {}, prefetchFromDisk: () => undefined };
+    return {
+      rows: this.cache,
+      history: HISTORY,
+      visibleLsn: this.lsn,
+      noteRead: () => {},
+      prefetchFromDisk: () => undefined,
+    };
   }
 }
 

@@ -48,7 +48,13 @@ class NodeWithRows extends FakeNode {
   }
 
   override hotReads(): HotReads {
-    return { rows: this.#cache, history: HISTORY, visibleLsn: this.lsn, noteRead: () => {}, prefetchFromDisk: () => undefined };
+    return {
+      rows: this.#cache,
+      history: HISTORY,
+      visibleLsn: this.lsn,
+      noteRead: () => {},
+      prefetchFromDisk: () => undefined,
+    };
   }
 }
 
