@@ -31,9 +31,9 @@ export class WriteProbe {
   }
 
   /**
-   * Resolves once a write has reached the disk. It also resolves if the disk is full, because the node
-   * reports that condition and keeps running.
-   * @throws the system's error if a write or sync fails.
+   * Resolves once a write has reached the disk. A full disk does not fail the probe, because a node keeps
+   * running when its disk is full.
+   * @throws the system's error if a write or sync fails for another reason.
    */
   async run(committer: Pick<Committer, 'writtenCount' | 'isWriting'>): Promise<void> {
     const { writtenCount } = committer;

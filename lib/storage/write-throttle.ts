@@ -1,13 +1,13 @@
 /**
  * Slows commits down smoothly when SQLite falls behind the log, so that they do not stall at a hard limit.
  *
- * A backlog shrinks in large steps: when a transaction or a checkpoint ends. The throttle therefore spreads
- * the headroom that is left over the time that such a step takes:
+ * The work that SQLite has yet to do is the "backlog". The bytes by which it may still grow are its
+ * "headroom". A backlog shrinks only at the end of a "step", which is a transaction or a checkpoint. So the
+ * headroom has to last for one step:
  *
- *   allowed rate = headroom / duration of a step
+ *   allowed write rate = headroom / duration of a step
  *
- * While steps are short or the headroom is large, that rate is far above any load and nothing waits. As the
- * headroom shrinks, the rate falls with it, so the headroom is never used up.
+ * Normally that rate is far above any load, and nothing waits. As the headroom shrinks, the rate falls too.
  */
 import { MIB } from '../base/limits.ts';
 import { type Clock, sleep } from '../env/time/clock.ts';
@@ -20,15 +20,15 @@ export interface Backlog {
   /** The bytes left until the backlog reaches its target size. Negative if it is above the target. */
   readonly headroomBytes: number;
   /**
-   * How long the background task takes for one transaction or checkpoint. Set it to 0 if slower commits would
-   * not help the task: this backlog then throttles nothing.
+   * How long one transaction or checkpoint takes. The value 0 turns throttling off for this backlog. Use it
+   * when slowing commits down would not help the background task.
    */
   readonly stepMs: number;
 }
 
 /**
- * The allowed write rate is computed as if a backlog always had at least this much room left. Otherwise the
- * rate would fall to zero at the backlog's target size. Only the hard limit should stop commits.
+ * The least headroom that is used to compute the allowed write rate. Without this minimum, the rate would
+ * fall to zero when a backlog reaches its target size. The throttle should slow commits, but never stop them.
  */
 const HEADROOM_BYTES_MIN = 8 * MIB;
 /**
@@ -45,7 +45,7 @@ const RECHECK_MS = 20;
 export class WriteThrottle {
   readonly #clock: Clock;
   readonly #backlogs: readonly Backlog[];
-  /** The bytes by which commits have exceeded the allowed write rate. Last updated at `#settledAtMs`. */
+  /** How many bytes commits have written beyond what the allowed rate permits. It shrinks as time passes. */
   #debtBytes = 0;
   #settledAtMs = 0;
 
@@ -57,8 +57,8 @@ export class WriteThrottle {
   /**
    * Admits a commit of `bytes`. Returns a promise if the commit has to wait first, and otherwise undefined.
    *
-   * A commit waits at most as long as writing twice its own size would take at the allowed rate. So a small
-   * write does not wait long just because a large batch came before it.
+   * The wait is limited to the time that `2 * bytes` take at the allowed rate. So a small write does not wait
+   * long just because a large batch came before it.
    */
   admit(bytes: number): Promise<void> | undefined {
     this.#settle();
@@ -83,8 +83,7 @@ export class WriteThrottle {
   }
 
   /**
-   * Reduces the debt, the bytes that commits have written in excess of the allowed rate. It subtracts the
-   * bytes that the rate has allowed since the last call.
+   * Reduces `#debtBytes` by the bytes that could have been written at the allowed rate since the last call.
    * @returns the current allowed rate, in milliseconds per byte.
    */
   #settle(): number {

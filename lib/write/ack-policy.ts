@@ -17,8 +17,10 @@ export interface AckPolicy {
    */
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void;
   /**
-   * Wraps `add` in a promise, which resolves with the number of replicas that have the log through `lsn`.
-   * @throws the result of `timeoutError` after `timeoutMs`, or the error that `onFailed` would get.
+   * Waits until the write at `lsn` has reached `level`. This is `add` with a promise instead of callbacks.
+   * @returns the number of replicas that have the write.
+   * @throws the result of `timeoutError` after `timeoutMs`.
+   * @throws ShiplogError if this node stops counting confirmations.
    */
   reached(
     lsn: number,

@@ -1,9 +1,9 @@
 /**
- * Holds the responses to writes that are synced on this node until enough replicas have the writes too.
+ * Makes writes wait until enough replicas have them. The writes are already synced on this node.
  *
- * Nothing is polled. Each confirmation from a replica, and each change of membership, completes the writes
- * that now satisfy their ack level. The waiting writes of each level are sorted by LSN, so the search stops
- * at the first one that must still wait. All waiting writes share one timer.
+ * The waiting writes are checked whenever a replica confirms an LSN or the membership changes. Each ack level
+ * has its own list, sorted by LSN. So a check can stop at the first write that must still wait. One shared
+ * timer handles the deadlines of all writes.
  */
 import { type AckLevel, strongerAck } from '../protocol/ack-level.ts';
 import { counted } from '../base/counted.ts';
@@ -16,10 +16,10 @@ import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from
 export interface ConfirmedMember {
   readonly nodeId: string;
   /**
-   * The last LSN that the member has confirmed. It is null if the member's confirmations don't count now:
+   * The last LSN that the member has confirmed. It is null while its confirmations don't count:
    * - The member is disconnected.
-   * - It has no consistent state.
-   * - Some other member does not know about it yet.
+   * - The member has no consistent state.
+   * - The member is new, and not all other members know yet that it has joined.
    */
   readonly durableLsn: number | null;
 }
@@ -29,9 +29,11 @@ export interface AcknowledgementsOptions {
   /** Returns all members except this node. */
   readonly others: () => readonly ConfirmedMember[];
   /**
-   * Returns the highest LSN that is readable on every replica that holds a lease, or Infinity if none does. A
-   * lease is the primary's promise that writes wait until that replica can serve them. Such a replica is
-   * called "in step".
+   * Returns the highest LSN that all replicas with a lease have made readable. Returns Infinity if no replica
+   * has a lease.
+   *
+   * A lease is the primary's promise to a replica that each write will wait until the replica can serve it. A
+   * replica with a lease is called "in step".
    */
   readonly minAppliedLsn: () => number;
 }
@@ -44,8 +46,8 @@ export class Acknowledgements implements AckPolicy {
   readonly #waiting = new Map<ReplicaLevel, AcknowledgementWaiter[]>();
   #lastWaitMs = Number.NEGATIVE_INFINITY;
   /**
-   * The highest LSN that any other member has confirmed. It is a shortcut for `add`: a write with a higher
-   * LSN is on no replica yet, so there is nothing to count.
+   * The highest LSN that any other member has confirmed. No replica has a write above this LSN, so `add` can
+   * skip counting the confirmations of such a write.
    */
   #heldLsn = Number.POSITIVE_INFINITY;
   readonly #timer: SharedTimer<AcknowledgementWaiter>;
@@ -183,17 +185,19 @@ export class Acknowledgements implements AckPolicy {
 
   /**
    * Completes all waiting writes now. Call it when this node will get no more confirmations.
-   * @param heldBy how many other nodes are known to have the whole log. After a handover, for example, the
-   * new primary has it. A write succeeds if that many replicas satisfy its ack level, and fails otherwise.
+   *
+   * A write succeeds if `heldBy` replicas are enough for its ack level. Otherwise it fails.
+   * @param heldBy how many other nodes are known to have this node's whole log. For example, the new primary
+   * has the whole log after a handover.
    */
   release(errorOf: (lsn: number) => ShiplogError, heldBy = 0): void {
     this.#timer.cancel();
     const others = this.#waiting.size === 0 ? 0 : this.#options.others().length;
     for (const [level, waiters] of this.#waiting) {
       for (const waiter of waiters.splice(0)) {
-        // A write succeeds if enough other nodes have the whole log. Two special cases:
-        // - If no other node has it, every write fails, even `ack=all` in a cluster that has shrunk to one.
-        // - `ack=step` waits for the replicas that hold a lease. Any replica might, so treat it as `all`.
+        // A write succeeds if `heldBy` replicas are enough for its ack level. There are two special cases:
+        // - If `heldBy` is 0, every write fails. That includes `ack=all` in a cluster of one node.
+        // - `ack=step` is treated as `ack=all`, because it might have to wait for any of the replicas.
         if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
           waiter.onReached(heldBy);
         } else {
@@ -204,8 +208,8 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Returns the confirmed LSNs of the other members, highest first. A member whose confirmations don't count
-   * at the moment, for example a disconnected one, has -1.
+   * Returns the confirmed LSNs of the other members, highest first. The value is -1 if a member's
+   * confirmations don't count at the moment, for example because it is disconnected.
    */
   #confirmedLsns(): readonly number[] {
     return this.#options
@@ -215,8 +219,8 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Returns the highest LSN that satisfies the ack level `level`. In a cluster of one node, `all` needs no
-   * confirmation.
+   * Returns the highest LSN up to which writes satisfy the ack level. In a cluster of one node, every write
+   * satisfies `all` without a confirmation.
    */
   #reachedLsn(level: ReplicaLevel, confirmedLsns: readonly number[]): number {
     const held =
@@ -228,8 +232,10 @@ export class Acknowledgements implements AckPolicy {
 }
 
 /**
- * Returns whether `ack=step` is enabled. At that level, a write waits until it is readable on every replica
- * that holds a lease. The primary grants such leases only while the level is enabled.
+ * Returns whether the settings enable `ack=step`.
+ *
+ * With `ack=step`, the primary promises replicas that each write will wait until they can serve it to
+ * readers. This promise is called a lease. The primary grants leases only while `ack=step` is enabled.
  */
 export function keepsStep({ ackDefault, ackMinimum }: AckSettings): boolean {
   return ackDefault === 'step' || ackMinimum === 'step';

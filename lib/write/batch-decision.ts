@@ -46,8 +46,9 @@ export function decideBatch(
   for (const [index, { operation: requested }] of batch.entries()) {
     const { key } = requested;
     const before = (): PresentRow | undefined => (last.has(key) ? last.get(key) : present(key));
-    // An increment, a touch (a change of expiry) and a put with a TTL are logged as ordinary puts. Touching a
-    // missing key must write nothing. It is treated as a delete, which is skipped for a missing key.
+    // Increments, changes of expiry and puts with a TTL are all logged as ordinary puts.
+    // Changing the expiry of a missing key must write nothing. So it is turned into a delete, because the
+    // code below skips deletes of missing keys.
     const operation = isDerived(requested)
       ? (derive(requested, before, nowMs) ?? ({ kind: 'delete', key } as const))
       : requested;

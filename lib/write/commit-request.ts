@@ -7,23 +7,24 @@ import type { AliasedRequest, RequestedOperation } from '../protocol/requested-o
 export type CommitRequest = PlainSetCommit | SingleCommit | BatchCommit | PlainBatchCommit | DeletesCommit;
 
 /**
- * A put without a condition or an idempotency key. Most writes are like this, so this request is designed to
- * need no string, closure or promise. The key and the value are UTF-8 bytes. The queue copies them before
- * `execute` returns.
+ * A put without a condition or an idempotency key.
+ *
+ * Most writes are of this kind, so it avoids allocating strings, closures and promises. The key and the value
+ * are passed as UTF-8 bytes. The caller may reuse those bytes as soon as `GroupCommit.execute` returns.
  */
 export interface PlainSetCommit {
   readonly kind: 'plain-set';
   readonly key: ByteRange;
   readonly value: ByteRange;
-  /** The key expires after this time. If undefined, the key never expires. */
+  /** How long the key lives before it expires. If undefined, the key never expires. */
   readonly ttlMs: number | undefined;
   readonly listener: SyncListener;
 }
 
 export interface SyncListener {
   /**
-   * Reports that the write is synced on this node and visible to reads. `lsn` is its LSN, and `history` gives
-   * the epoch of that LSN.
+   * Reports that the write is synced on this node and visible to reads.
+   * @param history the epoch history, in which the listener can look up the epoch of `lsn`.
    */
   onSynced(lsn: number, history: EpochHistory): void;
   /** Reports one of the errors that `GroupCommit.execute` lists. */
@@ -38,10 +39,10 @@ export interface ResultCallbacks<Result> {
 
 export interface CommitOptions {
   /**
-   * Whether the result waits for the sync. If false, the write reports twice:
-   * 1. It reports `accepted` as soon as it has passed all checks.
-   * 2. It calls a callback again after the sync. The callback must ignore this call, as a promise's `resolve`
-   *    and `reject` do.
+   * Whether the result is reported only after the sync.
+   *
+   * If false, `accepted` is reported as soon as the write has passed all checks. After the sync, `onResult`
+   * or `onFailed` is still called. The receiver must ignore that second call, as a settled promise does.
    */
   readonly awaitsSync: boolean;
   /** Identifies a request with an idempotency key. A retry gets the outcome of the first attempt. */
@@ -89,13 +90,17 @@ export type CommitCondition = (currentLsn: number | null) => boolean;
 
 export interface BatchedOperation {
   readonly operation: RequestedOperation;
-  /** In a batch, the queue checks every condition against the state before the batch. */
+  /**
+   * The operation is written only if this holds. In a batch, a condition does not see the effects of the
+   * batch's earlier operations.
+   */
   readonly condition?: CommitCondition | undefined;
 }
 
 /**
- * The outcome of a write of one key. `count` is the new value after an increment. `isReplayed` marks the
- * stored outcome that a retry with an idempotency key gets.
+ * The outcome of writing one key.
+ * - `count` is the key's new value, if the write was an increment.
+ * - `isReplayed` is set if the request was a retry, and this is the stored outcome of the first attempt.
  */
 export type CommitOutcome =
   | { readonly outcome: 'written'; readonly lsn: number; readonly count?: string; readonly isReplayed?: true }
@@ -104,8 +109,8 @@ export type CommitOutcome =
   | NotWritten;
 
 /**
- * Explains why nothing was written. The decision was based on the data as of `restsOnLsn`, and on no later
- * write.
+ * Explains why nothing was written. `restsOnLsn` is the log position at which this outcome is true: later
+ * writes played no part in it.
  */
 export type NotWritten =
   | { readonly outcome: 'absent'; readonly restsOnLsn: number; readonly isReplayed?: true }
@@ -119,8 +124,9 @@ export type NotWritten =
 
 export type BatchOutcome =
   /**
-   * The batch was written. `lsns` has one LSN per operation, or null for a delete of a missing key. The
-   * outcome describes the data as it was at `endLsn`.
+   * The batch was written.
+   * - `lsns` has the LSN of each operation. An entry is null if the operation deleted a missing key.
+   * - `endLsn` is the log position at which this outcome is true.
    */
   | {
       readonly outcome: 'written';

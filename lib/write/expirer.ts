@@ -24,8 +24,8 @@ export interface ExpirerOptions {
   /** Returns whether this node accepts writes now. */
   readonly isWritable: () => boolean;
   /**
-   * Called once a second, starting when the table first holds a key with an expiry time. Replicas call it
-   * too.
+   * Called about once a second, on replicas as well as on the primary. The calls begin when a key first gets
+   * an expiry time.
    */
   readonly onSecond: () => void;
 }
@@ -52,8 +52,8 @@ export class Expirer {
   }
 
   /**
-   * Schedules the next search for expired keys, unless the table has never held a key with an expiry time.
-   * Call this after SQLite has applied writes.
+   * Schedules the next search for expired keys. Call this after SQLite has applied writes. No search is
+   * scheduled as long as no key has ever had an expiry time.
    */
   noteApplied(): void {
     if (
@@ -103,14 +103,17 @@ export class Expirer {
       const deletedCount = await this.#delete(due, foundAtLsn);
       // Pause for as long as this round took, so that deleting expired keys uses at most half of the time.
       await sleep(clock, clock.monotonicMs() - begunMs, signal);
-      // Deleting must outpace writing, because every key that clients write may expire later. So the next
-      // round deletes about two keys for each write that clients made during this round.
+      // Size the next round to delete about two keys for each client write during this round. Every written
+      // key may expire later, so deleting has to be faster than writing.
       const clientWrites = table.visible.lsn - begunLsn - deletedCount;
       batchCount = Math.min(1 + Math.floor((2 * clientWrites) / KEYS_PER_BATCH), BATCHES_PER_ROUND_MAX);
     }
   }
 
-  /** Deletes those of the keys that have not changed since they were found, and returns their number. */
+  /**
+   * Deletes the expired keys, and returns how many it deleted. It skips keys that have been written or
+   * deleted after `foundAtLsn`.
+   */
   async #delete(due: readonly DueKey[], foundAtLsn: number): Promise<number> {
     const { table, groupCommit, expired } = this.#options;
     const shouldDelete = (key: string): boolean => !table.hasChanged(key, foundAtLsn);

@@ -2,11 +2,12 @@
  * The primary's write queue. While one group of writes is being synced, new writes collect for the next
  * group.
  *
- * Conditions such as `If-Match` are checked when a group is formed. They see the visible table plus the
- * earlier writes of that group. If a result depends on such an earlier write, it is reported only after the
- * group's sync.
+ * Conditions such as `If-Match` are checked when a group is formed. The check takes the earlier writes of
+ * that group into account. Those are not durable yet, so a result that depends on them is held back until the
+ * group is synced.
  *
- * Single writes of several clients share log frames. A batch gets a frame of its own, which makes it atomic.
+ * A batch gets a log frame of its own, which makes it atomic. Writes of single keys share frames, even across
+ * clients.
  */
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import { Broadcast } from '../base/async/broadcast.ts';
@@ -65,8 +66,8 @@ export interface GroupCommitOptions {
    */
   readonly queueBytesMax: () => number;
   /**
-   * Returns an error if only deletes may be written now. All other writes then fail with that error.
-   * The result is a promise while the free disk space is being checked.
+   * Checks whether writes other than deletes must be refused now, and gives the error to refuse them with. It
+   * returns a promise if it has to check the free disk space first.
    */
   readonly refusalOfPuts?: () => Promise<ShiplogError | undefined> | undefined;
 }
@@ -83,10 +84,10 @@ const GATHER_TURNS_MAX = 8;
 const GATHER_BYTES_MAX = 256 * KIB;
 const WARNING_INTERVAL_MS = 60_000;
 /**
- * A touch of a value longer than this starts a new group, so that it can not overflow a log frame.
+ * The longest value whose expiry can be changed (a "touch") in the middle of a group.
  *
- * A touch only changes a key's expiry, but it logs the whole value again. Those bytes were not counted when
- * the touch was queued.
+ * A touch logs the whole value again, but its size in the queue does not include the value. A longer value
+ * could overflow the log frame, so such a touch starts a new group.
  */
 const TOUCHED_LENGTH_MAX = 16 * KIB;
 
@@ -104,8 +105,8 @@ interface Group {
   readonly epoch: EpochRef;
   readonly frames: Frame[];
   /**
-   * Requests that write nothing, but whose results depend on a write in this group. They are answered after
-   * the sync.
+   * Requests that write nothing, but whose results depend on a write in this group. They are answered once
+   * the group is synced.
    */
   readonly dependents: Dependent[];
   readonly earlier: EarlierWrites;
@@ -130,14 +131,15 @@ class EarlierWrites {
   }
 
   /**
-   * Returns whether the key exists after the writes noted so far, or undefined if none of them has this key.
+   * Returns whether the key exists after the group's writes so far. Returns undefined if the group has not
+   * written the key.
    */
   exists(key: string): boolean | undefined {
     const last = this.last(key);
     return last && last.kind === 'put';
   }
 
-  /** Returns the last write of this key among the writes noted so far. */
+  /** Returns the group's latest write of this key, if any. */
   last(key: string): DataOperation | undefined {
     for (const writes of this.#noted) {
       for (const operation of writes instanceof QueuedDeletes
@@ -151,10 +153,11 @@ class EarlierWrites {
   }
 
   /**
-   * Records the put that was computed for an increment, a touch or a put with a TTL.
+   * Records a write that has been turned into `put`: an increment, a change of expiry or a put with a TTL.
    *
-   * Writes are normally kept encoded until a lookup needs them. If none is waiting to be decoded, this put is
-   * indexed by its key right away. That saves decoding thousands of increments of a busy counter.
+   * If possible, `put` is stored under its key at once, so that the next lookup need not decode it. That
+   * matters for a counter with thousands of increments. But if earlier writes are still undecoded, this write
+   * must queue behind them to keep the order.
    */
   noteResult(write: Encoded, put: PutOperation): void {
     if (this.#noted.length > 0) this.#noted.push(write);
@@ -165,8 +168,8 @@ class EarlierWrites {
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
   /**
-   * Reusable buffers for encoded writes. The pool must serve two groups at once: one is being synced while
-   * the next is being collected.
+   * Reusable buffers for encoded writes. There must be enough for two groups: the one that is being synced,
+   * and the one that is being collected.
    */
   readonly #spare = new SpareMemory(3 * LIMITS.batchBytesMax);
   #queue: QueueEntry[] = [];
@@ -317,8 +320,8 @@ export class GroupCommit {
   }
 
   /**
-   * Waits while each turn of the event loop brings more writes. Clients of the last group usually write again
-   * at once, and taking their writes into the next group saves syncs.
+   * Waits briefly for more writes, so that they can share one sync. Clients that have just been answered
+   * usually write again at once.
    */
   async #gather(): Promise<void> {
     for (
@@ -328,8 +331,8 @@ export class GroupCommit {
     ) {
       const before = this.#queueOperations;
       await nextTurn(this.#options.clock);
-      // Stop waiting when a turn of the event loop brings no new write. The first turn is exempt: it only
-      // sends the previous group's responses, so those clients can not have written again yet.
+      // Stop waiting when a turn of the event loop brings no new write. Do not stop after the first turn.
+      // That turn sends the previous group's responses, so those clients have had no time to write again.
       if (turn > 0 && this.#queueOperations === before) return;
     }
   }
@@ -380,16 +383,19 @@ export class GroupCommit {
   }
 
   /**
-   * Returns what the entry adds to the log. Returns `answered` if it adds nothing, and `depends` if it has to
-   * wait for the next group.
+   * Decides what a queue entry adds to the log.
+   * @returns one of:
+   * - the operations to log
+   * - `answered` if the entry needs no further handling and logs nothing
+   * - `depends` if the entry has to wait for the next group
    */
   #decide(
     entry: QueueEntry,
     group: Group,
   ): SharedWrites | BatchFrame | QueuedPutBatch | 'answered' | 'depends' {
     if ('request' in entry && entry.request !== undefined) {
-      // If this group already has a request with the same idempotency key, this entry is a retry. It waits
-      // for the next group, when the outcome of the first attempt is on the disk.
+      // If the group already has a request with the same idempotency key, this entry is a retry. Leave it for
+      // the next group. By then, the outcome of the first attempt will be on the disk.
       if (isAmong(group.requestIds, entry.request)) return 'depends';
       if (this.#replay(entry, entry.request)) return 'answered';
     }
@@ -429,8 +435,9 @@ export class GroupCommit {
   }
 
   /**
-   * Answers a retry with the result stored in its idempotency record. Returns false if there is no record.
-   * Then the request is new, or its earlier attempts were refused and left no record.
+   * If the request is a retry, answers it with the result stored in its idempotency record.
+   * @returns false if there is no such record. Either the request is new, or its earlier attempts were
+   * refused without being logged.
    */
   #replay(entry: QueuedWrite | QueuedBatch | QueuedPutBatch, request: AliasedRequest): boolean {
     try {
@@ -504,8 +511,8 @@ export class GroupCommit {
     );
     if (put === undefined) return { outcome: 'absent', restsOnLsn: table.visible.lsn };
     if ('code' in put) return { outcome: 'not-counted', refusal: put, restsOnLsn: table.visible.lsn };
-    // A touch logs the whole value again, and those bytes were not counted when it was queued. A long value
-    // could overflow the frame, so move the touch to the next group.
+    // A touch (a change of expiry) logs the whole value again, but its size in the queue does not include the
+    // value. A long value could overflow the frame, so move the touch to the next group.
     if (requested.kind === 'touch' && !isFirst && put.value.length > TOUCHED_LENGTH_MAX) return 'depends';
     write.become(put);
     earlier.noteResult(write, put);
@@ -514,7 +521,7 @@ export class GroupCommit {
 
   /**
    * Returns the current row of a key.
-   * @param last is the key's last write in this group, which overrides the table.
+   * @param last the key's last write in this group, if any. It takes precedence over the row in the table.
    */
   #present(key: string, last: DataOperation | undefined): PresentRow | undefined {
     if (last !== undefined) return last.kind === 'put' ? last : undefined;
@@ -523,8 +530,8 @@ export class GroupCommit {
   }
 
   /**
-   * Checks a batch's conditions and increments. If one fails, none of its operations is logged. Otherwise all
-   * are logged, except deletes of missing keys.
+   * Decides what a batch writes. If a condition fails or an increment is refused, none of the batch's
+   * operations is logged. Otherwise all are logged, except deletes of missing keys.
    */
   #decideBatchEntry(batch: QueuedBatch, group: Group): SharedWrites | BatchFrame | 'answered' | 'depends' {
     const { table } = this.#options;
@@ -729,8 +736,8 @@ function unknownOutcome(cause: unknown): ShiplogError {
 }
 
 /**
- * Returns whether the set contains either of the request's ids. A request has a second id, `aliasId`, if its
- * idempotency key can be written in two ways.
+ * Returns whether the request is in the set. Some idempotency keys have two spellings, so the id of the other
+ * spelling (`aliasId`) is looked up too.
  */
 function isAmong(requestIds: ReadonlySet<string>, { requestId, aliasId }: AliasedRequest): boolean {
   return requestIds.has(requestId) || (aliasId !== undefined && requestIds.has(aliasId));

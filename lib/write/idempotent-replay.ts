@@ -36,8 +36,8 @@ export function replayedBatch(request: IdempotentRequest, first: IdempotencyReco
     counts === undefined
       ? {}
       : { counts: new Map(Object.entries(counts).map(([at, count]) => [Number(at), count])) };
-  // `endLsn` is the LSN of the batch's last write. If the batch wrote nothing, it is the LSN of the
-  // idempotency record.
+  // `endLsn` is the LSN of the batch's last write. A batch that changed no key has logged only its
+  // idempotency record (`first`), so use that record's LSN.
   return {
     outcome: 'written',
     lsns,

@@ -49,13 +49,13 @@ export class QueuedWrite implements SharedWrites {
   readonly kind = 'write';
   readonly operationCount: number;
   /**
-   * How many bytes of the queue's size limit this write uses. It is an estimate for an increment, a touch or
-   * a put with a TTL. Those are logged as ordinary puts, which are computed only when they leave the queue.
+   * How many bytes this write counts against the queue's size limit. This is an estimate for an increment, a
+   * change of expiry or a put with a TTL. Their exact size is known only when they leave the queue.
    */
   readonly queuedBytes: number;
   /**
-   * The encoded write. For an increment, a touch or a put with a TTL, it is empty until `become` supplies the
-   * computed put.
+   * The encoded write. An increment, a change of expiry or a put with a TTL must first be turned into an
+   * ordinary put (see `become`). Until then, this buffer is empty.
    */
   payload: Buffer;
   readonly operation: RequestedOperation;
@@ -260,9 +260,9 @@ export class QueuedDeletes implements SharedWrites {
   }
 
   /**
-   * Drops the keys that must no longer be deleted, and returns whether any are left. A key is dropped if:
-   * - `isWritten` says that an earlier write in the same commit group has changed it, or
-   * - `shouldDelete` returns false.
+   * Removes keys from the list of keys to delete, and returns whether any are left. A key is removed if:
+   * - an earlier write in the same commit group has changed it (`isWritten`), or
+   * - `shouldDelete` returns false for it.
    */
   keepUnless(isWritten: (key: string) => boolean): boolean {
     const left = this.deletes.filter(({ key }) => !isWritten(key) && this.shouldDelete(key));
@@ -298,8 +298,8 @@ export interface QueuedBatch extends Encoded {
 /**
  * A batch of unconditional puts. It needs no checks, so it stays encoded in the queue.
  *
- * Decoding would create thousands of objects. They would live through the sync, long enough to reach V8's old
- * generation. Collecting them there would be the main cost of the write.
+ * Decoding it would create thousands of objects that stay alive until the sync ends. V8 would move them to
+ * its old generation, where garbage collection is expensive. That would be the main cost of the write.
  */
 export class QueuedPutBatch implements Encoded {
   readonly kind = 'put-batch';
@@ -320,8 +320,8 @@ export class QueuedPutBatch implements Encoded {
   }
 
   /**
-   * Returns the batch's log frame, when the batch is taken into a commit group. If the client does not wait
-   * for the sync, this also reports `accepted`.
+   * Returns the batch's log frame. Call it when the batch joins a commit group. A client that does not wait
+   * for the sync gets its `accepted` result now.
    */
   take(): Frame {
     const { payload, operationCount, request, reject } = this;
@@ -393,8 +393,8 @@ export class BatchFrame implements Frame, Encoded {
 
   constructor(batch: QueuedBatch, decided: DecidedOperations) {
     const { request, payload } = batch;
-    // If the batch has only puts, reuse the bytes that were encoded when it was queued. Its idempotency
-    // record must still be encoded here, because the outcome was not known then.
+    // A batch that has only puts is logged unchanged, so reuse the bytes that were encoded when it was
+    // queued. Those bytes lack the idempotency record, because the batch's outcome was not known yet.
     const isAsQueued = decided.operations === batch.operations;
     const changed = isAsQueued
       ? []

@@ -1,19 +1,16 @@
 /**
  * A checksum of the whole table that is cheap to keep up to date. Each row is hashed to a number
  * (`digestOfRow`), and the digest is the sum of these numbers. A write subtracts the row's old number and
- * adds the new one. Equal tables have equal digests; different tables collide once in four billion times.
+ * adds the new one. Equal tables have equal digests. Different tables collide once in four billion times.
  *
- * After a start, a scan of the table computes the sum. The scan runs in slices between transactions. A write
- * during the scan updates the scan's sum only if the scan has already read that row:
+ * The digest is kept in memory only, so a scan of the table computes it after each start. That first scan has
+ * to trust the table. Only a comparison with the primary finds changes made while the node was stopped.
  *
- *   row id   1 ............ scanned ............ last
- *            in the scan's sum  │  still to be read
+ * Later scans compute the sum again. If it differs from the digest, another program or the disk has changed
+ * rows.
  *
- * Later scans recompute the sum. If the result differs from the digest, another program or the disk has
- * changed rows.
- *
- * The sum lives in memory only, so the first scan after a start trusts the table. Changes made while the node
- * was stopped show in the comparison with the primary.
+ * Writes continue during a scan. If the scan has already read the written row, the write corrects the scan's
+ * sum. Otherwise the scan will read the new content anyway.
  *
  * Two alternatives were rejected:
  * - Storing each row's number in a column. An older release would write rows without updating the column.
@@ -22,7 +19,6 @@
  * Rows are identified by row id. A manual `VACUUM` renumbers them, which looks like damage until the node
  * restarts.
  */
-
 /**
  * Sums of row digests are taken modulo this value. Adding a transaction's changes to a sum then never exceeds
  * JavaScript's safe integers.
@@ -82,8 +78,8 @@ export class RollingDigest {
   /** Records a change of a row; call it before writing the row. For a delete, `digest` is 0. */
   note(rowId: number, digest: number, isNew: boolean): void {
     const isScanned = rowId <= this.#scannedRowId;
-    // Ignore the change if the first full scan has not reached this row yet. No sum includes the row so far,
-    // and the scan will read its new content.
+    // Ignore the change if the first scan has not reached this row yet. The row's old content was never added
+    // to the digest, and the scan will add the new content.
     if (this.#sums.all === undefined && !isScanned) return;
     const change = digest - (isNew ? 0 : this.#remembered.get(rowId) || this.#readRow(rowId));
     this.#allChange += change;
@@ -91,9 +87,7 @@ export class RollingDigest {
     this.#remembered.set(rowId, digest);
   }
 
-  /**
-   * Adds the changes recorded by `note` to the digest sums. Call it after their transaction has committed.
-   */
+  /** Adds the recorded row changes to the digest. Call it after their transaction has committed. */
   settle(): void {
     const { all, scanned } = this.#sums;
     this.#sums = {
@@ -137,12 +131,17 @@ const PAGE_ROWS = 4096;
 const PAGES_MAX = 4096;
 
 /**
- * Caches the digest of each row, in four bytes. A write needs the old digest of the row that it replaces.
- * Reading that row from the table would make the write 50% more expensive, so only a cache miss does it.
+ * Caches the digest of each row, using four bytes per row.
+ *
+ * A write needs the digest of the row that it replaces. Without this cache, it would have to read that row
+ * from the table, which makes a write 50% more expensive.
  */
 class RememberedRows {
   readonly #pages = new Map<number, Uint32Array>();
-  /** The most recently used page of digests. Rows are written in row id order, so most accesses hit it. */
+  /**
+   * The most recently used page of digests. Rows are written in row id order, so the next access usually
+   * needs the same page.
+   */
   #page: Uint32Array = new Uint32Array(PAGE_ROWS);
   #pageNumber = -1;
 

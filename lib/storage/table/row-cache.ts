@@ -40,8 +40,8 @@ const BUCKET_BYTES = 4 * BUCKET_WORDS;
  */
 const BUCKETS_AT_FIRST = 1024;
 /**
- * The hash index doubles when more than this share of its slots is used. In a fuller index more buckets would
- * overflow and evict rows, which must then be read from the store again.
+ * The hash index doubles in size when more than this fraction of its slots is used. A fuller index would have
+ * more full buckets, and adding a row to a full bucket evicts another row.
  */
 const USED_SLOTS_MAX = 2 / 8;
 /**
@@ -80,9 +80,9 @@ export class RowCache {
   #fetched = new Uint32Array(0);
   /** The ring buffer offset, in 4-byte words, at which the next entry is written. */
   #head = 0;
-  /** The ring buffer offset of the oldest entry. The space between `#head` and `#tail` is free. */
+  /** The ring buffer offset of the oldest entry, which is the next to be evicted. */
   #tail = 0;
-  /** The offset at which the oldest entries end. `#head` stood here when it last wrapped around to 0. */
+  /** The offset at which writing last wrapped around to 0. The entries from before that wrap end here. */
   #lapEnd = 0;
 
   /**
@@ -136,11 +136,12 @@ export class RowCache {
   }
 
   /**
-   * Speeds up the coming lookups of several keys, by loading their data into the processor's caches.
+   * Loads the data of several keys into the processor's caches, to speed up looking them up afterwards.
    *
-   * A lookup waits for memory twice: for its index bucket, then for its entry. This method does each step for
-   * all keys in one tight loop, so that the processor can overlap the waits.
-   * @param ends key `i` is `keys[ends[i], ends[i + 1])`.
+   * Each lookup needs two slow memory reads: the index bucket, and then the entry. This method reads the
+   * buckets of all keys first, and then all their entries. The processor can then overlap the reads.
+   * @param ends the boundaries of the keys in `keys`. Key `i` runs from `ends[i]` to just before `ends[i +
+   * 1]`.
    */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void {
     if (this.#usedSlots === 0 || count < 2) return;
@@ -293,7 +294,10 @@ export class RowCache {
     return (hash & this.#bucketMask) * BUCKET_WORDS;
   }
 
-  /** Returns the ring buffer offset that an index slot points to, if the slot holds this hash. */
+  /**
+   * Returns the ring buffer offset stored in an index slot. Returns undefined if the slot is free or has a
+   * different hash.
+   */
   #placeIn(slot: number, hash: number): number | undefined {
     if (this.#slots[slot] !== hash) return undefined;
     const reference = this.#slots[slot + 1]!;
@@ -350,8 +354,8 @@ export class RowCache {
     const hash = this.#words[place + HASH]!;
     const size = this.#entrySizeAt(place);
     this.#clearSlot(place);
-    // Allocating may hand out the space that this entry still occupies. That is safe: `#allocate` writes
-    // nothing to the ring buffer, so the entry is still intact for the copy below.
+    // The new place may overlap the old one. That is safe, because `#allocate` does not change any bytes. The
+    // entry is still intact when it is copied below.
     const newPlace = this.#allocate(size);
     this.#words.copyWithin(newPlace, place, place + size);
     this.#setSlot(hash, newPlace);

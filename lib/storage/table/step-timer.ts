@@ -10,15 +10,16 @@ export class StepTimer {
     this.#clock = clock;
   }
 
-  /** The duration of the last step, or that of the running step if it is already longer. */
+  /**
+   * The expected duration of a step: as long as the last step took. If the running step has already taken
+   * longer, its time so far is used instead.
+   */
   get estimateMs(): number {
     if (this.#startedAtMs === undefined) return this.#lastMs;
     return Math.max(this.#lastMs, this.#clock.monotonicMs() - this.#startedAtMs);
   }
 
-  /**
-   * Starts timing a step. If an unfinished step is retried, the time of its first attempt stays the start.
-   */
+  /** Starts timing a step. Calling this again to retry the step does not restart the timer. */
   start(): void {
     this.#startedAtMs ??= this.#clock.monotonicMs();
   }

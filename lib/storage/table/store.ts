@@ -88,9 +88,10 @@ export interface KeyPageRequest extends ListedRange {
   /** The maximum total size of the page's values. A page of one entry may exceed it. */
   readonly bytesMax: number;
   /**
-   * The search for `delimiter` in a key starts after this prefix. Keys that are equal up to the delimiter
-   * become one entry. With the prefix `a/` and the delimiter `/`, the keys `a/b/1` and `a/b/2` become `a/b/`.
-   * Without a delimiter, the prefix is not used.
+   * The start of each key that is skipped when searching for `delimiter`. It is unused without a delimiter.
+   *
+   * Keys that are equal up to the delimiter become one entry. For example, take the prefix `a/` and the
+   * delimiter `/`. The keys `a/b/1` and `a/b/2` then become the entry `a/b/`.
    */
   readonly prefix: string;
   readonly delimiter: string | undefined;
@@ -209,7 +210,10 @@ export interface Store {
    */
   readonly freeBytes: number;
 
-  /** True if the database file shrinks when rows are deleted. If false, a finished `vacuum` makes it true. */
+  /**
+   * Whether the database file shrinks when rows are deleted. A file that does not shrink can be converted
+   * with `vacuum`.
+   */
   readonly givesSpaceBack: boolean;
 
   /**
@@ -255,8 +259,8 @@ export interface Store {
   copyTable(path: string): Promise<TableCopy>;
 
   /**
-   * Closes the store once running work has finished. Table copies and digests can take minutes. With
-   * `isProcessEnding`, they are aborted, and their callers get an error.
+   * Closes the store once running work has finished. That can take minutes if a table copy or a digest is
+   * running. With `isProcessEnding`, copies and digests are aborted instead, and their callers get an error.
    */
   close(options?: { readonly isProcessEnding: boolean }): Promise<void>;
 }

@@ -10,8 +10,8 @@ import type { EpochHistory } from '../../protocol/epoch-history.ts';
 
 const POINTS_MAX = 32;
 /**
- * A heartbeat carries this many of the latest table digests. A node runs fewer transactions than this in a
- * second, so replicas see the digest of each one.
+ * A heartbeat carries this many of the latest table digests. There is one digest per transaction, and a node
+ * runs fewer transactions than this per second. So replicas miss no digest.
  */
 const SENT_POINTS_MAX = 4;
 
@@ -55,8 +55,8 @@ export class TableAgreement {
 
   /** Records digests that the primary of the epoch `epochId` has sent. */
   notePrimary(points: readonly DigestPoint[], epochId: string): void {
-    // Discard the digests of an earlier epoch. The filter below accepts only LSNs above the last one stored,
-    // and a new primary may start at a lower LSN than the former primary had reached.
+    // If the epoch has changed, discard the former primary's digests. The new primary may start at a lower
+    // LSN. Its digests would then look outdated, and the filter below would drop them.
     const before = this.#primaryPoints.at(-1)?.epochId === epochId ? this.#primaryPoints : [];
     const added = points.filter(({ lsn }) => lsn > (before.at(-1)?.lsn ?? 0));
     if (added.length === 0) return;
@@ -75,9 +75,10 @@ export class TableAgreement {
   }
 
   /**
-   * Returns whether the operation at `lsn` in the epoch `epochId` is part of this node's history. It is not
-   * if a former primary wrote the operation after the histories diverged. A digest taken at such an operation
-   * can not be compared with this node's digests.
+   * Returns whether this node's history includes the operation at `lsn` in the epoch `epochId`.
+   *
+   * A former primary may have written operations that this node's history does not include. Its digests at
+   * those LSNs must not be compared with this node's.
    */
   #isShared(lsn: number, epochId: string): boolean {
     const epoch = this.#history().find(epochId);

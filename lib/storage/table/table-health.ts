@@ -38,8 +38,8 @@ export class TableHealth {
   readonly #agreement: TableAgreement;
   readonly #scrubber: TableScrubber;
   /**
-   * The result of the last full scan of the table. Undefined until the second scan, because the first only
-   * computes the checksum that later scans compare with.
+   * The result of the last full scan of the table. It is undefined until two scans have finished, because the
+   * first scan has nothing to compare the table with.
    */
   #checked: (TableFinding & { readonly reason: string }) | undefined;
   #isReported = false;
@@ -88,8 +88,8 @@ export class TableHealth {
   }
 
   /**
-   * Call this when the node becomes the primary. It stops comparing its table with another node's, and the
-   * replicas compare theirs with this one. Full scans still check the table.
+   * Call this when the node becomes the primary. Its table is then the reference for the replicas, so it is
+   * no longer compared with another table. Full scans still check it.
    */
   beginTerm(): void {
     if (this.#agreement.finding?.isSound === false) {

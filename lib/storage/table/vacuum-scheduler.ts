@@ -27,9 +27,7 @@ const RETRY_INTERVAL_MS = 10 * 60_000;
  */
 const PAUSE_MS = 10;
 const UNUSED_SHARE_MIN = 1 / 10;
-/**
- * A vacuum starts only if this much disk space remains for the log after the new database file is written.
- */
+/** A vacuum starts only if its copy of the table would leave this much disk space free for the log. */
 const FREE_BYTES_MARGIN = 64 * MIB;
 
 export class VacuumScheduler {

@@ -64,9 +64,10 @@ const CHARACTER_BYTES_MAX = 3;
  */
 const REST_MS_MAX = 2_000;
 /**
- * Makes all nodes end their SQLite transactions at the same LSNs. The log is divided by timestamp into
- * intervals of this length, and a transaction ends where an interval ends. A table digest is taken after each
- * transaction, so `TableAgreement` gets digests that it can compare.
+ * Transactions end at regular intervals of log time, and this is the base length of an interval.
+ *
+ * All nodes see the same timestamps in the log, so they end their transactions at the same LSNs. Each node
+ * takes a table digest after each transaction. `TableAgreement` can compare only digests of the same LSN.
  */
 const COMMON_END_MS = 1_000;
 
@@ -84,8 +85,8 @@ export class VisibleTable implements Backlog {
   #appliedBytesPerMs = 0;
   #plan = planApplying(0, 0);
   /**
-   * How many pending buffers the next transaction must apply, or 0 if it may end anywhere. This makes the
-   * transaction end at the same LSN as on the other nodes (see `COMMON_END_MS`).
+   * The number of pending buffers that belong in the next transaction, or 0 if there is no fixed number. It
+   * is set to make all nodes end a transaction at the same LSN (see `COMMON_END_MS`).
    */
   #buffersToCommonEnd = 0;
   readonly #cache: RowCache;
@@ -146,8 +147,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * The table's format version: a release must support this level to read the table. Newer kinds of write
-   * raise the level, and it never falls. See `protocol/write-level`.
+   * The table's format version. Only a release that supports this version can read the table. It rises when a
+   * newer kind of write is first used, and never falls. See `protocol/write-level`.
    */
   get writeLevel(): number {
     return this.#writeLevel;
@@ -170,8 +171,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Returns whether a key has been written or deleted after `foundAtLsn`. The key must have been in the store
-   * at that LSN.
+   * Returns whether a key has been written or deleted since the caller found it in the store.
+   * @param foundAtLsn the LSN that the store had applied when the key was found.
    */
   hasChanged(key: string, foundAtLsn: number): boolean {
     const end = this.#keyBytes.write(key, 'utf8');
@@ -182,8 +183,9 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Returns an upper bound for the LSN of the key's last write. It is exact if that write is still pending.
-   * Otherwise it is the LSN that the store has applied.
+   * Returns an upper bound for the LSN of the key's last write:
+   * - If that write is not in the store yet, the result is its exact LSN.
+   * - Otherwise the result is the last LSN that the store has applied.
    */
   lastLsnOf(key: string): number {
     const end = this.#keyBytes.write(key, 'utf8');
@@ -196,8 +198,8 @@ export class VisibleTable implements Backlog {
   }
 
   #rowOf(key: string): StoredRow | undefined {
-    // A key above the size limit can't exist, and might overflow `#keyBytes`. If `length` exceeds the limit,
-    // so does the size in UTF-8, because each character takes at least one byte.
+    // A key above the size limit can't exist, and might overflow `#keyBytes`. Comparing characters with a
+    // limit in bytes rejects no valid key, because each character takes at least one byte.
     if (key.length > LIMITS.keyBytesMax) return undefined;
     const bytes = this.#keyBytes;
     const end = bytes.write(key, 'utf8');
@@ -268,9 +270,10 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Returns whether the next transaction should end just before this batch. All nodes end one when the
-   * batches' timestamps enter a new interval (see `COMMON_END_MS`). A node that is catching up does not,
-   * because it needs large transactions.
+   * Returns whether the next transaction should end just before this batch.
+   *
+   * It should if the batch is the first of a new time interval (see `COMMON_END_MS`). The exception is a node
+   * that is catching up, because it needs large transactions.
    */
   #isCommonEnd({ wallMs }: Batch): boolean {
     if (this.#isApplying || this.#buffersToCommonEnd > 0 || this.#pending.at(-1)!.isEmpty) return false;
@@ -339,9 +342,11 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Computes a digest of the table at `atLsn`. If that LSN is inside a batch, the end of the batch is used.
-   * All nodes have the same batches, so they use the same position.
-   * @throws the signal's reason, if it aborts before the table reaches that position.
+   * Computes a digest of the table as it is at `atLsn`.
+   *
+   * If `atLsn` is inside a batch, the digest is taken at the end of that batch. Batches end at the same LSNs
+   * on all nodes, so their digests can still be compared.
+   * @throws the signal's reason, if the signal aborts before the table reaches `atLsn`.
    */
   digestAt(atLsn: number, signal?: AbortSignal): Promise<TableDigest> {
     return new Promise((resolve, reject) => {
@@ -483,8 +488,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Shortens a transaction so that it ends with the first batch that reaches a requested digest's LSN. The
-   * digest must be computed at exactly that position.
+   * Returns the batches that the next transaction may apply. If a digest has been requested at some LSN, they
+   * end with the batch that reaches that LSN. The table must pause there for the digest.
    */
   #upToDigest(batches: readonly Batch[]): readonly Batch[] {
     const last = batches.findIndex(({ lastLsn }) =>
@@ -493,7 +498,7 @@ export class VisibleTable implements Backlog {
     return last === -1 ? batches : batches.slice(0, last + 1);
   }
 
-  /** Returns the buffers of the next transaction, and closes them to further batches. */
+  /** Chooses the buffers that the next transaction applies. New batches no longer go into these buffers. */
   #closeBuffers(): readonly PendingRows[] {
     const count = Math.min(this.#buffersToCommonEnd || Infinity, this.#plan.buffersMax);
     this.#buffersToCommonEnd = 0;
@@ -503,8 +508,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Frees the batches that the store has applied. Then recomputes the transaction size and the backlog limits
-   * from the table's size and the store's speed.
+   * Frees the memory of batches that the store has applied. It also adapts the transaction size and the
+   * backlog limits to the table's current size and the store's speed.
    */
   #release(batches: readonly Batch[]): void {
     const bytes = batches.reduce((sum, { payload }) => sum + payload.length, 0);
@@ -522,8 +527,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Applies the buffers in one transaction, and retries while the disk is full. The log keeps them safe
-   * meanwhile, and `waitForCapacity` refuses writes once too many are pending.
+   * Applies the buffered operations to the store in one transaction. If the disk is full, it retries until
+   * there is space. The wait loses nothing, because the operations are already in the log.
    * @returns the batches that were applied, or undefined if the table was stopped first.
    */
   #apply(buffers: readonly PendingRows[]): Promise<readonly Batch[] | undefined> {

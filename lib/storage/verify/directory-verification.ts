@@ -1,13 +1,12 @@
 /**
- * Verifies the data directory of a stopped node. It checks the log and the database separately, and then that
- * they agree on the applied position, the chain checksum, the epoch history and every row.
+ * Verifies the data directory of a stopped node. It first checks the log and the database separately. Then it
+ * checks that they agree on the applied position, the chain checksum, the epoch history and every row.
  *
- * The files are verified in place. A killed node leaves part of its table in SQLite's -wal file, so a copy of
- * the database file alone would be out of date. The directory's lock keeps nodes out meanwhile.
+ * The files are verified in place, under the directory's lock. Verifying a copy of the database file would
+ * not do: a killed node leaves part of its table in SQLite's -wal file.
  *
- * The log and the database are only read. The directory must still be writable, because SQLite needs a -shm
- * index file to read the -wal. A reader never checkpoints the -wal, so the next start finds the same bytes as
- * before.
+ * Verification changes neither the log, nor the database, nor its -wal file. But the directory must be
+ * writable, because SQLite needs to create a -shm file in order to read the -wal file.
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
@@ -24,7 +23,10 @@ export interface VerifiedGeneration {
   readonly databasePath: string;
   readonly walDirectory: string;
   readonly clusterId: string;
-  /** The log position of the database that this log started from, for example a snapshot. */
+  /**
+   * The position at which this log began. For a log that began with a snapshot, it is the snapshot's
+   * position.
+   */
   readonly base: LogPoint;
 }
 
@@ -128,9 +130,11 @@ export async function verifyGeneration(
 }
 
 /**
- * Returns the -wal and -shm files that opening the database will create, if it was closed cleanly. The caller
- * removes them afterwards, to leave the directory as it was. No other process can be using them, because the
- * caller holds the directory lock.
+ * Returns the paths of the -wal and -shm files that SQLite will create when the database is opened. Returns
+ * none if a -wal file exists already.
+ *
+ * The caller removes these files afterwards, to leave the directory as it was. That is safe, because the
+ * caller's lock on the directory keeps other processes out.
  */
 async function filesOfReader(disk: Disk, databasePath: string): Promise<string[]> {
   if (await disk.exists(`${databasePath}-wal`)) return [];
@@ -233,8 +237,8 @@ function historyDifference(
   }
   for (const [index, epoch] of logged.entries()) {
     const own = stored.epochs[stored.epochs.length - logged.length + index];
-    // The log may start in the middle of its oldest epoch. It then does not show that epoch's first LSN, so
-    // an exact comparison of first LSNs is not possible.
+    // An epoch's first LSN can be compared exactly only if the epoch began within the log. The oldest epoch
+    // may have begun before the log starts.
     const isBegunInLog = startLsn === 0 || index > 0;
     const isSame =
       own !== undefined &&

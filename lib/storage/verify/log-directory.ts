@@ -63,8 +63,8 @@ export async function readSegment(disk: Disk, path: string): Promise<Segment> {
 }
 
 /**
- * Searches a segment byte by byte from `offset` for the first valid mark record that declares an LSN above
- * `lsn` durable.
+ * Looks for proof that the log was once durable beyond `lsn`. Returns the first valid mark that says so. The
+ * search starts at `offset` and tries every byte position.
  */
 export async function findMarkAbove(
   file: DiskFile,

@@ -26,7 +26,10 @@ export interface LogVerificationOptions {
   readonly directory: string;
   /** The cluster that the log must belong to. If omitted, all segments must name the same cluster. */
   readonly clusterId?: string;
-  /** The log position of the database that this log started from, for example a snapshot. */
+  /**
+   * The position at which this log began. For a log that began with a snapshot, it is the snapshot's
+   * position.
+   */
   readonly base?: LogPoint;
   /**
    * The position up to which SQLite has applied the log. If omitted, the log is not checked against a
@@ -41,8 +44,8 @@ export interface LogVerification {
   /** The readable segments, oldest first. Obsolete segments before a gap in the log are left out. */
   readonly segments: readonly Segment[];
   /**
-   * The number of obsolete segments, which the node removes at its next start. They lie before a gap in the
-   * log, and SQLite has applied all the operations that are missing in that gap.
+   * The number of obsolete segments, which the node removes at its next start. A segment is obsolete if a
+   * harmless gap follows it. A gap is harmless if SQLite has applied all the missing operations.
    */
   readonly leftOverCount: number;
   readonly sizeBytes: number;
@@ -50,7 +53,7 @@ export interface LogVerification {
   readonly operationCount: number;
   /** The point just before the log's first operation. */
   readonly start: LogPoint;
-  /** The point at the log's last valid operation. */
+  /** The log position after the last valid operation. */
   readonly end: LogPoint;
   readonly endState: LogEndState;
   /** The log's state at the table's applied LSN, or undefined if no frame ends at that LSN. */
@@ -73,9 +76,9 @@ export type LogEndState =
 export interface AppliedInLog {
   readonly chain: number;
   /**
-   * The epoch history according to the log, or undefined if the epoch of its frames could not be identified.
-   * The log may start in the middle of an epoch. That epoch's real start is then unknown, and its `firstLsn`
-   * is a dummy value.
+   * The epoch history according to the log. It is undefined if the frames' epoch could not be identified.
+   *
+   * If the oldest epoch began before the log starts, its `firstLsn` is only a placeholder.
    */
   readonly history: EpochHistory | undefined;
 }
@@ -102,7 +105,8 @@ class LogVerifier {
   /** The log position at the end of the last frame read. */
   #end: LogPoint | undefined;
   /**
-   * The point that the next frame must continue. It is undefined before the first segment and after damage.
+   * The log position at which the next frame must start. It is unknown (undefined) before the first segment
+   * is read, and after damage.
    */
   #point: LogPoint | undefined;
   /** The epoch history at `#point`. It is undefined until the epoch of a frame has been identified. */
@@ -183,8 +187,9 @@ class LogVerifier {
   }
 
   /**
-   * Checks that a segment begins where the previous one ended. If the previous one was damaged, its end is
-   * unknown, and verification resumes from the position in this segment's header.
+   * Checks that a segment belongs to this cluster, and begins where the previous segment ended. If the
+   * previous segment is damaged, its end is unknown. The start position in this segment's header is then
+   * trusted.
    */
   #checkHeader(segment: Segment): void {
     const { clusterId, before } = segment.header;
@@ -246,8 +251,8 @@ class LogVerifier {
   }
 
   /**
-   * Checks and counts a frame with valid checksums. Returns the reason if its operations or epoch are
-   * invalid.
+   * Checks a frame's operations and epoch, and counts the frame. Its checksums are already verified.
+   * @returns what is wrong with the frame, or undefined if it is valid.
    */
   #takeFrame(segment: Segment, { header, end, payload }: FrameRecord): string | undefined {
     try {
@@ -280,9 +285,8 @@ class LogVerifier {
     const { lsn } = reader.point;
     const reason = reader.badReason!;
     const mark = isLast ? await findMarkAbove(file, segment, offset, lsn) : undefined;
-    // The bytes may have looked invalid only because a running node was still writing them. If a mark further
-    // on says that they are durable, that write has finished. Read them once more, and report damage only if
-    // they are still invalid.
+    // A running node may have been writing these bytes while they were read. A later mark shows that any such
+    // write has finished by now. So read the bytes again, and report damage only if they are still invalid.
     if (
       mark !== undefined &&
       (await new SegmentReader(file, segment, reader, sizeBytes).next()) !== undefined
@@ -306,8 +310,9 @@ class LogVerifier {
   }
 
   /**
-   * Checks that the log covers the right range. Its start must fit the initial database that the directory's
-   * CURRENT file describes. It must also reach the position that the table has applied.
+   * Checks that the log starts and ends where it should:
+   * - If it starts at the LSN of `base`, it must have the same chain checksum there.
+   * - It must include the position up to which the table has applied it.
    */
   #checkReach(start: LogPoint, end: LogPoint, fileCount: number): void {
     const { applied, base, directory } = this.#options;
@@ -369,11 +374,11 @@ class LogVerifier {
   /**
    * Builds the epoch history at the start of the log.
    *
-   * If the log starts in the middle of an epoch, the first frame gives the epoch's number but not its id. The
-   * id is then taken from:
-   * 1. the segment header, if it names the same epoch number. It may name another one if the segment was
-   *    created for a write that never happened.
-   * 2. the database, otherwise.
+   * The log may start in the middle of an epoch. Its first frame then has the epoch's number, but not the
+   * epoch's id. The id is looked up by that number in the segment header, and then in the database.
+   *
+   * The header alone is not enough. It can name a different epoch if the segment was created for a write that
+   * never happened.
    */
   #seededHistory(
     segment: Segment,

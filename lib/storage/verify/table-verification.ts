@@ -48,8 +48,10 @@ export interface TableVerificationOptions {
   readonly operationCount: number;
   readonly findings: FindingList;
   /**
-   * If false, only the LSNs and expiry times of rows are compared, not their values. That is enough for a
-   * copied directory: a copy can hold rows from the wrong point in time, but copying does not corrupt values.
+   * Whether the values of rows are compared. LSNs and expiry times are always compared.
+   *
+   * False is enough for checking a copy of a directory. Copying may capture rows from the wrong point in
+   * time, which their LSNs reveal. It does not corrupt values.
    */
   readonly comparesValues: boolean;
   readonly operationsPerPassMax?: number;

@@ -6,8 +6,9 @@ import type { ControlOperation, EpochEndOperation } from '../../protocol/operati
 /**
  * Returns the epoch history after a frame.
  *
- * A frame that begins an epoch states where the previous epoch ended. That must be the LSN just before the
- * frame. If `chainBefore` is given, the stated chain checksum must equal it.
+ * An epoch-begin record states where the previous epoch ended. This function checks that statement:
+ * - The LSN must be the one just before the frame.
+ * - The chain checksum must equal `frame.chainBefore`, if that is given.
  * @param control the epoch-begin or epoch-end record in the frame, if any.
  * @throws ShiplogError `history-diverged` if the frame's epoch does not continue the history.
  */
@@ -46,11 +47,12 @@ export function historyAfter(
 }
 
 /**
- * Checks that a frame may follow the previous record, and returns the frame's epoch-end record, if any. The
- * rules apply to this node's own writes and to frames from a peer:
+ * Checks that a frame obeys the rules for ending an epoch. They apply to local frames and to a peer's frames:
  * - After an epoch-end record, the next record must be an epoch-begin record.
- * - A switchover's epoch-begin record must directly follow an epoch-end record. This is checked only if
- *   `isBeforeKnown` is true.
+ * - An epoch that begins with a switchover must directly follow an epoch-end record.
+ * @param ended the previous record, if that is an epoch-end record.
+ * @param isBeforeKnown false if the previous record is unknown. The second rule is then not checked.
+ * @returns the epoch-end record in this frame, if any.
  * @throws ShiplogError `history-diverged` if the frame breaks a rule.
  */
 export function endAfter(

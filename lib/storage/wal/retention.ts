@@ -7,7 +7,7 @@ export interface RetainedSegment {
   /** The LSN of the segment's last operation. */
   readonly lastLsn: number;
   readonly sizeBytes: number;
-  /** The time at which this segment was closed and the next one created, on the same clock as `nowMs`. */
+  /** When this segment was closed. It is measured on the same clock as `RetentionState.nowMs`. */
   readonly endedMs: number;
 }
 
@@ -18,16 +18,16 @@ export interface RetentionRules {
   readonly msMax: number;
 }
 
-/** How far back followers and open readers still need the log. They need everything after these LSNs. */
+/** The parts of the log that followers and open readers still need. */
 export interface LogNeeds {
   /**
-   * Followers or open readers still need the log after this LSN. It is the position of the one that is
+   * The log after this LSN is still needed. This is the position of the follower or open reader that is
    * furthest behind, or null if there are none.
    */
   readonly neededAfterLsn: number | null;
   /**
-   * The position of the open reader that is furthest behind, or null if there is no reader. If a segment that
-   * it has yet to read is removed, the reader must restart from a snapshot.
+   * The LSN that the slowest open reader has reached, or null if there is no reader. Removing a segment after
+   * this LSN forces that reader to restart from a snapshot.
    */
   readonly readAfterLsn: number | null;
 }
@@ -46,12 +46,17 @@ export interface RetentionState extends LogNeeds {
 /**
  * Returns how many of the oldest segments may be removed.
  *
- * A segment is kept while it is recent (`bytesMin`, `msMin`), or while a follower needs it. But a lagging
- * follower must not fill the disk, so such a segment is still removed if:
- * - the newer segments hold `bytesMax`, or
- * - they hold `bytesMin`, and the segment is older than `msMax` or the disk is low on space.
+ * A segment is always kept until SQLite has checkpointed all its operations.
  *
- * A segment is never removed before SQLite has checkpointed all its operations.
+ * After that, it is normally kept if any of these is true:
+ * - The newer segments total less than `bytesMin`.
+ * - It is younger than `msMin`.
+ * - A follower still needs it.
+ *
+ * But a lagging follower must not fill the disk. So the segment is removed anyway in these cases:
+ * - The newer segments total at least `bytesMax`.
+ * - The newer segments total at least `bytesMin`, and the segment is older than `msMax`.
+ * - The newer segments total at least `bytesMin`, and the disk is low on space.
  */
 export function planRetention(state: RetentionState, rules: RetentionRules): number {
   let newerBytes =

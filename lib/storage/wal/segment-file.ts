@@ -13,13 +13,13 @@ import { KIB, MIB } from '../../base/limits.ts';
 import { type DiskFile, writeFully } from '../../env/disk/disk.ts';
 
 const ZEROS = Buffer.alloc(1 * MIB);
-/** The file is extended with zeros by at most this fraction of the segment size at a time. */
+/** One preallocation adds at most this fraction of the segment size to the file. */
 const ZEROS_SHARE = 1 / 16;
 /**
  * After a write larger than this, only `FEW_ZEROS_BYTES` are preallocated.
  *
  * Preallocating writes every byte twice: first zeros, then data. For large writes, that is slower than
- * extending the file. The few zeros remain so that deletes can still be logged when the disk is full.
+ * extending the file. A little space is still preallocated, so that deletes can be logged on a full disk.
  */
 const SMALL_GROUP_BYTES_MAX = 128 * KIB;
 const FEW_ZEROS_BYTES = 64 * KIB;

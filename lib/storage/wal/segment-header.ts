@@ -14,11 +14,11 @@ const CHECKED_BYTES = 124;
 export interface SegmentHeader {
   readonly clusterId: string;
   /**
-   * The epoch of the first frame meant for this segment. After a crash, the segment may exist without that
-   * frame.
+   * The epoch of the frame that this segment was created for. A crash may have kept that frame from being
+   * written.
    */
   readonly epoch: EpochRef;
-  /** The end of the log before this segment, whose first LSN is therefore `before.lsn + 1`. */
+  /** The log position at which the previous segment ends. This segment's first LSN is `before.lsn + 1`. */
   readonly before: LogPoint;
   readonly createdMs: number;
   /**

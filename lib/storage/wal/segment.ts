@@ -21,8 +21,8 @@ export class Segment {
   /** The durable size of the segment, including its header and marks. */
   sizeBytes: number;
   /**
-   * The segment's creation time, from which retention computes ages. Setting the system clock does not affect
-   * it while the log is open (see `Wal`).
+   * When the segment was created. Retention computes the ages of segments from this time. Changes to the
+   * system clock do not affect those ages while the log is open (see `Wal`).
    */
   begunMs: number;
   #boundaries: SegmentBoundary[];

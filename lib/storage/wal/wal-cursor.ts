@@ -25,7 +25,7 @@ export interface WalChunk {
   readonly salt: Buffer;
   /** True if the chunk ends at a frame boundary, which is where the sender may insert a control message. */
   readonly endsFrame: boolean;
-  /** The last LSN of the last complete frame in this chunk or before it. */
+  /** The LSN up to which the reader has complete frames once it has received this chunk. */
   readonly throughLsn: number;
 }
 
@@ -148,8 +148,7 @@ export class WalCursor {
       const available = cached ?? (await this.#readFile(this.#segment));
       const offsetBefore = this.#offset;
       size += this.#take(available, this.#chunkBytes - size, this.#segment, parts);
-      // Nothing was read, because the next frame header does not fit into the rest of the chunk. End the
-      // chunk here.
+      // The cursor did not advance, so the chunk has no room for the next frame header. End the chunk here.
       if (this.#offset === offsetBefore) break;
     }
     if (size === 0) return undefined;

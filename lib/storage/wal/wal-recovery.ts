@@ -1,14 +1,16 @@
 /**
  * Recovery turns a directory of segments into a log that can be appended to.
  *
- * 1. Remove the `*.spare` files. They are a half-created segment and the file that reserves disk space.
- * 2. Verify every segment header. Check that each segment starts where the previous one was sealed.
- * 3. Read and verify every frame, starting with the segment that holds the store's applied position.
+ * 1. Remove the `*.spare` files: any half-created segment, and the file that reserves disk space.
+ * 2. Verify every segment header. Check that each segment starts where the previous one ends.
+ * 3. Read and verify the frames. Start with the segment that holds the store's applied position.
  * 4. Stop at the first bytes that are not a valid record. Preallocated zeros and an unfinished write are
  *    fine, but anything else is damage. FORMAT.md defines the difference.
  * 5. Truncate the file there.
- * 6. Write the last group again, and sync. The group's sync may have failed just before the crash. Linux then
- *    treats its pages as written, so another sync alone would succeed without writing them.
+ * 6. Write the last group of frames again, and sync it.
+ *
+ * Step 6 is needed because that group's sync may have failed just before the crash. After a failed sync,
+ * Linux treats the pages as written. Another sync alone would report success without writing them.
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, assert } from '../../base/errors.ts';
@@ -30,8 +32,8 @@ export interface RecoveryOptions {
   readonly directory: string;
   readonly clusterId: string;
   /**
-   * The log position of the database that this log started from, for example a snapshot. A log without
-   * segments also ends here.
+   * The position at which this log began. For a log that began with a snapshot, it is the snapshot's
+   * position. If there are no segments, the log also ends here.
    */
   readonly base: LogPoint;
   /** The point up to which SQLite has durably applied the log. Earlier frames are not replayed. */

@@ -14,8 +14,8 @@ interface TailGroup {
   readonly offset: number;
   readonly sizeBytes: number;
   /**
-   * Where the group starts. This position never wraps around: the index in the ring buffer is `at %
-   * #bytesMax`.
+   * Where the group starts in the ring buffer. This number does not wrap around, so take it modulo the
+   * cache's maximum size to get the index.
    */
   readonly at: number;
 }
@@ -27,8 +27,8 @@ export class WalTail {
   /** The ring buffer, which grows on demand up to `#bytesMax`. */
   #ring: Buffer = Buffer.alloc(0);
   /**
-   * Where the next group will start. This position never wraps around: the index in the ring buffer is `#head
-   * % #bytesMax`.
+   * Where the next group will start in the ring buffer. This number does not wrap around, so take it modulo
+   * the cache's maximum size to get the index.
    */
   #head = 0;
   /** A queue of the cached groups in log order. Entries before index `#first` have been evicted. */
@@ -63,8 +63,8 @@ export class WalTail {
    * durable.
    */
   add(segment: Segment, offset: number, sizeBytes: number): void {
-    // This group is larger than the whole cache, so do not cache it. Empty the cache too: a reader that is
-    // still at an older group will have to read the file anyway when it gets to this one.
+    // A group larger than the whole cache is not cached. Drop the older groups too. They would help little,
+    // because their readers must switch to the file when they reach this group.
     if (sizeBytes > this.#bytesMax) return this.#dropBefore(Infinity);
     this.#groups.push({ segment, offset, sizeBytes, at: this.#head });
     this.#head += sizeBytes;

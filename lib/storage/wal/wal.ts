@@ -101,15 +101,15 @@ export interface WalOptions {
   readonly directory: string;
   readonly clusterId: string;
   /**
-   * The log position of the database that this log started from, for example a snapshot. It is recorded in
-   * the data directory's CURRENT file.
+   * The position at which this log began. For a log that began with a snapshot, it is the snapshot's
+   * position. The data directory's CURRENT file records it.
    */
   readonly base: LogPoint;
   /** The point up to which the store has applied the log, and the epoch history at that point. */
   readonly applied: LogPoint & { readonly history: EpochHistory };
   /**
-   * The LSN up to which SQLite's data survives a crash; the default is `applied.lsn`. The log keeps
-   * everything above this LSN.
+   * The LSN up to which SQLite's data survives a crash. The log keeps all later operations. The default is
+   * `applied.lsn`.
    */
   readonly checkpointedLsn?: number;
   /** The log starts a new segment once the active one has reached this size. It never splits a group. */
@@ -123,8 +123,8 @@ export class Wal {
   readonly #options: WalOptions;
   readonly #tail: WalTail;
   /**
-   * Adding this to the monotonic clock gives the time used for segment ages. The offset is fixed when the log
-   * is opened. Setting the system clock therefore does not change any age until the next start.
+   * The system time minus the monotonic time, measured when the log was opened. Segment ages use the
+   * monotonic clock plus this offset. So changing the system clock does not affect them until the next start.
    */
   readonly #wallOffsetMs: number;
   #segments: Segment[];
@@ -196,7 +196,10 @@ export class Wal {
     return this.#ended;
   }
 
-  /** The point just before the oldest readable frame. Damaged segments and all older ones do not count. */
+  /**
+   * The position just before the oldest readable frame. If segments are damaged, the readable log starts
+   * after the newest damaged one.
+   */
   get start(): LogPoint {
     return this.#segments[this.#damagedCount]?.header.before ?? this.#end;
   }
@@ -281,8 +284,8 @@ export class Wal {
     if (!this.#needsRotation()) return this.#appendGroup(sources);
     await this.#rotate(sources[0]!);
     const batches = await this.#appendGroup(sources);
-    // Restore the reserve file, which sets disk space aside for epoch records. Do it after the write, because
-    // on a nearly full disk the group may need that space.
+    // Recreate the reserve file if it is missing. It sets disk space aside for epoch records. This comes
+    // after the append, so that the reserve can not take space that the appended frames need.
     await this.#keepReserve();
     return batches;
   }
@@ -334,8 +337,8 @@ export class Wal {
         source.bytes.copy(bytes, offset);
         sealFrameHeader(bytes, offset, segment.frameSeed);
       }
-      // `endAfter` checks that a switchover directly follows an epoch-end record. The last argument turns
-      // that check off for the first frame after a snapshot, because the record before it is not in the log.
+      // A switchover must directly follow an epoch-end record. That can not be checked for the first frame
+      // after a snapshot, because the previous record is not in the log. The last argument is false then.
       ended = endAfter(ended, firstLsn, source.control, end.lsn > this.start.lsn);
       history = historyAfter(history, { firstLsn, epochNumber, chainBefore: end.chain }, source.control);
       end = { lsn: firstLsn + operationCount - 1, chain: frame.chain };
@@ -364,12 +367,11 @@ export class Wal {
       await file.cut(offset).catch((cause: unknown) => {
         throw this.#poisoned('cutting back after a full disk', cause);
       });
-      // Sync the truncation. Otherwise a power cut could bring back parts of the refused group.
+      // Sync the truncation. Otherwise a power cut could bring back parts of the group that failed.
       //
-      // The previous group stays safe, even if the failed write made the kernel drop pages:
-      // - Only pages of the refused group are dropped. The first one also holds the previous group's end.
-      // - The truncation rewrites that shared page, and this sync makes it durable.
-      // - If this sync fails, the log refuses all further appends.
+      // The failed write may have made the kernel drop the pages that it touched. The first of those pages
+      // also holds the end of the previous group. That group is still safe: the truncation rewrites the page,
+      // and this sync makes it durable. If this sync fails, the log refuses all further appends.
       await this.#sync(file);
       throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
         cause: error,
@@ -480,8 +482,8 @@ export class Wal {
   }
 
   /**
-   * Creates the file that reserves disk space for epoch-begin and epoch-end records. A failure is only
-   * logged, because no acknowledged write depends on that file.
+   * Creates the reserve file, which sets disk space aside for epoch-begin and epoch-end records. If this
+   * fails, it only logs a warning: no acknowledged write depends on the reserve.
    */
   async #keepReserve(): Promise<void> {
     if (this.#isReserveHeld) return;
@@ -516,7 +518,8 @@ export class Wal {
   /** Yields the batches after `afterLsn` that are durable at the time of the call, oldest first. */
   async *readBatches(afterLsn: number): AsyncGenerator<Batch> {
     const throughLsn = this.#end.lsn;
-    // If there is nothing to yield, do not read the segments at all: older frames may be damaged.
+    // Return early if no batch follows `afterLsn`. The loop below could read older frames on its way to that
+    // LSN, and would fail needlessly if one of them is damaged.
     if (afterLsn >= throughLsn) return;
     for (const segment of [...this.#segments]) {
       const next = this.#segments[this.#segments.indexOf(segment) + 1];
@@ -556,11 +559,11 @@ export class Wal {
    * Records that a frame in `segment` is damaged. Followers that need this segment then get HTTP 410 and
    * fetch a snapshot.
    *
-   * The node keeps running, because stopping could lose data. The frame's operations may not be durable in
-   * SQLite until the next checkpoint.
+   * The node keeps running, because stopping could lose data. Until SQLite's next checkpoint, the only intact
+   * copy of the frame's operations on this node may be in memory.
    *
-   * If the last segment is damaged, the next write starts a new one. A restart before that write fails:
-   * recovery must read the last segment to learn whether the last epoch has ended.
+   * If the damaged segment is the last one, the next write starts a new segment. Until then, the node can not
+   * restart. Recovery always reads the last segment, to learn whether the last epoch has ended.
    */
   noteDamage(segment: Segment, error: Error): void {
     const index = this.#segments.indexOf(segment);
@@ -627,7 +630,10 @@ export class Wal {
     };
   }
 
-  /** Closes the log with a clean-stop mark, which proves to recovery that the last group was durable. */
+  /**
+   * Closes the log, and ends it with a clean-stop mark. The mark tells the next start that everything before
+   * it was durable.
+   */
   async close(): Promise<void> {
     // Wait for the append in progress. Otherwise the clean-stop mark and that append would write to the same
     // offset.
