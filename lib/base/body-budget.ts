@@ -22,9 +22,9 @@ export class BodyBudget {
   }
 
   /**
-   * Takes bytes from the budget, or returns them if `bytes` is negative. Prefer `open`, whose reservation
-   * remembers how many bytes it has to return.
-   * @returns false, without taking anything, if the budget has too little left.
+   * Takes bytes from the budget. A negative number gives bytes back. Prefer `open`: it creates a reservation,
+   * which remembers how many bytes to give back.
+   * @returns false if the budget has too little left. Nothing is taken then.
    */
   take(bytes: number): boolean {
     if (bytes > 0 && this.#usedBytes + bytes > this.bytesMax) return false;

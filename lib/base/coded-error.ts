@@ -1,14 +1,14 @@
 /**
  * An error with a stable code. The package exports this class as `ShiplogError`.
  *
- * The client uses this class, and nodes use the subclass in errors.ts. This class does not load the table of
- * known codes (error-codes.ts). So the client stays small, and accepts new codes from newer nodes.
+ * This class is for the client, and does not load the table of known codes (error-codes.ts). That keeps the
+ * client small, and lets it accept new codes from newer nodes. Nodes use the subclass in errors.ts.
  */
 import type { ErrorCode } from './error-codes.ts';
 
 export interface ErrorDetails {
   readonly cause?: unknown;
-  /** Seconds after which a retry makes sense; goes out as Retry-After. */
+  /** How many seconds the client should wait before a retry. It is sent in the Retry-After header. */
   readonly retryAfterS?: number | undefined;
   /**
    * Additional fields for the JSON error response (RFC 9457), such as the server's epoch history in a 409.

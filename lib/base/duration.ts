@@ -1,4 +1,4 @@
-/** The milliseconds in each unit of a duration such as `500ms`, `30s`, `5 min`, `1.5h` or `7d`. */
+/** Maps each unit of time to its length in milliseconds. The units appear in durations such as `30s`. */
 export const DURATION_UNITS: ReadonlyMap<string, number> = new Map([
   ['ms', 1],
   ['s', 1_000],

@@ -1,4 +1,4 @@
-/** Describes how an error code appears in an HTTP response. */
+/** The properties of one error code, such as its HTTP status. */
 interface ErrorKind {
   readonly status: number;
   readonly title: string;
@@ -132,7 +132,7 @@ export const ERROR_KINDS = {
   'disk-full': { status: 507, title: 'The disk is full', retryable: true },
   internal: { status: 500, title: 'The node failed', retryable: false },
   'peer-protocol': { status: 502, title: 'The peer sent something that does not fit', retryable: true },
-  // These errors are failures of the node itself. HTTP responses show the code, but not the message.
+  // The errors below are failures of the node itself. A client sees their code, but never their message.
   'log-damaged': { status: 500, title: 'The log is damaged', retryable: false },
   'log-poisoned': {
     status: 500,

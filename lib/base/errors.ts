@@ -35,7 +35,7 @@ export class DiskFullError extends ShiplogError {
   }
 }
 
-/** Tests for a full disk, whichever layer reports it. A peer's `disk-full` response passes this test too. */
+/** Returns true for any `disk-full` error. The full disk may be this node's or a peer's. */
 export function isDiskFull(error: unknown): error is ShiplogError {
   return isShiplogError(error, 'disk-full');
 }

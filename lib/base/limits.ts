@@ -1,6 +1,6 @@
 /**
- * The limits that clients can observe or that several modules share. For a configurable limit, the value here
- * is its default. A limit that only one module needs is a constant in that module.
+ * Shiplog's shared limits. A limit belongs here if clients can observe it, or if several modules use it. Any
+ * other limit is a constant in its own module. For a configurable limit, the value here is the default.
  */
 import { assert } from './errors.ts';
 
@@ -19,8 +19,8 @@ export const LIMITS = {
    */
   batchOperationsMax: 4096,
   /**
-   * The size limit of a batch request's body. It is enough for the largest key and value, even if JSON
-   * escapes each of their bytes as six characters (\u0000).
+   * The size limit of a batch request's body. The largest key and value must fit. The factor 6 allows for
+   * JSON escaping, which can turn one byte into six characters (\u0000).
    */
   batchBodyBytesMax: 6 * (16 * MIB + 1 * KIB) + KIB,
   /** The most keys that one request may read. */
@@ -33,24 +33,27 @@ export const LIMITS = {
   listedKeys: 1_000,
   listedKeysMax: 10_000,
   /**
-   * The most operations in one batch of an import. An import fills the next batch while the previous one is
-   * synced to disk. Smaller batches would fill up before the sync ends, and leave the import waiting.
+   * The most operations in one batch of an import. While one batch is being synced to disk, the import fills
+   * the next. If batches were smaller, the next one would be full too soon, and the import would sit idle.
    */
   importBatchOperations: 4096,
   /** The size limit of one batch of an import. */
   importBatchBytes: 1 * MIB,
-  /** The limit of an import line. It fits the largest key and value with every byte escaped as \u0000. */
+  /**
+   * The size limit of one line of an import. The largest key and value must fit. The factor 6 allows for JSON
+   * escaping, which can turn one byte into six characters (\u0000).
+   */
   importLineBytesMax: 6 * (16 * MIB + 1 * KIB) + 64,
   /** The most prefixes and keys that one watcher may subscribe to. */
   watchedRangesMax: 100,
   /**
-   * The interval between heartbeats to a watching client. Each carries the node's log position. Clients
-   * should get one every 5 s, and the half second to spare allows for a busy node.
+   * The interval between heartbeats to a watching client. A heartbeat carries the node's log position.
+   * Clients expect one at least every 5 s. The interval is a little shorter, in case a busy node sends late.
    */
   watchHeartbeatMs: 4_500,
   /**
-   * The total memory for large events that wait to be sent to watching clients. It is enough for one event
-   * with the largest value, even if JSON escaping makes that value six times as long.
+   * The total memory for large events that wait to be sent to watching clients. Any single event fits. In the
+   * worst case, an event holds the largest value, and JSON escapes each byte as six characters.
    */
   watchPiecesBytesMax: 128 * MIB,
   /** The most imports whose progress a node remembers, so that clients can ask how far an import got. */
@@ -62,14 +65,14 @@ export const LIMITS = {
    * one takes a thread.
    */
   digestsMax: 4,
-  /** Largest frame that any node accepts from a file or a peer. */
+  /** The size limit of a log frame's payload. A node refuses a larger one, whether from a file or a peer. */
   framePayloadBytesMax: 17 * MIB,
   frameOperationsMax: 1 << 20,
   /** The size limit of a control message between nodes: a control frame, or a request or response body. */
   controlPayloadBytesMax: 1 * MIB,
   /**
-   * The size limit of the result that a node stores for a request with an idempotency key. The node uses the
-   * stored result to answer a retry. A result holds at most one number per operation.
+   * The size limit of a request's stored result. If a request has an idempotency key, the node stores its
+   * result, to give a retry the same answer. A result holds at most one number per operation.
    */
   answerOutcomeBytesMax: 256 * KIB,
   /** A node remembers an idempotency key for this long. */
@@ -91,8 +94,8 @@ export const LIMITS = {
   readAheadBytesMax: 32 * MIB,
   requestHeadBytesMax: 16 * KIB,
   /**
-   * The most headers in a request, the same as in HAProxy. The count needs a limit of its own, because even a
-   * very short header takes 100 bytes of heap.
+   * The most headers in a request. HAProxy has the same limit. Limiting only their total size would not be
+   * enough, because even a very short header takes 100 bytes of heap.
    */
   requestHeadersMax: 101,
   /** Connections beyond this number are closed as soon as they are accepted. */
@@ -103,8 +106,8 @@ export const LIMITS = {
    */
   waitingRequestsMax: 10_000,
   /**
-   * The most bytes of operations that may wait in memory to be applied to SQLite. Reads already see these
-   * operations. For a small table the limit is lower (see storage/table/apply-plan).
+   * The most bytes of operations that may wait in memory to be applied to SQLite. Reads see an operation even
+   * while it waits. A node with a small table uses a lower limit (see storage/table/apply-plan).
    */
   unappliedBytesMax: 160 * MIB,
   /** How long committed operations may accumulate in memory before they are applied to SQLite. */
@@ -114,8 +117,8 @@ export const LIMITS = {
    */
   uncheckpointedBytesMax: 256 * MIB,
   /**
-   * The limit that applies instead of `uncheckpointedBytesMax` while the node makes a copy of its SQLite
-   * table. No checkpoint can run during the copy, which can take minutes, so this limit is higher.
+   * Replaces `uncheckpointedBytesMax` while the node copies its SQLite table. This limit is higher because a
+   * copy blocks all checkpoints, and can take minutes.
    */
   uncheckpointedBytesDuringCopyMax: 1024 * MIB,
   segmentBytes: 64 * MIB,
@@ -131,13 +134,14 @@ export const LIMITS = {
   retentionBytesMax: 4 * GIB,
   retentionMsMax: 24 * 3_600_000,
   /**
-   * If less disk space than this is free, the node stops keeping old log segments for lagging replicas. The
-   * margin leaves room for the log, the table and SQLite's WAL to grow until the next cleanup.
+   * If free disk space falls below this value, the node stops keeping old log segments for lagging replicas.
+   * The remaining space lets the log and the SQLite files grow until the next cleanup.
    */
   diskFreeBytesMin: GIB,
   /**
-   * Applies instead of `diskFreeBytesMin` to log segments that a follower is reading. These are kept until
-   * the disk is fuller, because a new replica that loses them has to start again from a snapshot.
+   * An old log segment that a follower is reading is kept until free disk space falls below this value. It is
+   * lower than `diskFreeBytesMin`, because losing such a segment is costly: a new replica would have to start
+   * again from a snapshot.
    */
   diskFreeBytesForReaders: 256 * MIB,
   /** The interval between retries of a write that found the disk full. */

@@ -1,6 +1,6 @@
 /**
- * Splits a stream of bytes into lines. The caller may reuse a chunk's memory after reading all of its lines:
- * if the chunk ends in the middle of a line, the splitter copies that part.
+ * Splits a stream of bytes into lines. The stream arrives in chunks. If a chunk ends in the middle of a line,
+ * the splitter copies the unfinished line. So the caller may reuse a chunk's memory after reading its lines.
  */
 import { ShiplogError } from './errors.ts';
 import { KIB } from './limits.ts';
@@ -14,8 +14,8 @@ export interface LineSplitterOptions {
   /** Creates the error for a line above the limit. The default is a ShiplogError `value-too-large`. */
   readonly tooLong?: () => Error;
   /**
-   * The splitter calls this before its buffer grows to `bytes`, and with 0 when it frees the buffer. The
-   * callback may throw to refuse the memory.
+   * Lets the caller track and limit the memory of the splitter's buffer. It is called with the new size
+   * before the buffer grows, and may throw to prevent that. It is called with 0 when the buffer is freed.
    */
   readonly reserve?: (bytes: number) => void;
 }
@@ -30,8 +30,8 @@ export class LineSplitter {
   }
 
   /**
-   * Yields the lines that end in `bytes`, without their newlines. A line is valid only until the caller takes
-   * the next one.
+   * Takes the next chunk of the stream, and yields each line that is now complete, without its newline. A
+   * yielded buffer is valid only until the caller asks for the next line.
    * @throws the `tooLong` error as soon as a line exceeds `lineBytesMax`, even if the line is incomplete.
    */
   *lines(bytes: Uint8Array): Generator<Buffer, void> {

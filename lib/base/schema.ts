@@ -1,6 +1,8 @@
 /**
- * JSON from peers and from disks is validated by Valibot schemas, each beside the type that it describes.
- * `v.object` copies the known fields and drops all others. This file has the parts that many schemas share.
+ * The shared building blocks of Valibot schemas, which validate the JSON from peers and from disk. Each
+ * complete schema is defined next to its TypeScript type.
+ *
+ * Note that `v.object` returns a copy without any unknown fields.
  */
 import * as v from 'valibot';
 import { isId } from './id.ts';

@@ -1,6 +1,6 @@
 /**
- * A pool of buffers for large values. Reusing them avoids the full garbage collection that V8 runs after
- * every few dozen megabytes of new buffers.
+ * A pool of reusable buffers for large values. Allocating a new buffer for each value would be slow: V8 runs
+ * a full garbage collection whenever a few dozen megabytes of buffers have been allocated.
  */
 export class SpareMemory {
   readonly #bytesMax: number;

@@ -1,23 +1,23 @@
 import { crc32 } from 'node:zlib';
 
 /**
- * Texts of up to this many characters are hashed in a JavaScript loop. Longer texts use the native CRC-32,
- * which is faster for them.
+ * The longest text, in characters, that is hashed in a JavaScript loop. Beyond this length, the native CRC-32
+ * is faster.
  */
 const SHORT_LENGTH_MAX = 64;
 /**
- * A text with more UTF-8 bytes than this is sure to be longer than `SHORT_LENGTH_MAX`. UTF-8 needs at most
- * three bytes for each unit of a string's `length`.
+ * The most UTF-8 bytes that a text of `SHORT_LENGTH_MAX` characters can have. A character here is a UTF-16
+ * code unit, which takes at most three bytes in UTF-8.
  */
 export const SHORT_TEXT_BYTES_MAX = 3 * SHORT_LENGTH_MAX;
 const MULTIPLIER = 0x9e3779b1;
 
 /**
- * Mixes a text into the hash `seed`, and returns the new hash. Similar texts give similar hashes. To spread
- * them apart, pass the final hash to `scatter`.
+ * Mixes a text into the hash `seed`, and returns the new hash. Similar texts give similar hashes, so pass the
+ * final hash to `scatter` if it must be evenly distributed.
  *
- * This function must never change. Table digests are computed with it, and must match between releases.
- * @param text A string. If it is longer than `SHORT_LENGTH_MAX`, its UTF-8 bytes may be passed instead.
+ * The results must never change, because nodes of different releases compare table checksums built from them.
+ * @param text The text as a string. UTF-8 bytes are allowed only for a text longer than `SHORT_LENGTH_MAX`.
  */
 export function mixText(seed: number, text: string | Uint8Array): number {
   if (typeof text !== 'string' || text.length > SHORT_LENGTH_MAX) return mixNumber(seed, crc32(text));

@@ -4,8 +4,8 @@ export type Utf8Decoded =
   { readonly ok: true; readonly text: string } | { readonly ok: false; readonly index: number };
 
 /**
- * Decodes UTF-8 strictly, and keeps a byte order mark. For invalid input it inserts no replacement
- * characters, but returns the index of the first invalid byte.
+ * Decodes UTF-8 strictly: for invalid input, it returns the index of the first invalid byte instead of a
+ * text. A byte order mark stays in the text.
  */
 export function decodeUtf8(bytes: Buffer): Utf8Decoded {
   return isUtf8(bytes)
@@ -18,9 +18,7 @@ export function indexOfInvalidUtf8(bytes: Buffer): number | undefined {
   return isUtf8(bytes) ? undefined : firstInvalidIndex(bytes);
 }
 
-/**
- * Finds the first invalid byte, by the table of well-formed UTF-8 sequences in the Unicode standard (3-7).
- */
+/** Returns the index of the first invalid byte. The rules are those of Table 3-7 in the Unicode standard. */
 function firstInvalidIndex(bytes: Buffer): number {
   let index = 0;
   while (index < bytes.length) {
@@ -47,8 +45,8 @@ function sequenceLength(lead: number): number {
 }
 
 /**
- * Returns the valid range of a second byte, which excludes overlong forms, surrogates and values above
- * U+10FFFF.
+ * Returns the lowest and highest byte that may follow `lead`, the first byte of a UTF-8 sequence. The special
+ * cases rule out overlong encodings, surrogates and code points above U+10FFFF.
  */
 function secondByteRange(lead: number): readonly [number, number] {
   if (lead === 0xe0) return [0xa0, 0xbf];

@@ -21,8 +21,8 @@ export interface CommandContext {
    */
   readonly tls: () => TlsCredentials;
   /**
-   * Makes new connections of `environment.transport` use these TLS credentials, instead of those that the
-   * command line named.
+   * Sets the TLS credentials for new connections of `environment.transport`. They override any credentials
+   * from the command line.
    */
   readonly useTls: (credentials: TlsCredentials) => void;
   readonly stdin: Readable;
@@ -44,7 +44,7 @@ export interface CommandContext {
   readonly takeSignals: () => StopSignals;
   /**
    * Installs the signal handlers that a running node needs (see node-signals.ts).
-   * @param onReload Runs when SIGHUP asks the node to reload its configuration.
+   * @param onReload Called on SIGHUP, which tells the node to reload its configuration.
    */
   readonly takeNodeSignals: (onReload: () => void) => NodeSignals;
 }

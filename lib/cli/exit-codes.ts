@@ -1,6 +1,6 @@
 /**
- * The exit codes of `shiplog`. Codes of 64 and above say why a node stopped. A service manager can use them
- * to decide whether to restart the node: a restart does not fix bad data or a bad configuration.
+ * The exit codes of `shiplog`. Codes of 64 and above say why a node stopped, so that a service manager can
+ * decide whether to restart it. For example, a restart is pointless if the data or the configuration is bad.
  */
 import { type ErrorCode, isShiplogError, isDiskFull } from '../base/errors.ts';
 import { TransportError } from '../env/network/transport.ts';
@@ -51,8 +51,8 @@ const REASON_OF_ERROR: Partial<Record<ErrorCode, ExitReason>> = {
   'log-poisoned': 'diskFailed',
   'data-directory-in-use': 'dataDirectoryInUse',
   'port-in-use': 'portInUse',
-  // A node that can't bind its listen address should be retried: during boot, the machine may not have been
-  // assigned that address yet.
+  // The node can't bind its listen address. A retry may succeed, because a machine that is still booting may
+  // get that address later.
   'no-such-address': 'retryLater',
   'data-directory-invalid': 'dataDirectoryInvalid',
   'store-failed': 'storeFailed',
@@ -83,8 +83,8 @@ const REASON_OF_SYSTEM_ERROR: Readonly<Record<string, ExitReason>> = {
   EIO: 'diskFailed',
   ENOSPC: 'diskFull',
   EDQUOT: 'diskFull',
-  // Treat these SQLite errors as missing permissions. They may concern the database or the data directory's
-  // lock file, since SQLite opens both.
+  // SQLite reports missing permissions with the next two codes. The affected file is either the database or
+  // the data directory's lock file, which is also opened through SQLite.
   SQLITE_CANTOPEN: 'noPermission',
   SQLITE_READONLY: 'noPermission',
 };

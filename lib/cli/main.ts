@@ -28,8 +28,8 @@ const clientToken = new ClientToken(process.env);
 const clientTls = new ClientTls(process.env);
 let isNodeNamed = true;
 const context = createContext();
-// This idle interval keeps the process alive while a command runs. The timers of `Clock` are unreferenced, so
-// Node.js would exit while a command waits only for one of them.
+// This timer does nothing but keep the process alive while a command runs. The timers of `Clock` don't do
+// that, because they are `unref`ed. Without this one, Node.js could exit while a command sleeps.
 const keepOpen = setInterval(() => {}, 60_000);
 void run();
 
@@ -91,7 +91,8 @@ function createContext(): CommandContext {
     terminal.fail(`can't write to standard output: ${messageOf(error)}`);
     process.exitCode = exitCodeOf(error);
   });
-  // Ignore errors on stderr: they can't be reported anywhere, and a full log disk must not end a node.
+  // Ignore errors on stderr, because there is nowhere to report them. Also, a node must keep running if its
+  // stderr goes to a file on a full disk.
   process.stderr.on('error', () => {});
   return {
     terminal,
@@ -118,8 +119,8 @@ function createContext(): CommandContext {
 }
 
 /**
- * Forces an exit once the output is flushed. A pending DNS lookup or SQLite table copy can't be cancelled,
- * and would otherwise keep the process alive.
+ * Forces the process to exit once its output is flushed. Otherwise, work that can't be cancelled would keep
+ * the process alive, such as a DNS lookup or the copying of a SQLite table.
  */
 function endSoon(): void {
   const timer = setTimeout(() => {
@@ -132,10 +133,10 @@ function endSoon(): void {
 /**
  * Exits at once, by replacing this process with a shell that exits with `code`.
  *
- * `process.exit()` would wait for libuv's threads, which may be stuck forever on a hanging disk. `execve`
- * does not wait for them. It also keeps the pid, so a service manager still gets the exit code.
+ * `process.exit()` is not enough: it waits for libuv's threads, which a hanging disk can block forever.
+ * `execve` does not wait. The shell keeps this process's pid, so a service manager still gets the exit code.
  *
- * `/bin/sh` must exist, because the `shiplog` launcher is a shell script.
+ * It is safe to rely on `/bin/sh`, because the `shiplog` launcher is itself a shell script.
  */
 function endNow(code: number): never {
   // Put stdout and stderr back into blocking mode, as Node.js does on a normal exit. Other processes may
@@ -147,8 +148,8 @@ function endNow(code: number): never {
 }
 
 /**
- * Returns standard input, or a failing stream if it is a directory. Node.js reads a directory as empty input,
- * so `shiplog set key - < directory` would write an empty value.
+ * Returns standard input. If standard input is a directory, returns a stream that fails when read. Node.js
+ * would treat the directory as empty input, and `shiplog set key - < directory` would store an empty value.
  */
 function standardInput(): Readable {
   if (!fstatSync(0).isDirectory()) return process.stdin;
@@ -172,8 +173,8 @@ function report(error: unknown): void {
     return;
   }
   context.terminal.fail(messageOf(error));
-  // After a connection error, suggest checking that a node runs at the URL. Skip the hint if TLS is involved:
-  // the error message then explains the failure, and the hint would mislead.
+  // After a connection error, ask whether a node is running at the URL. That hint would be misleading for a
+  // TLS error, whose own message already explains the failure.
   if (error instanceof TransportError && !error.involvesTls) {
     context.terminal.note(
       'Is a node running there? ' +

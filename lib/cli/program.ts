@@ -18,8 +18,8 @@ export interface ProgramOptions {
 
 /**
  * Creates the `shiplog` command-line program.
- * @param wanted The first word of the command line. If this word is a command's name, the other commands are
- * not loaded. A short command would otherwise spend most of its time loading code.
+ * @param wanted The first word of the command line. If it names a command, only that command's code is
+ * loaded. Loading all commands would take longer than running a short one.
  */
 export async function createProgram(
   context: CommandContext,

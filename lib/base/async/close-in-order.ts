@@ -1,5 +1,6 @@
 /**
- * Runs shutdown steps in order, and continues after a failure: a broken disk must not leave the rest open.
+ * Runs shutdown steps in order. If a step fails, the later steps still run. For example, a broken disk must
+ * not keep other resources from being closed.
  * @throws the first error, after all steps have run.
  */
 export async function closeInOrder(ends: readonly (() => unknown)[]): Promise<void> {

@@ -1,8 +1,8 @@
 /**
  * Waits for `work`, but resolves to undefined if the signal aborts first.
  *
- * In a loop, use this instead of racing `work` against a long-lived promise. `Promise.race` would leak
- * memory: the long-lived promise keeps the result of every race until it settles.
+ * A loop should use this function instead of `Promise.race([work, stopped])`, which leaks memory. Each race
+ * keeps its result in memory for as long as the promise `stopped` is pending.
  */
 export function unlessAborted<Result>(
   work: Promise<Result>,

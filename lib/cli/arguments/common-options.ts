@@ -22,8 +22,8 @@ export function parseUrl(text: string): string {
 }
 
 /**
- * Validates a key or value from the command line, by refusing text that contains U+FFFD. Node.js puts that
- * character in place of invalid UTF-8, so the text may not be what the user passed.
+ * Validates a key or value from the command line. Node.js replaces invalid UTF-8 in arguments with U+FFFD. A
+ * text with that character may therefore differ from what the user passed, and is refused.
  */
 export function parseText(text: string): string {
   if (text.includes('\uFFFD')) {

@@ -1,6 +1,6 @@
 /**
- * A minimal parser of HTTP responses, which reads only the status code and Content-Length to find where each
- * response ends. The input may be cut at any byte, and may hold several responses.
+ * A minimal parser of HTTP responses. It reads only the status code and the Content-Length header. Input may
+ * arrive in chunks of any size: a chunk can hold part of a response, or several responses.
  */
 import type { AnswerParser, OnAnswer } from './protocol.ts';
 

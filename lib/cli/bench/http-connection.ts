@@ -99,7 +99,7 @@ export class HttpConnection {
   }
 }
 
-/** Returns the header lines that every request to a node needs. */
+/** Returns the Host header line, plus an Authorization line if there is an access token. */
 export function hostLines(url: string, accessToken: string | undefined): string {
   return `Host: ${new URL(url).host}\r\n${accessToken === undefined ? '' : `Authorization: Bearer ${accessToken}\r\n`}`;
 }

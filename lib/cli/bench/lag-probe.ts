@@ -16,10 +16,7 @@ export interface LagProbeOptions {
   /** The URL of the node to which the probe writes its marker key. */
   readonly url: string;
   readonly replicaUrl: string;
-  /**
-   * The number of this probe within the benchmark run. It is part of the key that the probe writes, so no two
-   * probes share a key.
-   */
+  /** Identifies this probe within the run. The probe writes to the key `bench:lag:INDEX`. */
   readonly index: number;
   readonly accessToken?: string | undefined;
   /** The probe calls this with each measured lag. */

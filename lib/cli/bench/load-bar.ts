@@ -6,10 +6,7 @@ import { wholeNumber } from './bench-report.ts';
 import { newBar } from '../terminal/drawing.ts';
 
 const INTERVAL_MS = 200;
-/**
- * The progress bar divides a benchmark run into this many steps, whether the run is limited by time or by a
- * request count.
- */
+/** The resolution of the progress bar: a complete run counts as this many steps. */
 const STEPS = 1_000;
 
 export class LoadBar {

@@ -15,7 +15,10 @@ export interface LoadFigures {
   readonly unsent: number;
   /** Counts the failures by reason: an HTTP status or a connection error. */
   readonly errors: Readonly<Record<string, number>>;
-  /** The last connection error if the load gave up because the node stayed unreachable, else null. */
+  /**
+   * If the load ended early because the node stayed unreachable, this is the last connection error. Otherwise
+   * it is null.
+   */
   readonly gaveUp: string | null;
   readonly requestsPerS: number;
   readonly reads: OperationFigures;

@@ -18,7 +18,8 @@ export interface LoadPlan {
   /** The number of requests in flight on each connection. */
   readonly pipeline: number;
   /**
-   * The load ends at `requestsMax` or after `durationMs`, whichever comes first. At least one must be set.
+   * The most requests to send. The load ends at this count or after `durationMs`, whichever comes first. At
+   * least one of the two options must be set.
    */
   readonly requestsMax?: number;
   readonly durationMs?: number;
@@ -37,8 +38,8 @@ export interface LoadGeneratorOptions {
   readonly workload: Workload;
   readonly plan: LoadPlan;
   /**
-   * The generator spends the last `spinMs` before a request is due polling the clock. A timer can fire up to
-   * 2 ms late, and that delay would be counted as the node's latency. 0 turns polling off.
+   * How long before a request is due the generator starts polling the clock, instead of relying on a timer. A
+   * timer can fire up to 2 ms late, and that delay would count as the node's latency. 0 turns polling off.
    */
   readonly spinMs?: number;
 }
@@ -156,9 +157,9 @@ export class LoadGenerator {
       for (let slot = 0; slot < this.#options.plan.pipeline; slot += 1) this.#idle.push(...this.#open);
     }
     if (durationMs !== undefined) {
-      // Set the timer that ends the load. A fixed-rate load normally ends by itself, once all its requests
-      // are answered. Its timer is only a fallback, and fires `DRAIN_MS` later to leave time for slow
-      // responses.
+      // Set the timer that ends the load. With a fixed rate, this timer is only a fallback: the load normally
+      // ends when its last request is answered. So the timer fires `DRAIN_MS` later, to let slow responses
+      // arrive.
       this.#after(this.#schedule === undefined ? durationMs : durationMs + DRAIN_MS, () =>
         this.#schedule === undefined ? this.#drain() : this.#done.resolve(),
       );
@@ -186,8 +187,8 @@ export class LoadGenerator {
   }
 
   /**
-   * Sends the requests that are due in a fixed-rate load, until every connection is busy. If all of them
-   * could be sent, schedules a wake-up for the next request.
+   * Sends the requests that are due in a fixed-rate load, as far as the connections have room. If no due
+   * request is left over, it schedules a wake-up for the next request.
    */
   #sendDue(nowMs = this.#nowMs()): void {
     const schedule = this.#schedule!;

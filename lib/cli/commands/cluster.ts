@@ -196,8 +196,8 @@ class LocalCluster {
       },
     });
     this.#nodes.push(node);
-    // The cluster's shutdown may have begun while this node was being spawned. It could not see this node
-    // then, so stop the node here.
+    // If the cluster began to shut down while this node was being spawned, the shutdown missed this node.
+    // Stop it now.
     if (this.#isStopping()) node.stop();
     void node.exited.then((exit) => this.#onExit(node, exit));
     if (!(await node.ready())) throw new NodeEndedError(plan, await node.exited);
@@ -361,14 +361,15 @@ async function findData({ disk }: Environment, directory: string): Promise<Found
   const { numberMax: votedEpochMax } = await VoteBook.load(disk, directory, identity?.nodeId ?? '');
   if (current === undefined) return { role: 'none', votedEpochMax };
   if (identity?.role === 'replica') return { role: 'replica', votedEpochMax };
-  // What remains is a primary's directory or a restored snapshot. A snapshot has no stored role, but the node
-  // that starts on it becomes the primary. `fenced` means that the primary is barred from taking writes.
+  // The directory belongs to a primary, or holds a restored snapshot. A snapshot counts as `primary` too,
+  // because the node that starts on it becomes the primary. A primary that is barred from taking writes is
+  // reported as `fenced`.
   return { role: (identity?.fence ?? null) === null ? 'primary' : 'fenced', votedEpochMax };
 }
 
 /**
- * Throws if `--replicas` is too low to include the current primary. For example, replica-3 was promoted in an
- * earlier run, and the user now gives `--replicas 2`.
+ * Throws if the command would not start the current primary, because `--replicas` is too low. For example, an
+ * earlier run promoted replica-3, and the user now gives `--replicas 2`.
  */
 async function refuseAbsentPrimary(
   environment: Environment,
@@ -387,8 +388,9 @@ async function refuseAbsentPrimary(
 }
 
 /**
- * Returns true if the replicas seem to be still connecting after start-up: a working replica is running, but
- * the primary has no contact with any other member yet.
+ * Returns true if the replicas are probably still connecting to the primary. That is assumed if both hold:
+ * - The primary has no contact with any replica.
+ * - At least one replica is running and in service.
  */
 function isFallingIntoStep(statuses: readonly (StatusDocument | undefined)[]): boolean {
   const answers = statuses.filter((status) => status !== undefined);

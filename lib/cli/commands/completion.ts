@@ -55,8 +55,8 @@ function completionsOf(command: Command, path: readonly string[] = []): readonly
 }
 
 /**
- * Returns the source of a shell function for bash and zsh. Given the words typed so far, that function prints
- * only the command names, such as `wal dump`.
+ * Returns the source of a shell function for bash and zsh. The shell function picks the command names out of
+ * the words typed so far. For example, it turns `wal dump --json` into `wal dump`.
  */
 function pathFunction(completions: readonly Completion[]): string {
   const paths = completions.flatMap(({ path }) => (path === '' ? [] : [`'${path}'`]));

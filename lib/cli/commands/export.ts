@@ -129,7 +129,8 @@ async function writeToFile(
       onProgress();
     }
   } catch (error) {
-    // Remove the partial file. A later export can't resume it, because the data may have changed by then.
+    // Remove the partial file. It is of no use to a later export, because the cluster's data may have changed
+    // in between.
     await opened.close().catch(() => {});
     await disk.remove(partPath).catch(() => {});
     throw error;

@@ -130,9 +130,9 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
         else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
         return;
       }
-      // `--skip N` resumes an earlier import that stored N lines. If this import failed before line N, the
-      // file is too short to be the same file. Its count of imported lines is then meaningless, so don't
-      // print it.
+      // Detect a resumed import that was given the wrong file. `--skip N` says that N lines are already
+      // stored. If the import fails before line N, this file is too short to be the one that those lines came
+      // from. The count of imported lines is then meaningless, and is not printed.
       const isOtherFile = account.line !== undefined && account.line < account.lines;
       const { unit } = source;
       const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
@@ -154,16 +154,15 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
 }
 
 /**
- * Chooses the exit code of a failed import. It is `outcomeUnknown` only if the number of stored lines is
- * uncertain. After a broken connection, the node may still have reported the exact number.
+ * Chooses the exit code of a failed import. The code is `outcomeUnknown` if it is uncertain how many lines
+ * were stored. A broken connection need not cause that, because the node may report the exact count later.
  */
 function exitOf(
   error: Error,
   { isExact, uncertainThroughLine }: ImportAccount,
 ): number | 'outcomeUnknown' | 'retryLater' {
   if (!isExact || uncertainThroughLine !== undefined) return 'outcomeUnknown';
-  // If the error's cause is a ShiplogError, the input file could not be read. Use the exit code of that
-  // cause.
+  // A failure to read the input file arrives wrapped in another error. Use the inner error's exit code.
   if (isShiplogError(error.cause)) return exitCodeOf(error.cause);
   return isShiplogError(error) && error.code !== 'peer-protocol' ? exitCodeOf(error) : 'retryLater';
 }
@@ -188,7 +187,7 @@ function describeAccount(
 
 interface ImportFailure {
   readonly error: Error;
-  /** True if reading the file failed, rather than the node or the connection. */
+  /** True if the error came from reading the input file. False if it came from the node or the connection. */
   readonly isOfSource: boolean;
   readonly account: ImportAccount;
   readonly unit: ImportUnit;
@@ -201,14 +200,14 @@ function nextStep(failure: ImportFailure, file: string, options: ImportOptions):
   if (isShiplogError(error, 'export-incomplete')) {
     return 'keys may be missing: make the export again, and import that one';
   }
-  // The node refused a line, so tell the user to correct it. If reading the file failed as well, still name
-  // this line: it may be the earlier of the two problems.
+  // If the node refused a line, tell the user to correct that line. This takes priority over an error in
+  // reading the file, because the refused line may come earlier in the file.
   if (line !== undefined && line > lines) {
     return `correct ${unit} ${line}, then go on with: ${commandFor(file, options, lines)}`;
   }
   if (error instanceof ChoiceNeededError) {
-    // Suggest a command that skips the rows imported so far. The exception is a command that changes
-    // `--quotes`. It may read different values from those rows, so they must be imported again.
+    // The suggested command normally skips the rows imported so far. But a different `--quotes` setting may
+    // change the values read from those rows, so they must then be imported again.
     const skip = error.suggestion.quotes === undefined ? lines : options.skip;
     return `go on with: ${commandFor(file, { ...options, ...error.suggestion }, skip)}`;
   }

@@ -1,9 +1,9 @@
 /**
- * `shiplog promote` (also bin/promote) makes a replica the primary. It fetches that replica's plan for the
- * promotion, asks the user to confirm it, and prints the progress.
+ * `shiplog promote` (also bin/promote) makes a replica the primary. It asks the replica how it would proceed,
+ * lets the user confirm that plan, and then prints the progress.
  *
- * The replica carries out the promotion, so it is safe to kill this command at any moment. Running the
- * command again finishes the promotion, or finds it already done.
+ * It is safe to kill this command at any moment, because the replica itself carries out the promotion. A
+ * second run finishes the promotion, or finds that it is already done.
  */
 import { type Command, InvalidArgumentError } from 'commander';
 import { counted } from '../../base/counted.ts';
@@ -97,9 +97,9 @@ Exit code 6: the node did not say how the promotion ended; run the command again
       const choice: Choice =
         url === undefined ? await onlyReplica(context, flags) : { url, isSwitchover: false };
       if ('reason' in choice) promote.error(`error: ${choice.reason}`);
-      // With `--yes`, the user must name the node to promote if the primary is alive (a switchover).
-      // Otherwise a script that ran the command twice would swap the roles back: the second run would pick
-      // the only replica, which by then is the old primary.
+      // With `--yes`, don't pick a replica automatically while the primary is alive. The user must name it.
+      // This protects a script that runs the command twice. By the second run, the old primary is the only
+      // replica, so picking it would undo the first promotion.
       if (url === undefined && choice.isSwitchover && flags.yes === true) {
         promote.error(`error: with --yes, name the node: ${commandFor(choice.url)} --yes`);
       }
@@ -123,8 +123,8 @@ type Choice = { readonly url: string; readonly isSwitchover: boolean } | { reado
  */
 async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promise<Choice> {
   const url = defaultUrl(context);
-  // With `--yes`, wait longer for each member: use the client's default timeout. A short timeout could make a
-  // slow primary look dead. The command might then pick the wrong node, with no user there to notice.
+  // With `--yes`, use the client's default timeout, which is longer. A short timeout could make a slow
+  // primary look dead. The command might then pick the wrong node, and no user is there to notice.
   const memberTimeoutMs = flags.yes === true ? undefined : MEMBER_TIMEOUT_MS;
   const found = await findPrimaryWithProgress(context, { url, memberTimeoutMs }).catch((error: unknown) => {
     if (error instanceof TransportError) {
@@ -134,8 +134,8 @@ async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promis
   });
   const { primary, answers } = found;
   // List the candidates for promotion:
-  // - If the primary answered, every other member is a candidate.
-  // - If not, only the replicas that answered are. Any member that did not answer could be the primary.
+  // - If the primary answered, all other members are candidates.
+  // - Otherwise, only replicas that answered are candidates, because a silent member could be the primary.
   const replicas =
     primary === undefined
       ? answers.filter((status) => status.role === 'replica')
@@ -213,8 +213,8 @@ class PromotionRun {
   }
 
   /**
-   * Builds the promotion request. If the user confirmed a plan, the node must keep to that kind of promotion:
-   * a confirmed switchover must not turn into a failover. Without a confirmed plan, the node chooses.
+   * Builds the promotion request. If the user confirmed a plan, the request names the plan's kind, such as a
+   * switchover. This keeps the node from doing a failover instead, which the user never agreed to.
    */
   #request(isDryRun: boolean, agreed: PromotionPlan | undefined): PromoteOptions {
     return {

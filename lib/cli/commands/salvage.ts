@@ -488,8 +488,9 @@ function archiveFile(disk: Disk, { dataDirectory, name, path }: LocatedSalvage):
 }
 
 /**
- * Warns if the salvage file lacks some of the lost operations. Also warns if the file is compared with a node
- * other than the primary, because that node's data may be stale.
+ * Prints a warning for each of these problems:
+ * - The salvage file lacks some of the operations that the failover discarded.
+ * - There is no primary, so the file is compared with a node whose data may be stale.
  */
 function remarkOn(
   { terminal }: CommandContext,

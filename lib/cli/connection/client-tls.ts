@@ -24,8 +24,8 @@ export class ClientTls {
   }
 
   /**
-   * Uses the credentials from a node's configuration, instead of the files that flags or environment
-   * variables name.
+   * Sets the credentials directly, for example from a node's configuration. Credential files given by flags
+   * or environment variables are then ignored.
    */
   use(credentials: TlsCredentials): void {
     this.#credentials = credentials;

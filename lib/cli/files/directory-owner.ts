@@ -31,8 +31,8 @@ async function giveTo(owner: Owner, entry: Dirent): Promise<void> {
   try {
     await lchown(path, owner.uid, owner.gid);
   } catch (error) {
-    // EPERM means that this process is not root. Ignore it, because only a command that runs as root leaves
-    // files that need a new owner.
+    // Ignore EPERM, which means that this process is not root. The change of owner matters only for files
+    // that root has created.
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error;
   }
   if (entry.isDirectory()) for (const inner of await entriesIn(path)) await giveTo(owner, inner);

@@ -6,8 +6,9 @@ import type { CommandContext } from '../command-context.ts';
 /**
  * A temporary `FILE.PID.part` file counts as abandoned if both of these hold:
  * - No process has that pid.
- * - The file has not been written for this long. Its writer may be alive on another machine or in another
- *   container, where this process can't see it.
+ * - The file has not been written for this long.
+ *
+ * The pid check alone is not enough, because the writer may run on another machine or in another container.
  */
 const UNTOUCHED_MS = 60_000;
 

@@ -1,6 +1,6 @@
 /**
  * Handles data that Shiplog can't store unchanged, or that can be read in two ways. An import never changes
- * such data silently. It either stops and asks the user for a flag, or prints a notice of what it did.
+ * such data silently. Either it stops and asks the user to choose with a flag, or it reports what it did.
  */
 import { ShiplogError } from '../../base/errors.ts';
 
@@ -24,7 +24,7 @@ export interface ImportChoices {
 
 /** The import can't go on until the user adds a flag. */
 export class ChoiceNeededError extends ShiplogError {
-  /** The missing flag. The error message suggests an import command that includes it. */
+  /** The flag that would let the import continue, with a suggested value. */
   readonly suggestion: ImportChoices;
 
   constructor(message: string, suggestion: ImportChoices) {

@@ -7,8 +7,8 @@ const ENTRY =
   /[^\S\n]*(?:(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=([^\S\n]*(?:"[^"]*"|'[^']*'|`[^`]*`|(?!["'`])[^\n]*))[^\S\n]*(?:#[^\n]*)?|#[^\n]*|)(?:\n|$)/y;
 
 /**
- * Matches a value in which # follows without a space, as in `a#b`. Such a value is ambiguous, so the import
- * refuses it: Node.js reads `a` and a comment, but a shell reads `a#b`.
+ * Matches a value that is directly followed by #, as in `a#b`. The import refuses this as ambiguous. Node.js
+ * would read `a` and treat `#b` as a comment, but a shell would read `a#b`.
  */
 const AMBIGUOUS = /^(?:\s*(?:"[^"]*"|'[^']*'|`[^`]*`)|(?!\s*["'`])[^#]*(?<!\s))#/;
 

@@ -11,10 +11,7 @@ import { jsonPieces } from './import-json.ts';
 export interface ForeignEntry {
   readonly key: Buffer;
   readonly value: Buffer;
-  /**
-   * What ties the key to a limited lifetime: an etcd `lease` or a Consul `session`. Undefined if nothing
-   * does.
-   */
+  /** Set if the key is temporary, because it belongs to an etcd lease or a Consul session. */
   readonly heldBy: 'lease' | 'session' | undefined;
   readonly hasFlags: boolean;
 }
@@ -116,8 +113,8 @@ export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext)
  * entries are yielded first.
  */
 export async function* etcdPieces(text: AsyncIterable<string>): AsyncGenerator<readonly string[], void> {
-  // Collect the export's JSON without the entries in `kvs`. Its other fields show whether the export is
-  // complete, which is checked at the end.
+  // `envelope` collects the export's JSON except for the entries in `kvs`. At the end, the fields in
+  // `envelope` show whether the export is complete.
   let envelope = '';
 
   async function* fromArrayOn(): AsyncGenerator<string, void> {

@@ -97,7 +97,7 @@ export function recognizeFormat(head: Buffer, isWhole: boolean): ImportFormat | 
     if (beginning.startsWith(signature)) return { kind: 'foreign', hint };
     if (!isAll && signature.startsWith(beginning)) return undefined;
   }
-  // Detect UTF-16 without a byte order mark: an ASCII character then has a zero byte beside it.
+  // Detect UTF-16 that has no byte order mark. In UTF-16, one of the two bytes of an ASCII character is zero.
   if (/^(?:\0[^\0]|[^\0]\0)/.test(beginning)) {
     return {
       kind: 'foreign',
@@ -121,8 +121,8 @@ export function foreignFormatOf(record: object): ForeignFormat | undefined {
 
 function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined {
   if (/^\{\s*"(?:header|kvs)"\s*:\s*[{[]/.test(text)) return ETCD;
-  // If the second line begins with `{` too, the file probably has one record per line. Assume so even if the
-  // first line is malformed, and let the node report that line.
+  // If the second line also begins with `{`, assume that the file has one record per line. The first line may
+  // still be malformed, but the node will report that.
   const isFirstLineWhole = /^[^\n]*\n\s*\{/.test(text);
   const end = endOfDocument(text);
   if (end === undefined) {
@@ -138,9 +138,9 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
   if (first === undefined) return records;
   const foreign = foreignFormatOf(first);
   if (foreign !== undefined) return foreign;
-  // Decide whether the first object is a record, or a map of keys to values. A field such as `key`, `value`
-  // or `del` makes it a record. A map that happens to have such a key is thus sent as a record too. The node
-  // then refuses it if it has fields that a record can't have.
+  // The first object is either a record, like {"key":"a","value":"1"}, or a map, like {"a":"1"}. Treat it as
+  // a record if it has one of a record's fields. This misreads a map with a key named `value`, for example.
+  // But the node refuses the supposed record if it has any field that records can't have.
   if (
     ['key', 'value', 'del'].some((name) => name in first) ||
     ('type' in first && ['header', 'footer', 'failed'].includes(String(first.type)))

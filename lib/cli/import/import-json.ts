@@ -3,11 +3,11 @@ import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 
 /**
- * Says how to split a JSON text into pieces:
- * - `members`: the text is one object. Each `"name": value` is a piece.
- * - `documents`: the text is a series or an array of objects. Each object is a piece.
- * - `one-array`: the text begins with an array. Each element is a piece, and `jsonPieces` returns the text
- *   that follows the array.
+ * Says what a JSON text contains, and so which pieces it is split into:
+ * - `members`: one object. Each `"name": value` is a piece.
+ * - `documents`: objects, in an array or one after another. Each object is a piece.
+ * - `one-array`: an array, followed by other text. Each array element is a piece. The other text becomes the
+ *   return value of `jsonPieces`.
  */
 export type JsonContainer = 'members' | 'documents' | 'one-array';
 
@@ -25,20 +25,21 @@ export async function* jsonPieces(
   return splitter.end();
 }
 
-/** These patterns match the characters that change the splitter's state, outside and inside a string. */
+/** The characters that the splitter looks for: `OUTSIDE` between JSON strings, and `INSIDE` within one. */
 const OUTSIDE = /["{}[\],]/g;
 const INSIDE = /["\\]/g;
 
 const TAIL_LENGTH_MAX = 64 * KIB;
 
 class JsonSplitter {
-  /** For a top-level array (`[`) and object (`{`): 1 to split it into its parts, or 0 to yield it whole. */
+  /**
+   * Says how to treat a top-level array (`[`) and a top-level object (`{`):
+   * - 0: yield it whole
+   * - 1: yield each of its elements or members separately
+   */
   readonly #containerDepth: { readonly '[': 0 | 1; readonly '{': 0 | 1 };
   #depth = 0;
-  /**
-   * The nesting depth of the values that are yielded: 0 for top-level values, or 1 for the parts of a
-   * top-level array or object.
-   */
+  /** 1 while a top-level array or object is being split into its parts, and 0 otherwise. */
   #pieceDepth: 0 | 1 = 0;
   #isInString = false;
   /** True if the previous chunk ended with the backslash of an escape sequence. */
@@ -46,9 +47,9 @@ class JsonSplitter {
   #rest = '';
   readonly #isOnlyOne: boolean;
   #isDone = false;
-  /** In `one-array` mode, this holds the start of the text after the array. */
+  /** In `one-array` mode, the text that follows the array. It stops growing at about `TAIL_LENGTH_MAX`. */
   #tail = '';
-  /** True after a comma, when another array element or object member must follow. */
+  /** True if the current array or object has had a comma, so its last element or member must not be empty. */
   #isPieceDue = false;
 
   constructor(container: JsonContainer) {

@@ -1,10 +1,11 @@
 /**
- * Tables that are delimited by tabs or `|` come in two dialects. Spreadsheets quote cells as in CSV. In the
- * output of psql, mysql and jq, a quotation mark is an ordinary character.
+ * Works out what the quotation marks mean in a table that is delimited by tabs or `|`. There are two
+ * dialects:
+ * - CSV quoting: the marks enclose a cell. Spreadsheets write this.
+ * - Literal: the marks are ordinary characters. psql, mysql and jq write this.
  *
- * This module detects the dialect from a sample that begins at the first quotation mark. If the marks are
- * ordinary characters, it rewrites each line with CSV quoting, which keeps the line numbers. One CSV parser
- * can then read both dialects.
+ * The dialect is detected from a sample of the text, starting at the first quotation mark. A literal table is
+ * then converted to CSV quoting, so that one CSV parser can read both. The conversion keeps the line numbers.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
@@ -12,9 +13,9 @@ import { ChoiceNeededError, type QuoteStyle, type ReadContext } from './import-c
 import type { TableFormat } from './import-format.ts';
 
 /**
- * Says whether a table's quotation marks are CSV quoting or literal text. `unsure` means that either is
- * possible, because all quoted cells are as simple as `"dark"`. The import then keeps the quotation marks,
- * and tells the user so.
+ * Says whether a table's quotation marks are CSV quoting or literal text. `unsure` means that the sample
+ * gives no clue: a cell such as `"dark"` is valid in both dialects. The import then treats the marks as
+ * literal text, and tells the user.
  */
 type Dialect = QuoteStyle | 'unsure';
 
@@ -105,12 +106,12 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
   for (let index = 0; index < sample.length; index = cell.lastIndex) {
     const match = cell.exec(sample);
     if (match === null) {
-      // A failed match need not mean invalid CSV: the sample may be cut off inside a quoted cell that spans
-      // several lines.
+      // The next cell does not parse as CSV. It may be valid all the same, if the sample ends in the middle
+      // of a quoted cell. Check for that first.
       const isCutOff = !isWhole && /^ *"[^"]*(?:""[^"]*)*$/.test(sample.slice(index));
-      // The sample is not merely cut off, so it is invalid CSV. There are two cases:
-      // - Earlier cells used CSV quoting. The file is damaged CSV, which the CSV parser will report.
-      // - No earlier cell did. The quotation marks are literal text.
+      // If the cell is not cut off, it really is invalid CSV. The earlier cells then decide:
+      // - If they used CSV quoting, the file is damaged CSV. The CSV parser will report the error.
+      // - If they did not, the quotation marks are literal text.
       if (!isCutOff) return isCsv ? 'csv' : 'literal';
       if (!spansRows(sample.slice(index).trimEnd(), delimiter)) isCsv = true;
       else ambiguousIndex ??= index;
@@ -144,8 +145,9 @@ function spansRows(content: string, delimiter: string): boolean {
 }
 
 /**
- * Returns true if the cell starts with a quotation mark and makes sense only as CSV. Either it has doubled
- * marks inside, as in `"a ""b"" c"`, or its closing mark is missing, as in `"a`.
+ * Returns true if a cell starts with a quotation mark that is clearly CSV quoting. There are two signs:
+ * - The cell has doubled marks inside, as in `"a ""b"" c"`.
+ * - The closing mark is missing, as in `"a`, so the cell seems to continue.
  */
 function needsCsvQuoting(cell: string): boolean {
   return /^"[^"]*(?:""[^"]*)*"?$/.test(cell) && !/^"[^"]*"$/.test(cell);

@@ -52,8 +52,8 @@ export async function* recordLines(
 }
 
 /**
- * Yields the records in batches. Each batch parses its records lazily, one at a time. So if a record is
- * invalid, the caller still gets all records before it.
+ * Yields the records in batches. A record is parsed only when the caller reaches it. An invalid record
+ * therefore throws only after the caller has received all earlier ones.
  */
 function recordsOf(
   text: AsyncIterable<string>,
@@ -88,8 +88,8 @@ async function* converted<T>(
 }
 
 /**
- * Parses one JSON record, and throws if it looks like data from another store, such as etcd. The node that
- * receives the record checks everything else.
+ * Parses one JSON record. Throws if the record seems to come from another store, such as etcd. All other
+ * validation is left to the node.
  */
 function documentOf(piece: string): unknown {
   const document: unknown = JSON.parse(piece);

@@ -32,8 +32,8 @@ export class ImportSource {
   }
 
   /**
-   * Returns `line` or `record`, whichever messages should call one item of this file. The word depends on the
-   * file's format, which is known only once `lines()` has begun to yield.
+   * Returns the word that messages use for one item of this file: `line` or `record`. The word depends on the
+   * file's format, so it is reliable only after `lines()` has yielded something.
    */
   get unit(): ImportUnit {
     return this.#unit;
@@ -62,7 +62,10 @@ export class ImportSource {
     }
   }
 
-  /** Detects the input's format from as few bytes as possible, because a pipe may be slow to deliver more. */
+  /**
+   * Detects the input's format. It reads no more input than it needs, because a pipe may be slow. The chunks
+   * that it reads are appended to `head`.
+   */
   async #recognize(
     source: AsyncIterator<Uint8Array>,
     head: Buffer[],

@@ -9,7 +9,7 @@ export interface LogLocation {
   readonly directory: string;
   /** The cluster's id. It is undefined if the user named a directory of segments, not a data directory. */
   readonly clusterId?: string;
-  /** The point after which the log begins. Like `clusterId`, it is known only for a data directory. */
+  /** The LSN and checksum just before the log's first record. Set only if the user named a data directory. */
   readonly base?: LogPoint;
 }
 

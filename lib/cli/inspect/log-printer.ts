@@ -22,8 +22,8 @@ export class LogPrinter {
   readonly #terminal: Terminal;
   readonly #options: LogPrinterOptions;
   /**
-   * The id of each epoch seen so far, by epoch number. Printing a position needs the id, but a frame holds
-   * only the number. The ids come from segment headers, epoch-begin records and heartbeats.
+   * Maps epoch numbers to epoch ids. A log frame holds only its epoch's number, but printing its position
+   * takes the id too. The printer learns the ids from segment headers, epoch-begin records and heartbeats.
    */
   readonly #epochIds = new Map<number, string>();
 
@@ -174,7 +174,7 @@ export class LogPrinter {
   }
 }
 
-/** Formats a log position with `?` in place of the epoch's tag, as in `1.?-42`. No node accepts this form. */
+/** Formats a log position whose epoch id is unknown, as in `1.?-42`. Nodes don't accept this form. */
 function untagged(epochNumber: number, lsn: number): string {
   return `${epochNumber}.?-${lsn}`;
 }

@@ -34,8 +34,8 @@ export async function verifyDataDirectory(
         'there is no CURRENT file in it (for a wal directory: shiplog wal verify)',
     );
   }
-  // Load the member list and the node's promotion votes, only to see whether their files are damaged. A node
-  // would refuse to start in that case.
+  // Check the files with the member list and the promotion votes, by loading them. A node refuses to start if
+  // either file is damaged.
   await MemberList.load(disk, path);
   await VoteBook.load(disk, path, identity?.nodeId ?? '');
   const bars = { log: terminal.progress('log'), table: terminal.progress('table') };
@@ -128,10 +128,11 @@ function conclude(
 ): void {
   if (isSound) {
     const olderCount = table?.olderCount ?? 0;
-    // No damage was found. But call the directory sound only if the log still holds every write, so that the
-    // whole table was checked against it. Otherwise old rows could be missing from the table unnoticed.
+    // No damage was found. But the table is checked against the log, so the check is complete only if the log
+    // still holds every write ever made. Only then is the directory reported as sound. With a shorter log,
+    // old rows could be missing from the table unnoticed.
     //
-    // A log that begins after LSN 1 still holds every write, because LSN 1 only opens the first epoch.
+    // The log may lack LSN 1, because that record only opens the first epoch and is not a write.
     if (olderCount === 0 && log.start.lsn <= 1) return terminal.success(`${path} is sound`);
     const unchecked = olderCount === 0 ? 'whether older rows are missing' : `${olderCount} older rows`;
     terminal.fail(

@@ -182,8 +182,9 @@ async function dumpStream(
 }
 
 /**
- * Checks that a frame directly follows the previous frame, by its LSN and its chain checksum.
- * @param end Where the previous frame ended. If this is unknown, nothing is checked.
+ * Checks that a frame continues the log without a gap. Its LSN and chain checksum must both follow from the
+ * previous frame.
+ * @param end The last LSN and the chain checksum of the previous frame. If undefined, nothing is checked.
  */
 function checkFollows(
   header: FrameHeader,

@@ -1,9 +1,9 @@
 /**
  * One node of a local cluster, running as a `shiplog serve` child process.
  *
- * The parent stops the node by closing the node's standard input. This has two advantages over a signal:
+ * The parent stops the node by closing the pipe to the node's standard input. That is safer than a signal:
  * - If the parent dies, the kernel closes the pipe, so the node stops too.
- * - Closing the pipe twice is harmless. A second signal would make the node exit without a clean shutdown.
+ * - Closing the pipe twice is harmless, whereas a second signal would cut the node's clean shutdown short.
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
@@ -70,8 +70,8 @@ export class ClusterNode {
   }
 
   /**
-   * Resolves with true once the node has started: it is healthy, or it is out of service until an operator
-   * acts. Resolves with false if its process exits first.
+   * Waits for the node to start, and resolves with false if its process exits first. A node counts as started
+   * when it is healthy, or when it reports that it needs an operator's help.
    */
   async ready(): Promise<boolean> {
     while (!this.#hasExited) {
@@ -91,8 +91,8 @@ export class ClusterNode {
   }
 
   /**
-   * Returns true if the node is fenced (out of service) until an operator acts. An old primary that a newer
-   * one has replaced is fenced too, but does not count: it rejoins by itself.
+   * Returns true if the node is out of service and needs an operator's help. A `superseded` node needs none:
+   * it is a former primary, and rejoins the cluster by itself.
    */
   async #waitsForOperator(): Promise<boolean> {
     const fence = (await this.status())?.fence;
@@ -127,8 +127,8 @@ export class ClusterNode {
 
   async #readLines(stderr: Readable, log: LogFile): Promise<void> {
     for await (const line of createInterface({ input: stderr })) {
-      // Ignore a failed write to the log file, so that the node's output is still read when the disk is full.
-      // The node reports a full disk itself.
+      // Ignore errors in writing the log file, because this loop must keep reading the node's output. If the
+      // cause is a full disk, the node reports that itself.
       await log.append(`${line}\n`).catch(() => {});
       const { level, text } = readLogLine(line);
       if (level === 'error') this.#lastError = text;
@@ -138,8 +138,8 @@ export class ClusterNode {
 }
 
 /**
- * Converts a line of the node's output from JSON to readable text. A line that is not JSON counts as an
- * error. Only a crash, or a failure before the node's logger exists, prints such a line.
+ * Converts one of the node's JSON log lines to readable text. A line that is not JSON is treated as an error,
+ * because the node prints such lines only when it crashes or fails early in start-up.
  */
 function readLogLine(line: string): { readonly level: 'info' | 'warn' | 'error'; readonly text: string } {
   try {

@@ -1,6 +1,7 @@
 /**
- * Plans a local cluster: the nodes' names, ports and directories, their start order, and example commands. A
- * node's name reflects its initial role, which a promotion may have changed.
+ * Plans a local cluster: the nodes' names, ports and directories, their start order, and example commands.
+ *
+ * Nodes are named after their initial roles. After a promotion, the node named `primary` may be a replica.
  */
 import { ShiplogError } from '../../base/errors.ts';
 
@@ -18,19 +19,20 @@ export interface PlannedNode {
 /** The state of a node's data directory before the node starts. */
 export interface FoundData {
   /**
-   * The node's stored role. `none` means no data: the node will found or join a cluster. `fenced` means that
-   * the node was the primary until another node was promoted.
+   * The role that is stored in the data directory. Two values are special:
+   * - `none`: there is no data yet. The node will create a cluster or join one.
+   * - `fenced`: the node was the primary, but may no longer take writes.
    */
   readonly role: 'none' | 'primary' | 'fenced' | 'replica';
   /**
-   * The highest epoch that the node has voted for in any promotion. If two data directories both claim the
-   * primary role, the one with the higher value became the primary later.
+   * The highest epoch that the node has voted for in a promotion. It breaks the tie if two data directories
+   * claim to be the primary: the one with the higher epoch is the newer primary.
    */
   readonly votedEpochMax: number;
 }
 
 export interface StartOrder {
-  /** This node starts before the others. It is the primary, if the data directories identify one. */
+  /** The node to start first. Normally this is the primary. */
   readonly first: PlannedNode;
   readonly others: readonly PlannedNode[];
 }
@@ -68,7 +70,8 @@ export function planCluster({
     port: port + index * PORT_STEP,
     url: `http://${HOST}:${port + index * PORT_STEP}`,
     dataDirectory: `${dataDirectory}/${name}`,
-    // This command writes the log file, so the file must lie outside the node's own data directory.
+    // Keep the log file outside the node's data directory. That directory belongs to the node, whereas the
+    // log file is written by `shiplog cluster`.
     logFile: `${dataDirectory}/${name}.log`,
     follow: index === 0 ? undefined : primaryUrl,
   });
@@ -86,11 +89,11 @@ export function replicaName(number: number): string {
 /**
  * Decides which node starts first, and which node the others follow. Normally the primary starts first.
  *
- * If a replica was promoted while the old primary was down, both of their directories claim the primary role.
- * The new primary is the one that voted for the higher epoch. It starts first, so that the old primary learns
- * of the promotion before accepting a write.
+ * Two data directories can both claim to be the primary, if a replica was promoted while the old primary was
+ * down. The node that voted for the higher epoch is the new primary, and starts first. The old primary then
+ * learns of the promotion before it accepts a write.
  *
- * Safety does not depend on this order: a primary stops taking writes as soon as it learns of a later epoch.
+ * The order is not needed for safety: a primary stops taking writes as soon as it learns of a later epoch.
  * @throws ShiplogError `data-directory-invalid` if starting the nodes would create a second cluster.
  */
 export function orderStart(
@@ -140,8 +143,8 @@ export function serveFlags(node: PlannedNode): readonly string[] {
 }
 
 /**
- * The child processes of a local cluster don't inherit these environment variables. They would give all nodes
- * the same name, port or directory, or point them to another cluster.
+ * The environment variables that the nodes of a local cluster must not inherit. If inherited, these settings
+ * could give all nodes the same name, port or directory, or make the nodes join another cluster.
  */
 const OWN_VARIABLES: ReadonlySet<string> = new Set([
   'SHIPLOG_CONFIG',
@@ -153,7 +156,7 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
   'SHIPLOG_FOLLOW',
   'SHIPLOG_PEERS',
   'SHIPLOG_NEW_CLUSTER',
-  // Don't pass on credentials. A user who has set these variables usually means them for another cluster.
+  // The variables below name credentials. If the user has set them, they are probably for another cluster.
   'SHIPLOG_TOKEN_FILE',
   'SHIPLOG_CERT_FILE',
   'SHIPLOG_KEY_FILE',
@@ -164,8 +167,8 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
 /**
  * Returns the environment variables for a node's process. The node inherits settings such as the log level.
  *
- * By default, the primary answers a write only once all up-to-date replicas can serve it (ack level `step`).
- * So a user can write to one node, and at once read the value from another.
+ * The default ack level is set to `step`, so that a user can write to one node and at once read the value
+ * from another. At that level, a write is answered only when all up-to-date replicas can serve it.
  */
 export function serveVariables(
   variables: Readonly<Record<string, string | undefined>>,
@@ -177,9 +180,7 @@ export function serveVariables(
   );
 }
 
-/**
- * Returns three example commands: a write to the first node, a read from the second, and a write to the last.
- */
+/** Returns example `curl` commands that show the user how to write and read keys on different nodes. */
 export function curlLines(nodes: readonly PlannedNode[]): readonly string[] {
   const first = nodes[0]!;
   const second = nodes[1] ?? first;

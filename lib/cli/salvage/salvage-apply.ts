@@ -30,8 +30,9 @@ export interface ApplyAccount {
   /** The number of keys that needed no write, because the cluster already matched the salvage file. */
   readonly inPlace: number;
   /**
-   * The number of skipped keys in each class. For example, keys that the cluster lacks are skipped unless the
-   * user gave `--absent`. Keys with a newer write are skipped unless the user gave `--overwrite`.
+   * The number of skipped keys in each class. For example:
+   * - `absent`: the cluster lacks the key, and the user did not give `--absent`.
+   * - `superseded`: the cluster has a newer write, and the user did not give `--overwrite`.
    */
   readonly skipped: Readonly<Record<Exclude<OperationClass, 'in-place'>, number>>;
   /** The number of keys that `--key` did not select. */
@@ -50,8 +51,8 @@ export interface ApplyPlan {
   readonly chosenPuts: number;
   readonly chosenDeletes: number;
   /**
-   * The keys to write back. Each maps to the key's log position in the cluster at the time of planning, or to
-   * null if the key was missing. A key is written only if it has not changed since then.
+   * The keys to write back. Each key maps to the log position of its last write in the cluster, or to null if
+   * the cluster lacks the key. A key that changes after this plan was made is not written back.
    */
   readonly chosen: ReadonlyMap<string, string | null>;
 }
@@ -211,16 +212,16 @@ async function writeBack(
     return { kind: (await client.del(write.key, options)) === undefined ? 'in-place' : 'applied' };
   } catch (error) {
     if (isShiplogError(error, 'precondition-failed')) return { kind: 'superseded' };
-    // `not-shown-yet` means that the primary stored the write. The request went through a replica, and that
-    // replica has not caught up with the write yet.
+    // The write succeeded. `not-shown-yet` only means that the request went through a replica, and that this
+    // replica can't serve the new value yet.
     if (isShiplogError(error, 'not-shown-yet')) return { kind: 'applied' };
     return { kind: isShiplogError(error) && mayBeWritten(error) ? 'unknown' : 'refused', error };
   }
 }
 
 /**
- * Returns true if a write that failed with `error` may have been stored anyway. Returns false if the error
- * proves that nothing was stored, as a refused request or a failed connection attempt does.
+ * Returns true if a failed write may have been stored anyway. Some errors rule that out, such as a refused
+ * request or a failure to connect.
  */
 function mayBeWritten(error: ShiplogError): boolean {
   const { status, retryable } = ERROR_KINDS[error.code];

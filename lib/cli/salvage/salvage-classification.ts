@@ -1,13 +1,12 @@
 /**
- * Compares each key of a salvage file with the cluster, and puts the key into one of four classes.
+ * Compares each key of a salvage file with the cluster. A salvage file holds the writes that a failover
+ * discarded.
  *
- * A salvage file holds the writes that a failover discarded. They come after the fork, which is the last LSN
- * that the logs of the old and the new primary share.
- *
- *   in place      the cluster already matches the key's last write in the file
- *   still newest  the cluster has not written the key since the fork
- *   superseded    the cluster has written the key since the fork
- *   absent        the cluster lacks the key: it never had it, or deleted it after the fork
+ * The "fork" is the last LSN that the old and the new primary have in common. Each key gets one class:
+ * - in place: the cluster already matches the key's last write in the file.
+ * - still newest: the cluster has not written the key since the fork.
+ * - superseded: the cluster has written the key since the fork.
+ * - absent: the cluster lacks the key. Either it never had the key, or it deleted the key after the fork.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { parsePosition } from '../../protocol/position.ts';
@@ -28,10 +27,7 @@ export interface ClassifiedWrite {
   readonly current: string | null;
 }
 
-/**
- * Describes the old primary's log, whose end was discarded in a failover. `forkLsn` is the last LSN that this
- * log shares with the new primary's log.
- */
+/** The history of the old primary's log. A failover discarded everything in that log after `forkLsn`. */
 export interface AbandonedHistory {
   readonly history: EpochHistory;
   readonly forkLsn: number;
@@ -57,8 +53,8 @@ export function classifyWrite(
  * Returns true if a position lies in the part of the log that the old and the new primary share. That part
  * ends at `forkLsn`.
  *
- * The position's epoch must be checked as well as its LSN. A later failover may have cut the log back to
- * before `forkLsn`. New writes then reuse those LSNs, but in an epoch that the old primary never had.
+ * Comparing LSNs is not enough. A later failover may have cut the log back to before `forkLsn`, so that new
+ * writes reuse those LSNs. Such writes are recognized by their epoch, which the old primary's history lacks.
  */
 function isBeforeFork(text: string, { history, forkLsn }: AbandonedHistory): boolean {
   const position = parsePosition(text);
@@ -74,8 +70,8 @@ export class LastWrites {
   }
 
   /**
-   * Records the LSN of a write, unless a later write to the same key is already known. LSNs must be compared
-   * because a salvage file is not always in log order: it may begin with rows copied from the table.
+   * Remembers the highest LSN among the writes to each key. The write that is read last need not be the
+   * newest, because a salvage file may begin with table rows, which are not in log order.
    */
   note(operation: SalvagedOperation): void {
     if (!isWrite(operation)) return;
@@ -120,8 +116,8 @@ export class LastWrites {
 
 const BATCH_COUNT_MAX = 16;
 /**
- * A batch of writes from a salvage file is full once its values have this total length. This is not a strict
- * limit: one large value can exceed it.
+ * Writes from a salvage file are handled in batches. A batch ends once the total length of its values reaches
+ * this number, so its last value may take it over the limit.
  */
 const BATCH_LENGTH_MAX = 4 * 1024 * 1024;
 

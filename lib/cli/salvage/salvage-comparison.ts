@@ -1,4 +1,4 @@
-/** Compares a salvage file with its cluster. It reads the whole file first, and then compares key by key. */
+/** Compares the keys in a salvage file with their current values in the cluster. */
 import { ShiplogError } from '../../base/errors.ts';
 import { parsePosition } from '../../protocol/position.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
@@ -10,7 +10,7 @@ import type { LocatedSalvage } from './salvage-location.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 
 export interface ComparisonOptions {
-  /** The URL of the node that is asked where the primary is. */
+  /** The URL of any node in the cluster. The search for the primary starts there. */
   readonly url?: string;
   /** If set, only these keys are compared. */
   readonly keys?: readonly string[];
@@ -23,7 +23,7 @@ export interface ComparisonOptions {
 
 export class SalvageComparison {
   readonly reader: SalvageReader;
-  /** The client of the primary, or of the node that was asked first if there is no primary. */
+  /** The client for the node that the file is compared with. That is the primary, if there is one. */
   readonly client: ShiplogClient;
   readonly nodeName: string;
   readonly isPrimary: boolean;

@@ -35,8 +35,8 @@ export function collect(value: string, previous: readonly string[] | undefined):
 /**
  * Lists the salvage files that have not been archived yet. It does not lock the data directory, so the node
  * may be running.
- * @throws ShiplogError `bad-config`, or `bad-request` if a directory is missing: a wrong path must not look
- * like an empty list.
+ * @throws ShiplogError `bad-config` if a node's configuration is invalid.
+ * @throws ShiplogError `bad-request` if a data directory does not exist. An empty list would hide a typo.
  */
 export async function locateSalvage(
   context: CommandContext,

@@ -88,7 +88,8 @@ export class LiveStatus {
   #lagOverTime({ url, status }: NodeAnswer): string {
     const lagsMs = this.#lagsMs.get(url) ?? [];
     const known = lagsMs.filter((lag) => lag !== null);
-    // Draw no lag chart for a primary, unless the chart still holds samples from its time as a replica.
+    // A primary has no lag, so it gets no chart. A newly promoted primary keeps its chart for as long as the
+    // chart has samples from before the promotion.
     if (known.length === 0 && status !== null && status.upstream === null) return '';
     const worst = known.length === 0 ? '' : ` max ${readableDuration(Math.max(...known))}`;
     return `${sparkline(lagsMs, LAG_CEILING_MS)}${worst}`;

@@ -8,13 +8,16 @@ import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { type NodeAnswer, failedAnswer } from './status-survey.ts';
 
 /**
- * If a node has not answered after this time, the command prints the other answers and keeps waiting.
- * Otherwise a frozen node would leave the user with no output until the request times out. The timeout itself
- * can't be this short, because requests over slow links would fail.
+ * A node counts as slow if it has not answered after this time. The command then prints the other nodes'
+ * answers, so that the user sees something, and keeps waiting. It does not give up this early, because the
+ * node may just be behind a slow link.
  */
 const SLOW_AFTER_MS = 1_000;
 
-/** Creates clients whose status requests are timed, and warns if a node takes over a second to answer. */
+/**
+ * Warns the user of nodes that take over a second to report their status. It sees only the requests of the
+ * clients that it creates.
+ */
 export class SlowNodes {
   readonly #context: CommandContext;
   readonly #showKnown: (answers: readonly NodeAnswer[], slowUrls: readonly string[]) => void;

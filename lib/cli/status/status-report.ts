@@ -3,12 +3,12 @@ import type { NodeAnswer } from './status-survey.ts';
 import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
-/** Prints the status table and its remarks, in several parts if some nodes answer late. */
+/** Prints the status table and the remarks below it. Rows for nodes that answer late are added later. */
 export class StatusReport {
   readonly #terminal: Terminal;
   /**
-   * The URLs of the nodes whose table row has been printed. The value is true if the row showed a status, and
-   * false if the node had not answered.
+   * Has an entry for each node whose row has been printed, by URL. The entry is true if the row showed a
+   * status, and false if the node had not answered.
    */
   readonly #rows = new Map<string, boolean>();
   readonly #remarks = new Set<string>();

@@ -68,8 +68,9 @@ export class StatusSurvey {
     const { urls } = this.#options;
     const said = answers.flatMap(({ status }) => (status === null ? [] : [status]));
     if (said.length === 0) return undefined;
-    // Find the node ids of the nodes that the user named. URLs alone would not do: a node may advertise a
-    // different URL from the one that the user typed, and would then be listed twice.
+    // Collect the statuses of the nodes that the user named, to recognize these nodes by id in the member
+    // lists. A node may advertise another URL than the user typed, so comparing only URLs could list it
+    // twice.
     const named = answers.flatMap(({ url, status }) =>
       status === null || !urls.includes(url) ? [] : [status],
     );
