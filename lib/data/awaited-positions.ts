@@ -11,8 +11,8 @@ import { judgePosition } from './judge-position.ts';
 import type { EngineSource } from './engine-source.ts';
 
 /**
- * The abort reason for a wait that is no longer needed. One shared error is used, because creating an error
- * for every change would cost more than handling the change.
+ * The abort reason with which `#untilChanged` cancels its leftover waits. The error is shared, because
+ * creating a new one each time would be too slow.
  */
 const CHANGED = new Error('something has changed');
 
@@ -35,10 +35,7 @@ export class AwaitedPositions {
   readonly #host: PositionsHost;
   readonly #waiters = new Set<PositionWaiter>();
   #isRunning = false;
-  /**
-   * The epoch history at the last check of the waiters. If the history changes, all waiters are checked
-   * again.
-   */
+  /** The epoch history as `#checkWaiters` last saw it. Used to detect that the history has changed. */
   #history: EpochHistory | undefined;
 
   constructor(host: PositionsHost) {
@@ -57,8 +54,9 @@ export class AwaitedPositions {
   }
 
   /**
-   * Resolves once reads show the position.
-   * @throws ShiplogError `position-lost` or `not-ready`; the signal's reason if it aborts first.
+   * Resolves once the position is visible to reads on this node.
+   * @throws ShiplogError `position-lost` or `not-ready`.
+   * @throws the signal's reason if the signal aborts first.
    */
   until(awaited: Position, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -94,9 +92,10 @@ export class AwaitedPositions {
   }
 
   /**
-   * Checks the requests that wait for a position. There may be hundreds, so it normally checks only those
-   * whose LSN is now visible. It checks them all if the epoch history has changed, or if the node no longer
-   * serves reads.
+   * Checks the requests that wait for a position. There may be hundreds, so a request is normally checked
+   * only once its LSN is visible. All requests are checked in two cases:
+   * - The epoch history has changed.
+   * - The node no longer serves reads.
    */
   #checkWaiters(): void {
     const engine = servesReads(this.#host.state()) ? this.#host.engine() : undefined;

@@ -9,11 +9,11 @@ export type PositionVerdict =
   /** Reads on this node show the position. */
   | 'reached'
   /**
-   * The position is not visible yet, but may still arrive: later in this node's log, or in an epoch that this
-   * node doesn't know yet.
+   * The position is not visible yet, but may still become visible. For example, it may be further ahead in
+   * the log, or belong to an epoch that this node doesn't know yet.
    */
   | 'possible'
-  /** The position can never arrive, because this node's log continued without it, as after a failover. */
+  /** The position will never become visible. For example, a failover has discarded the write. */
   | 'lost';
 
 export function judgePosition(
@@ -24,9 +24,9 @@ export function judgePosition(
   if (position.lsn === 0) return 'reached';
   const own = history.epochs.find((epoch) => epoch.number === position.epochNumber);
   if (own === undefined) return position.epochNumber > (history.current?.number ?? 0) ? 'possible' : 'lost';
-  // The position is from a rival epoch, which has the same number as this node's epoch but a different id. If
-  // this node's epoch is still open, a later promotion may yet choose the rival. If this node's epoch has
-  // ended, the log has continued without the rival, so the position is lost.
+  // The position's epoch is a rival of the epoch `own`: it has the same number but a different id.
+  // - If `own` is still open, a later promotion may yet choose the rival.
+  // - If `own` has ended, the log has continued without the rival, so the position is lost.
   if (!own.id.startsWith(position.epochTag)) return own.lastLsn === null ? 'possible' : 'lost';
   if (position.lsn < own.firstLsn) return 'lost';
   if (own.lastLsn !== null && position.lsn > own.lastLsn) return 'lost';

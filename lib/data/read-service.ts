@@ -44,10 +44,7 @@ export class ReadService implements Reads {
       : { value: row.value, position: engine.history.positionOf(row.lsn), expiresAtMs: row.expiresAtMs };
   }
 
-  /**
-   * Reads one row. If the database can't be read, this also stops the node, so that clients move to another
-   * node.
-   */
+  /** Reads one row. If SQLite fails, it stops the node, so that clients move to another node. */
   #readRow(engine: Engine, key: string): StoredRow | undefined {
     try {
       return engine.table.get(key);
@@ -82,9 +79,10 @@ export class ReadService implements Reads {
   }
 
   /**
-   * Waits until SQLite has applied every write that is visible to reads now, and returns the storage engine.
-   * Under heavy writes SQLite can be hundreds of thousands of rows behind, so this uses the longest timeout
-   * that a request is allowed.
+   * Returns the storage engine once SQLite has applied every write that is visible to reads now.
+   *
+   * The wait uses the longest timeout allowed for a request. Under heavy writes, SQLite can be hundreds of
+   * thousands of rows behind.
    */
   async appliedEngine(): Promise<Engine> {
     const engine = this.#host.readableEngine();

@@ -47,10 +47,9 @@ export interface WriteRouting {
    * Forwards a client's write to the primary. The listener is called once the write is visible on this node
    * too. Until then, the caller must not change the write's body.
    *
-   * If the primary changes meanwhile, the write waits for the new primary. It is sent again only if that
-   * can't execute it twice.
-   * @param durability says how long replicas may take to confirm the write. That time is added to the
-   * timeout.
+   * If the primary changes meanwhile, the write waits for the new primary. The write is resent only if there
+   * is no risk of executing it twice.
+   * @param durability extends the timeout by the time that replicas may take to confirm the write.
    */
   forward(
     primaryUrl: string,
@@ -86,8 +85,8 @@ export interface SingleWrite extends BatchWrite, WriteOptions, ResultCallbacks<W
 }
 
 /**
- * Writes all operations in their order, or none. They take one log frame, and become visible together on
- * every node. A delete of a missing key does not fail the batch.
+ * An atomic batch: either all operations are written, in order, or none is. The operations share one log
+ * frame, and become visible together on every node. Deleting a missing key does not fail the batch.
  */
 export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
   readonly kind: 'batch';
@@ -108,7 +107,9 @@ interface WriteOptions {
 
 export interface BatchWrite {
   readonly operation: RequestedOperation;
-  /** In a batch, the primary checks every condition against the state before the batch. */
+  /**
+   * The condition for this operation. It does not see the effects of earlier operations in the same batch.
+   */
   readonly condition: WriteCondition;
 }
 
@@ -183,8 +184,8 @@ export type BatchWriteOutcome =
 /**
  * Details of a refused write, such as one whose condition failed.
  *
- * A refusal can be out of date when the client gets it. It is held back until the earlier writes that caused
- * it are acknowledged, and newer writes may become visible meanwhile.
+ * A refusal is reported only after the earlier writes that caused it are acknowledged. Newer writes may
+ * become visible during that wait. So the refusal can be out of date when the client gets it.
  */
 export interface Refused {
   /**
@@ -199,7 +200,7 @@ export interface Refused {
 export interface KeyRemoval {
   /** This many keys have been deleted so far. */
   readonly deleted: number;
-  /** This is the position of the last delete, or null if nothing was deleted. */
+  /** The log position of the newest delete so far, or null if no key has been deleted. */
   readonly position: Position | null;
 }
 

@@ -107,11 +107,11 @@ function writtenAt(position: Position | null, count: string | undefined): BatchW
 }
 
 /**
- * Returns the details of a refused write. They include the position of the refusal if newer writes have
- * become visible since then.
+ * Returns the details of a refused write. If newer writes have become visible since the refusal, the details
+ * include `decidedAt`, the log position at which the write was refused.
  *
  * For example, a client tries to take a lock by creating a key, and is refused. It then watches the key from
- * that position. If it started any later, it could miss the release of the lock.
+ * `decidedAt`. A watch that started later could miss the release of the lock.
  */
 function refusalOf(
   result: { readonly restsOnLsn: number; readonly isReplayed?: true },

@@ -1,4 +1,7 @@
-/** Routes writes to the primary. A replica uses this to forward writes, and the primary to receive them. */
+/**
+ * Routes writes to the primary. This module has both sides: forwarding on a replica, and receiving on the
+ * primary.
+ */
 import type { Broadcast } from '../base/async/broadcast.ts';
 import { ShiplogError, expectedError, isShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -81,8 +84,8 @@ export class WriteRouter implements WriteRouting {
   }
 
   /**
-   * True while a new primary is taking over. That includes the time when this replica follows no node,
-   * because it is then about to be promoted.
+   * True while a new primary is taking over. A replica that follows no node counts too, because such a
+   * replica is about to be promoted.
    */
   get isPrimaryChanging(): boolean {
     const state = this.#host.state();
@@ -189,7 +192,8 @@ export class WriteRouter implements WriteRouting {
       const route = this.#currentRoute();
       return route.kind === 'forward' && route.primaryUrl === url;
     } catch (error) {
-      // A ShiplogError means that this node refuses writes at the moment, so it forwards none.
+      // `#currentRoute` throws a ShiplogError if this node refuses writes. In that state, nothing is
+      // forwarded.
       if (isShiplogError(error)) return false;
       throw error;
     }
@@ -199,7 +203,9 @@ export class WriteRouter implements WriteRouting {
    * Waits for a new primary, and returns the route to it. A primary is new if its URL differs from
    * `formerUrl` or its epoch differs from `epochId`.
    *
-   * Returns undefined if this node refuses writes, or at the deadline, `sentMs + forwardTimeoutMs`.
+   * Returns undefined in two cases:
+   * - This node refuses writes.
+   * - `forwardTimeoutMs` has passed since the write was sent (`sentMs`).
    */
   async #routeAfter(
     formerUrl: string,

@@ -163,8 +163,8 @@ export class WriteService implements Writes {
   }
 
   async #executeBatch({ writes: batch, durability, awaitsSync, request }: Batch): Promise<BatchResult> {
-    // Throttle imports here, before they enter the commit queue, where waiting would hold up other clients'
-    // writes. Only imports set `awaitsSync`.
+    // Throttle imports, which are the only batches that set `awaitsSync`. Do it before they enter the commit
+    // queue, because a batch that waits in the queue holds up other clients' writes.
     const throttled = awaitsSync ? this.#host.engine()?.throttle.waitForBulk() : undefined;
     if (throttled !== undefined) await throttled;
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
@@ -280,8 +280,8 @@ export class WriteService implements Writes {
 }
 
 /**
- * Converts a fast-path write (`PlainSet`) into an ordinary write, with strings instead of bytes. The fast
- * path can't be used at `ack=memory`, or when this node is not the primary.
+ * Converts a `PlainSet` into an ordinary `SingleWrite`, with strings instead of bytes. This is the fallback
+ * when the fast path for a `PlainSet` is unavailable: at `ack=memory`, or on a node that is not the primary.
  */
 function singleWriteOf({ key, value, ttlMs, durability, listener }: PlainSet): SingleWrite {
   const text = { key: textOf(key), value: textOf(value) };

@@ -9,7 +9,10 @@ import { createRequire, stripTypeScriptTypes } from 'node:module';
 import { posix } from 'node:path';
 import { IS_CHECKOUT } from '../base/installation.ts';
 
-/** Matches an import or a re-export up to its path. The list of names may span several lines. */
+/**
+ * Matches an import or re-export such as `import { a } from './b.ts'`, even across several lines. It captures
+ * the text before the path, and the path without its extension.
+ */
 const IMPORT = /^((?:import|export)\s[\w\s{},*$]*?\sfrom )['"](.+?)(?:\.[jt]s)?['"]/gm;
 
 export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {

@@ -36,8 +36,10 @@ export function describeSystemError(cause: NodeJS.ErrnoException, action: string
 }
 
 /**
- * Wraps the error of a failed sync. It never returns a DiskFullError, because callers retry those. A failed
- * sync is never safe to retry: the kernel has already dropped the written data.
+ * Wraps the error of a failed sync.
+ *
+ * The result is never a DiskFullError, even on a full disk, because that would make callers retry. Retrying a
+ * failed sync is unsafe: the kernel has already dropped the written data.
  */
 export function describeSyncError(cause: NodeJS.ErrnoException, path: string): Error {
   return new SystemError(`can not sync ${path}: ${reasonOf(cause)}`, cause, path);

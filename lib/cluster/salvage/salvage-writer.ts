@@ -1,11 +1,12 @@
 /**
- * Saves the operations that this node has but the cluster's log lacks, before the node replaces its data with
- * a snapshot. They go into a salvage file (see salvage-file.ts). The file is created atomically, and a second
- * attempt after a crash replaces it under the same name. Memory use is bounded by one batch.
+ * Saves the operations that this node has but the cluster's log lacks. This happens before the node replaces
+ * its data with a snapshot. The operations go into a salvage file (see salvage-file.ts).
  *
- * The operations come from the log. If segments are missing or damaged, the log may not reach back to the
- * point at which it forked from the cluster's log. The table's rows then stand in for the earlier operations,
- * and the header marks the file as incomplete.
+ * The operations are read from this node's log. If segments are missing or damaged, the earliest operations
+ * may be unavailable. Table rows are then saved in their place, and the header marks the file as incomplete.
+ *
+ * The file is created atomically. After a crash, the next attempt replaces it. Only one batch is held in
+ * memory at a time.
  */
 import { crc32 } from 'node:zlib';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
@@ -40,7 +41,7 @@ export interface SalvageInput {
   readonly nodeId: string;
   /** The last LSN that this node's log shares with the cluster's log. The later operations are salvaged. */
   readonly forkLsn: number;
-  /** The epoch with which the cluster's log continues after `forkLsn`, if it is known. */
+  /** The cluster's epoch that follows `forkLsn`, if known. */
   readonly openedEpoch?: EpochRef;
   /** A human-readable reason why the operations are salvaged. */
   readonly reason?: string;
@@ -52,11 +53,10 @@ export interface SalvageInput {
 const CHUNK_BYTES = 256 * KIB;
 
 /**
- * Writes all operations after `forkLsn` to a salvage file. If this throws, the caller must keep the node's
- * data, because it is the only copy of those operations.
- * @returns the file's name.
- * @throws ShiplogError `position-gone` or `log-damaged` if the operations are in neither the log nor the
- * table.
+ * Writes all operations after `forkLsn` to a salvage file, and returns the file's name.
+ *
+ * If this throws, the caller must keep the node's data, which holds the only copy of those operations.
+ * @throws ShiplogError `position-gone` or `log-damaged` if neither the log nor the table has the operations.
  * @throws any disk error.
  */
 export async function writeSalvage(input: SalvageInput): Promise<string> {
@@ -71,8 +71,8 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
     for (;;) {
       const readableAfterLsn = await writeTemporary(input, temporary, logAfterLsn);
       if (readableAfterLsn === undefined) break;
-      // A log segment was damaged. Start the file over, this time using only the log that follows that
-      // segment. Each retry starts at a higher LSN, so the loop ends.
+      // A log segment is damaged, so start the file over and read the log from after the damage. Each retry
+      // starts at a higher LSN, so the loop ends.
       logAfterLsn = readableAfterLsn;
     }
   } catch (error) {
@@ -87,7 +87,7 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
 
 /**
  * Writes and syncs the temporary file.
- * @returns undefined on success. If a segment is damaged, returns the LSN after which the log is readable.
+ * @returns undefined on success, or the last LSN of a damaged part of the log.
  */
 async function writeTemporary(
   input: SalvageInput,
@@ -118,14 +118,17 @@ async function writeTemporary(
   }
 }
 
-/** Adds table rows in place of the operations that the log lacks. A row shows only its key's last put. */
+/**
+ * Adds table rows as a substitute for operations that are missing from the log. The substitute is incomplete:
+ * the table has only the latest value of each key, and no deletes.
+ */
 async function addRows(
   { store, wal, forkLsn }: SalvageInput,
   lines: SalvageLines,
   throughLsn: number,
 ): Promise<void> {
   for await (const row of store.rowsAfter(forkLsn)) {
-    // Skip rows written after `throughLsn`. The log still has those operations, and `addLog` copies them.
+    // Skip rows written after `throughLsn`, because `addLog` copies these writes from the log.
     if (row.lsn > throughLsn) continue;
     await lines.addOperation({
       position: formatPosition(wal.history.positionOf(row.lsn)),
@@ -137,11 +140,10 @@ async function addRows(
 }
 
 /**
- * Adds the log's operations after `afterLsn` to the file.
- * @returns undefined if the whole log was read. If a segment is damaged, returns the LSN at which the damage
- * ends, so that the caller can use table rows for the log up to there.
- * @throws ShiplogError `log-damaged` if the table has not applied all of the damaged part, and so cannot
- * replace it.
+ * Adds the log's operations after `afterLsn` to the file. It stops at a damaged segment. The caller can then
+ * use table rows in place of the damaged part.
+ * @returns undefined on success, or the last LSN of the damaged part.
+ * @throws ShiplogError `log-damaged` if the table has not yet applied the whole damaged part.
  */
 async function addLog(
   wal: Wal,

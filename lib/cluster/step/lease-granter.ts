@@ -17,7 +17,7 @@ export interface LeaseStream {
   readonly pace: StepPace;
   /** The primary's reply to a lease request, while that reply waits to be sent on this stream. */
   pendingGrant: StepGrant | undefined;
-  /** The last `minAppliedLsn` sent to the replica. All lease holders had applied the log through it. */
+  /** The value of `LeaseGranter.minAppliedLsn` that was last sent to the replica. */
   readonly announcedLsn: number;
   /** Wakes the stream's send loop, because there is something new to send. */
   wake(): void;
@@ -34,7 +34,7 @@ export interface LeaseGranterOptions {
   readonly keepsStep: () => boolean;
   /** Asks the other members whether one of them has become the primary. Resolves soon, and never rejects. */
   readonly askMembers: () => Promise<void>;
-  /** Is called after each confirmation, and whenever the set of lease holders may have changed. */
+  /** Called after each progress report from a replica, and whenever the lease holders may have changed. */
   readonly onConfirmed: () => void;
 }
 
@@ -43,8 +43,8 @@ export class LeaseGranter {
   readonly #leases: GrantedLeases;
   #minAppliedLsn = Number.POSITIVE_INFINITY;
   /**
-   * True once this node has asked the other members whether it is still the primary. It asks when no replica
-   * holds a lease. The flag is cleared as soon as one holds a lease again.
+   * When no replica holds a lease, this node asks the other members whether it is still the primary. This
+   * flag is true once it has asked. The flag is cleared when a replica holds a lease again.
    */
   #hasCheckedRole = false;
   #isCheckingRole = false;
@@ -57,17 +57,20 @@ export class LeaseGranter {
   }
 
   /**
-   * Every lease holder has applied the log through this LSN. It is -1 while unknown, and Infinity without
-   * holders.
+   * The LSN through which every lease holder has applied the log. Special values:
+   * - -1: the LSN is not known yet.
+   * - Infinity: no replica holds a lease.
    */
   get minAppliedLsn(): number {
     return this.#minAppliedLsn;
   }
 
   /**
-   * True if this node is certainly still the primary. That is so if it is the only member, or if a replica
-   * has recently confirmed a lease from it. If false, another node may have taken over and acknowledged
-   * writes.
+   * True if this node is certainly still the primary. There are two ways to be certain:
+   * - This node is the only member.
+   * - A replica has recently confirmed a lease that this node granted.
+   *
+   * If false, another node may have taken over and acknowledged writes.
    */
   get isFollowed(): boolean {
     return this.#options.members.all.length <= 1 || this.#leases.isFollowed;
@@ -78,11 +81,10 @@ export class LeaseGranter {
   }
 
   /**
-   * Returns true if the current `minAppliedLsn` still has to be sent to this replica. Only lease holders need
-   * it.
+   * Returns true if this replica holds a lease and has not yet been sent the current `minAppliedLsn`.
    *
-   * In a cluster of two it is never sent. The replica's reads could only wait for the primary, which has
-   * already applied every write that it sends.
+   * A replica needs that LSN to know which writes the other replicas have applied. A cluster of two has no
+   * other replicas, so the LSN is never sent there. The primary itself has applied every write that it sends.
    */
   mustAnnounce({ nodeId, announcedLsn }: LeaseStream): boolean {
     return (
@@ -96,7 +98,8 @@ export class LeaseGranter {
 
   /**
    * Assumes that every disconnected member holds a lease. After a restart or a promotion, this node can't
-   * know which leases are still running. So writes must wait until any such lease would have expired.
+   * know which earlier leases are still running. The assumed leases make writes wait until the real ones have
+   * expired.
    */
   presumeLeases(): void {
     const { keepsStep, membership, followers } = this.#options;
@@ -131,8 +134,8 @@ export class LeaseGranter {
     const { wal, clock, membership, followers, keepsStep } = this.#options;
     if (request === RELEASE_REQUEST) {
       this.revoke(nodeId);
-      // Reply to the release. The replica waits for this reply before it disconnects, because disconnecting
-      // sooner could lose its release request.
+      // The replica is giving up its lease. Send a reply, because the replica waits for one before it
+      // disconnects. If it did not wait, its request could be lost.
       stream.pendingGrant = { ask: request, lsn: 0 };
       return stream.wake();
     }
@@ -153,7 +156,7 @@ export class LeaseGranter {
     stream.wake();
   }
 
-  /** Recomputes `minAppliedLsn`. Then wakes the streams that must send it, and the waiting writes. */
+  /** Recomputes `minAppliedLsn`, and passes the news on to the replicas' streams and to waiting writes. */
   #publish(): void {
     this.#updateMinAppliedLsn();
     for (const stream of this.#options.streams()) if (this.mustAnnounce(stream)) stream.wake();
@@ -163,9 +166,9 @@ export class LeaseGranter {
   /**
    * Recomputes the LSN that all lease holders have applied.
    *
-   * Having no lease holders is suspicious: another node may have become the primary while this one was frozen
-   * or cut off. So this node asks the other members who the primary is. Meanwhile the LSN is -1, which blocks
-   * writes at `ack=step`.
+   * If no replica holds a lease, the replicas may have moved to a new primary while this node was frozen or
+   * cut off. So this node first asks the other members who the primary is. Until that check ends, the LSN is
+   * -1, which blocks writes at `ack=step`.
    */
   #updateMinAppliedLsn(): void {
     const { followers, membership, keepsStep } = this.#options;

@@ -27,15 +27,15 @@ export const LEASE_MS = 600;
 export const LEASE_RENEWAL_MS = 150;
 /**
  * The primary lets a lease last 1% longer than the replica does, in case their clocks run at different rates.
- * That is a hundred times the drift of a quartz clock.
+ * The margin is generous: a quartz clock drifts by about 0.01%.
  */
 const DRIFT_MAX = 0.01;
 /** A replica gives up its lease by sending a lease request with this number. Real requests start at 1. */
 export const RELEASE_REQUEST = 0;
 
 /**
- * The message in which the primary grants a lease. The replica must apply the log through `lsn` before it
- * uses the lease, because writes up to there may already have been acknowledged.
+ * The message in which the primary grants a lease. Writes through `lsn` may have been acknowledged without
+ * waiting for this replica. So the replica must apply them before it uses the lease.
  */
 export interface StepGrant {
   /** The number of the lease request that this grant answers. */
@@ -71,13 +71,13 @@ function isRunning(start: LeaseStart | undefined, clock: Clock): boolean {
 interface GrantedLease extends TimedWaiter {
   readonly nodeId: string;
   /**
-   * The replica must apply the log through this LSN before it uses the lease. The value is -1 if this node
-   * did not grant the lease, but only assumes that it exists (see `presume`).
+   * The replica must apply the log through this LSN before it uses the lease. It is -1 for a lease that is
+   * only assumed to exist (see `presume`).
    */
   readonly joinLsn: number;
-  /** When the primary granted each of the replica's recent lease requests, keyed by request number. */
+  /** The times of the recent grants to this replica. The key is the number of the lease request. */
   readonly grants: Map<number, LeaseStart>;
-  /** The start of the latest lease that the replica has confirmed receiving. */
+  /** The time of the latest grant that the replica has confirmed. */
   received: LeaseStart | undefined;
 }
 
@@ -122,8 +122,8 @@ export class GrantedLeases {
   }
 
   /**
-   * True if a replica has confirmed a lease that is still running. While that lease runs, no other node can
-   * have acknowledged a write as the primary.
+   * True if a replica has confirmed a lease that is still running. This proves that no other primary has
+   * acknowledged a write, because a new primary first waits for all earlier leases to expire.
    */
   get isFollowed(): boolean {
     for (const { received } of this.#leases.values()) if (isRunning(received, this.#clock)) return true;
@@ -148,8 +148,8 @@ export class GrantedLeases {
   }
 
   /**
-   * Records a lease that the replica might hold. A former primary may have granted one, or this node may have
-   * before it restarted.
+   * Assumes that the replica holds a lease. The lease could come from a former primary, or from this node
+   * before a restart.
    */
   presume(nodeId: string): void {
     this.#set({ nodeId, joinLsn: -1, grants: new Map(), received: undefined });
@@ -162,8 +162,9 @@ export class GrantedLeases {
   }
 
   /**
-   * Records that the replica has received the lease it asked for in request number `request`. This proves
-   * that the replica still followed this primary when that lease was granted.
+   * Records that the replica has received a grant. This proves that the replica still followed this primary
+   * at the time of the grant.
+   * @param request the number of the lease request that the grant answered.
    */
   noteReceived(nodeId: string, request: number): void {
     const lease = this.#leases.get(nodeId);
@@ -229,8 +230,8 @@ export class HeldLease {
   }
 
   /**
-   * The replica confirms each lease that it receives by sending its request number back to the primary.
-   * Returns the number to send now, or undefined if there is nothing new to confirm.
+   * Returns the request number of a newly granted lease, or undefined if there is none. The replica sends
+   * this number to the primary to confirm that the grant has arrived.
    */
   nextReceipt(): number | undefined {
     if (this.#grantedRequest === this.#reportedRequest) return undefined;

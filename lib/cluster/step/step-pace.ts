@@ -19,7 +19,7 @@ export class StepPace {
   #strikeCount = 0;
   #lateMs = Number.NEGATIVE_INFINITY;
   /**
-   * The last LSN that the follower was late with. It keeps one long delay from being counted several times.
+   * The LSN that the follower most recently applied too late. Remembered so that a delay counts only once.
    */
   #lateLsn = -1;
   #leasedUntilMs = Number.NEGATIVE_INFINITY;
@@ -33,14 +33,14 @@ export class StepPace {
   }
 
   /**
-   * Checks whether a follower's progress report is late, and counts it if so. Call this before the report is
-   * stored in the `Follower`.
+   * Counts a strike if the follower has taken too long to apply an operation. Call this for each progress
+   * report, before the report is stored in the `Follower`.
    */
   noteConfirmation({ appliedLsn, awaitedLsn, awaitedSinceMs }: Follower, nowMs: number): void {
     if (nowMs - this.#lateMs > STRIKE_RESET_MS) this.#strikeCount = 0;
     if (appliedLsn >= awaitedLsn || nowMs - awaitedSinceMs <= STEP_LAG_MS_MAX) return;
-    // Count the delay only once per LSN, and only if the follower held a lease at the time. Without a lease
-    // it delayed no write.
+    // Count at most one strike per LSN. Count none if the follower had no lease when the delay began, because
+    // writes wait only for lease holders.
     if (awaitedLsn !== this.#lateLsn && awaitedSinceMs < this.#leasedUntilMs) this.#strikeCount += 1;
     this.#lateLsn = awaitedLsn;
     this.#lateMs = nowMs;

@@ -9,8 +9,8 @@ import type { StepDoubt } from '../../protocol/status-document.ts';
  */
 export interface StepReadsApi {
   /**
-   * The reason why reads on this node may miss an acknowledged write. It is undefined if they cannot miss
-   * one, or if the cluster does not use `ack=step`.
+   * Says why reads on this node may miss an acknowledged write. It is undefined if this node is in step, or
+   * if the cluster does not use `ack=step`.
    */
   readonly doubt: StepDoubt | undefined;
   /** This is true if reads on this node show every write that any node has acknowledged. */
@@ -23,8 +23,8 @@ export interface StepReadsApi {
   untilSure(waitMs: number, signal?: AbortSignal): Promise<void>;
   notSure(): ShiplogError;
   /**
-   * Delays a read until the primary and all lease holders have applied the write that the read saw. This
-   * keeps a later read on another node from returning an older value.
+   * Delays a read until the primary and all lease holders have applied the write that the read saw. Otherwise
+   * a client could read the new value here, and then the old value on another node.
    * @param lsn the LSN of the key's last write, or undefined if the key does not exist.
    * @returns undefined if no wait is needed.
    */

@@ -18,8 +18,8 @@ import { LEASE_MS } from './step-lease.ts';
 import type { StepReadsApi } from './step-reads-api.ts';
 
 /**
- * The longest time that a read waits for other nodes to apply the write it is about to return. This is longer
- * than a lease, so a replica that stays silent for this long has lost its lease and can be ignored.
+ * The longest time that a read waits for other nodes to apply the write it is about to return. The timeout is
+ * longer than a lease. So a replica that stays silent throughout has lost its lease, and can be ignored.
  */
 const APPLY_TIMEOUT_MS = 1.1 * LEASE_MS;
 const POLL_INTERVAL_MS = 10;
@@ -53,8 +53,9 @@ export class StepReads implements StepReadsApi {
   }
 
   /**
-   * Returns the LSN through which the primary and all lease holders have applied the log. It is -1 while that
-   * is unknown, and Infinity if there is no other node to wait for.
+   * The LSN through which the primary and all lease holders have applied the log. Special values:
+   * - -1: the LSN is not known yet.
+   * - Infinity: there is no other node to wait for.
    */
   get minAppliedLsn(): number {
     const { role, generation, upstream } = this.#options;

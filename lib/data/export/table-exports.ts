@@ -11,8 +11,8 @@ import type { Disk } from '../../env/disk/disk.ts';
 import type { Store, TableCopy } from '../../storage/table/store.ts';
 
 /**
- * An export is refused unless this much disk space stays free after the table is copied. The write-ahead log
- * needs that space.
+ * The disk space that an export must leave free for the write-ahead log. An export is refused if its copy of
+ * the table would leave less.
  */
 const FREE_BYTES_MARGIN = 64 * MIB;
 

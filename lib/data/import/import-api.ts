@@ -11,7 +11,9 @@ export interface ImportOptions {
   /** The import skips this many lines, which an earlier attempt has stored. */
   readonly skip: number;
   /**
-   * `next` returns the next chunk of the body, or undefined at its end. `stop` makes a pending `next` reject.
+   * The request body.
+   * - `next` returns the next chunk, or undefined at the end.
+   * - `stop` makes a pending `next` reject.
    */
   readonly body: { next(): Promise<Buffer | undefined>; stop(reason: Error): void };
   readonly budget: BodyBudget;
@@ -28,14 +30,13 @@ export interface RunningImport {
   /** The position of the import's last write on this node. Replicas may not have confirmed that write. */
   readonly position: Position;
   /**
-   * Resolves when the import has ended and no batch is still being committed. It never rejects.
-   * - If the whole body is durable, it resolves to undefined.
-   * - Otherwise it resolves to an error that says how many lines are durable.
+   * Resolves when the import has ended and its last commit has finished. It never rejects. The result is:
+   * - undefined, if all input lines are durable;
+   * - otherwise, an error that says how many lines are durable.
    */
   readonly ended: Promise<ShiplogError | undefined>;
   /**
-   * Stops the import. A batch that is already being committed completes. Lines that were read after it are
-   * dropped.
+   * Stops the import. A commit that is already running completes. All other uncommitted lines are dropped.
    */
   stop(reason: Error): void;
 }
@@ -57,8 +58,9 @@ export interface NodeImports {
    */
   begin(options: ImportOptions): RunningImport;
   /**
-   * Stops the import with this id, and resolves when none of its batches is in flight any more.
-   * @throws ShiplogError `stopping` if a later import with this id has arrived meanwhile.
+   * Stops the running import with this id, so that a retry can reuse the id. Resolves when the old import's
+   * last commit has finished.
+   * @throws ShiplogError `stopping` if yet another retry with this id arrives during the wait.
    */
   supersede(id: string): Promise<void>;
   account(id: string): ImportAccount | undefined;

@@ -23,8 +23,8 @@ const EXPECTED = '{"key":"…","value":"…"} or {"del":"…"}';
  */
 const LINE_SHAPE: DocumentShape = { depthMax: 1, entriesMax: 32 };
 /**
- * A line of only white space is skipped as empty if it has at most this many bytes. A longer one goes to the
- * JSON parser, which enforces its own limits.
+ * Only lines up to this size are checked for being blank. Longer lines always go to the JSON parser, which
+ * enforces its own limits.
  */
 const EMPTY_LINE_BYTES_MAX = 1 * KIB;
 const SPACE = 0x20;
@@ -170,7 +170,8 @@ function typeOf(bytes: Buffer): unknown {
   try {
     return parseJsonObject(bytes, 'the line', LINE_SHAPE)['type'];
   } catch {
-    // Ignore the parse error. Only skipped lines get here, and an earlier import has already validated them.
+    // Ignore the parse error. This function sees only lines that a resumed import skips, and the earlier
+    // attempt has already validated those.
     return undefined;
   }
 }

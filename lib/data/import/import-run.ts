@@ -36,8 +36,8 @@ interface ImportFailure {
 }
 
 /**
- * The minimum size that a delete adds to a batch. It is inflated so that a batch holds few deletes. Each
- * delete must look up its key, and thousands of lookups in one batch would block all reads.
+ * A delete counts as at least this many bytes towards the size of a batch. This limits the number of deletes
+ * per batch. Each delete must look up its key, and thousands of lookups at once would block all reads.
  */
 const DELETE_BYTES = 8 * KIB;
 
@@ -147,8 +147,9 @@ export class ImportRun implements RunningImport {
   }
 
   /**
-   * Adds a line to the pending batch. If the batch is full, which is rare, it returns a promise that resolves
-   * once the line is added.
+   * Adds a line to the pending batch.
+   * @returns undefined normally. If the batch is full, returns a promise that resolves once the line is
+   * added.
    */
   #takeLine(line: Buffer): Promise<void> | undefined {
     this.#throwIfFailed();
@@ -213,8 +214,8 @@ export class ImportRun implements RunningImport {
           isShiplogError(error, 'outcome-unknown') ||
           !isShiplogError(error);
         if (isUncertain) this.#position = positionIn(error) ?? this.#position;
-        // This failure replaces any earlier one from reading the body. The commit failed on lines that come
-        // first in the input, so this is the error that the client must see.
+        // Overwrite any failure that was recorded while reading the body. The failed batch comes earlier in
+        // the input, so the client must see the batch's error.
         this.#failure = { error, ...(isUncertain && { uncertainThroughLine: batch.throughLine }) };
         this.stop(error as Error);
         return;
@@ -243,7 +244,10 @@ export class ImportRun implements RunningImport {
     return result.position;
   }
 
-  /** Records the first failure and stops the reader. The lines before an invalid line are still committed. */
+  /**
+   * Records a failure, unless one is already recorded, and stops reading the body. If an invalid line caused
+   * the failure, the lines before it are still committed.
+   */
   #fail(failure: ImportFailure): void {
     this.#failure ??= failure;
     this.#options.body.stop(this.#failure.error as Error);
@@ -270,7 +274,10 @@ export class ImportRun implements RunningImport {
   }
 }
 
-/** Returns the position of a batch that is stored but unconfirmed, if the error names one. */
+/**
+ * Returns the log position that a commit error carries, if any. For example, `ack-timeout` carries the
+ * position of a batch that is stored here but that too few replicas have confirmed.
+ */
 function positionIn(error: unknown): Position | undefined {
   return isShiplogError(error) ? parsePosition(String(error.extra['position'])) : undefined;
 }

@@ -15,9 +15,8 @@ export class Imports implements NodeImports {
   /** The imports that have an id, keyed by that id, oldest first. */
   readonly #named = new Map<string, NamedImport>();
   /**
-   * For each import id, identifies the newest `supersede` call that is still waiting. Each call stores its
-   * own error object here before it waits. If it finds a different object afterwards, a newer call has taken
-   * over.
+   * The newest waiting `supersede` call for each import id. A call is represented by the error object that it
+   * created. After its wait, a call looks here to see whether a newer call has replaced it.
    */
   readonly #latest = new Map<string, Error>();
 
@@ -64,8 +63,8 @@ export class Imports implements NodeImports {
 class NamedImport {
   readonly ended: Promise<void>;
   /**
-   * The running import, or undefined once it has ended. Only the outcome is kept after that, because an
-   * `ImportRun` would hold its last input line in memory.
+   * The running import, or undefined once it has ended. An ended `ImportRun` is dropped because it would keep
+   * its last input line in memory.
    */
   run: ImportRun | undefined;
   #account: ImportAccount | undefined;

@@ -3,8 +3,9 @@ import type { Engine } from '../../storage/engine.ts';
 import { countKeys, listedOf } from './key-listing.ts';
 
 /**
- * Keeps key counts rare, because a count scans all keys and blocks key listings. If a count took 1 s, the
- * next one waits at least 200 s.
+ * The interval between two counts of the keys, as a multiple of how long the last count took. For example, a
+ * count that takes 1 s is repeated after 200 s at the earliest. Counting must be rare, because it scans all
+ * keys and blocks key listings.
  */
 const PAUSE_FACTOR = 200;
 

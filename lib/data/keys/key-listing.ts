@@ -10,7 +10,9 @@ import type { Store } from '../../storage/table/store.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { KeyCount, KeyList, KeyListRequest } from '../read-api.ts';
 
-/** The source of a key listing. Its store must have applied all writes that the listing has to show. */
+/**
+ * What a key listing reads from. `store` must already have applied every write that the listing should show.
+ */
 export interface Listed {
   readonly store: Store;
   readonly history: EpochHistory;

@@ -1,10 +1,12 @@
 /**
- * Deletes all keys in a range while other traffic continues. SQLite's thread reads the next page of keys
- * while the previous page is deleted in small batches. The cursor only moves forward, so the deletion ends
- * even if clients keep writing keys in the range.
+ * Deletes all keys in a range while other traffic continues.
  *
- * The deletion pauses regularly while SQLite applies the deletes from the log. Writing the log and applying
- * it at the same time would occupy two cores and delay reads.
+ * The keys are listed page by page, and deleted in small batches. SQLite's thread lists the next page while
+ * the current page is being deleted. The listing only moves forward, so the deletion ends even if clients
+ * keep writing keys in the range.
+ *
+ * The deletion pauses regularly to let SQLite apply the logged deletes. Without the pauses, logging and
+ * applying would run at the same time. That would occupy two CPU cores and delay reads.
  */
 import { type KeyRange, boundsOf } from '../../protocol/key-range.ts';
 import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
@@ -16,13 +18,15 @@ import type { KeyRemoval } from '../write-api.ts';
 
 export interface RemovalParts {
   /**
-   * The store that lists the keys to delete. It must have caught up with the log, or it would miss recently
-   * written keys.
+   * Where the keys to delete are listed from. SQLite (`store`) must have caught up with the log, or recently
+   * written keys would be missed.
    */
   readonly listed: Pick<Listed, 'store' | 'nowMs'>;
   readonly table: VisibleTable;
   readonly clock: Clock;
-  /** Deletes those of `keys` for which `shouldDelete` returns true at commit time. */
+  /**
+   * Deletes the given keys. At commit time it calls `shouldDelete` for each key, and skips the key on false.
+   */
   readonly deleteFound: (
     keys: readonly string[],
     shouldDelete: (key: string) => boolean,
@@ -44,8 +48,8 @@ const PAGE_KEYS = 8 * BATCH_KEYS;
 /** This many batches of deletes are submitted at once, so that one sync of the log can cover several. */
 const BATCHES_IN_FLIGHT = 2;
 /**
- * The deletion pauses after this many pages of keys, so that SQLite can catch up. SQLite then has enough
- * deletes to fill one large transaction.
+ * The deletion pauses after this many pages of keys, so that SQLite can catch up. This many pages provide
+ * enough deletes to fill one large SQLite transaction.
  */
 const PAGES_PER_TURN = 32;
 /**
@@ -94,8 +98,7 @@ async function* batchesOf(parts: RemovalParts, range: KeyRange): AsyncGenerator<
     const { entries, lsn, isLast } = page;
     const readNext = (): Promise<KeyPage> => pageAfter(entries.at(-1)!.key, throughLsn);
     const next = isLast || pageCount % PAGES_PER_TURN === 0 ? undefined : readNext();
-    // Prevent an unhandled rejection: if a delete fails before the next page is needed, this promise is never
-    // awaited.
+    // Prevent an unhandled rejection. If deleting the current page fails, `next` is never awaited.
     next?.catch(() => {});
     for (let at = 0; at < entries.length; at += BATCH_KEYS) {
       yield { keys: entries.slice(at, at + BATCH_KEYS).map(({ key }) => key), foundAtLsn: lsn };
@@ -111,8 +114,8 @@ async function untilStoreApplied({ table, clock }: RemovalParts): Promise<void> 
 }
 
 function sumOf(before: KeyRemoval, { deleted, position }: KeyRemoval): KeyRemoval {
-  // Keep the highest position, which need not be that of the last batch. Batches can commit out of order,
-  // because a batch that finds the write queue full is retried later.
+  // Keep the highest position. A later batch can have a lower position, because an earlier batch may have
+  // found the write queue full and been retried.
   const isLater = position !== null && position.lsn > (before.position?.lsn ?? 0);
   return { deleted: before.deleted + deleted, position: isLater ? position : before.position };
 }

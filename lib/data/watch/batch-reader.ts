@@ -42,10 +42,10 @@ export class BatchReader {
   }
 
   /**
-   * Passes one or more batches to `visit`, starting with the batch that contains `afterLsn + 1`. That LSN
-   * must already be visible to reads.
-   * @returns undefined if the batches were in memory. Otherwise a promise, which may reject with ShiplogError
-   * `position-compacted` or `log-damaged`.
+   * Passes one or more batches to `visit`. The first batch contains the LSN `afterLsn + 1`, which must
+   * already be visible to reads.
+   * @returns a promise if the batches must be read from disk, otherwise undefined.
+   * @throws ShiplogError `position-compacted` or `log-damaged`, by rejecting the promise.
    */
   read(afterLsn: number, visit: BatchVisitor): Promise<void> | undefined {
     const recent = this.#recent;

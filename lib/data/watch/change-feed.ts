@@ -50,7 +50,8 @@ export class ChangeFeed {
   }
 
   /**
-   * The feed has scanned the log through this LSN. A watcher that is added now is told only of later changes.
+   * The LSN through which the feed has scanned the log. A newly added watcher is notified only of changes
+   * after this LSN.
    */
   get lsn(): number {
     return this.#lsn;

@@ -28,8 +28,8 @@ export class KeySelection {
 }
 
 /**
- * Lets the index treat an exact key as a prefix of infinite length. The index looks up `key.slice(0, length)`
- * for each prefix length, and `key.slice(0, Infinity)` is the whole key.
+ * The prefix length under which exact keys are indexed. The index looks up `key.slice(0, length)` for each
+ * prefix length. With Infinity, that is the whole key, so exact keys need no special case.
  */
 const WHOLE = Number.POSITIVE_INFINITY;
 

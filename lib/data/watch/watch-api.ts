@@ -18,7 +18,10 @@ export interface WatchRequest {
   readonly prefixes: readonly string[];
   readonly keys: readonly string[];
   /**
-   * The watch starts after a position, or with the next change (`now`), or with all current rows (`initial`).
+   * Where the watch starts:
+   * - a position: with the first change after that position.
+   * - `now`: with the next change.
+   * - `initial`: with all current rows, followed by the changes.
    */
   readonly start: Position | 'now' | 'initial';
   readonly hasValues: boolean;

@@ -1,11 +1,11 @@
 /**
- * Tracks how far one watching client has read the log. A watcher queues no events, only a range of unread
- * LSNs. A stalled client therefore costs no more than one that keeps up.
+ * Tracks how far one watching client has read the log. A watcher queues no events. It only remembers a range
+ * of unread LSNs, so a stalled client costs no more than one that keeps up.
  *
  * A watch can start with the current rows (`initial`). It then takes three steps:
- * 1. List the rows written up to a start LSN, page by page. A row that changes meanwhile may be left out.
- * 2. Read the log from the start LSN to the LSN at which the last page was read. This supplies those rows.
- * 3. Send the first position that the client can resume from. Before this, its view may be incomplete.
+ * 1. List the rows as of a start LSN, page by page. A row that changes during the listing may be missed.
+ * 2. Read the log that was written during the listing. This supplies the missed rows.
+ * 3. Send the client its first position to resume from. Only now is the client's view sure to be complete.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { KeyRange, PageRange } from '../../protocol/key-range.ts';
@@ -44,8 +44,8 @@ export interface WatcherOptions {
   readonly hasValues: boolean;
   readonly afterLsn: number;
   /**
-   * Set this to make the watcher list the current rows before it reads the log. SQLite must then already have
-   * applied the log through `afterLsn`, the LSN at which the watch starts.
+   * If set, the watcher lists the current rows with this function before it reads the log. This requires that
+   * SQLite has already applied the log through `afterLsn`, where the watch starts.
    */
   readonly readPage: ReadPage | undefined;
 }
@@ -62,16 +62,16 @@ export class Watcher implements FeedMember {
   readonly #options: WatcherOptions;
   readonly #notifier: Notifier;
   /**
-   * This field and the next mark the unread part of the log: the LSNs in (`#afterLsn`, `#dueLsn`]. Every
-   * change that the feed has reported, but that the client has not yet received, lies in that range.
+   * The watcher still has to read the log after `#afterLsn`, up to and including `#dueLsn`. That range covers
+   * every change that the feed has reported but the client has not received.
    */
   #afterLsn: number;
   #dueLsn: number;
   /** The key ranges that still have to be listed. Only a watch that starts with the current rows has any. */
   readonly #ranges: (KeyRange & { after?: string })[];
   /**
-   * The LSN that the watcher must reach before it gives the client any position to resume from. Undefined
-   * once the client has been given one.
+   * The client gets no position to resume from until the watcher has read the log through this LSN. Before
+   * that, the client's view of the rows may be incomplete. Undefined once the first position is sent.
    */
   #firstLsn: number | undefined;
   #failure: Error | undefined;
@@ -88,10 +88,11 @@ export class Watcher implements FeedMember {
   }
 
   /**
-   * Returns one or more events. If no watched key changes within `timeoutMs`, it returns one event that has
-   * only a position. Calls must not overlap.
+   * Returns one or more events. Calls must not overlap.
+   *
+   * If no watched key changes within `timeoutMs`, it returns a single event with a position and no key.
    * @throws ShiplogError `position-compacted`, `log-damaged` or `store-failed`.
-   * @throws the error that was passed to `fail`, once that method has ended the watch.
+   * @throws the error given to `fail`, if `fail` has been called.
    */
   async next(timeoutMs: number): Promise<readonly WatchEvent[]> {
     const { feed, clock } = this.#options;
@@ -100,8 +101,8 @@ export class Watcher implements FeedMember {
       const events: WatchEvent[] = [];
       if (this.#ranges.length > 0) {
         await feed.batches.inTurn(() => this.#list(events));
-        // SQLite may be ahead of the change feed, so the rows just listed may include writes that watchers
-        // must not see yet. Hold the rows back until the feed has caught up with them.
+        // The listed rows may include writes that watchers must not see yet, because SQLite can be ahead of
+        // the change feed. Wait for the feed to catch up before returning the rows.
         while (feed.lsn < this.#firstLsn! && this.#failure === undefined) {
           await this.#notifier.next(PAGE_POLL_MS);
         }
@@ -153,8 +154,8 @@ export class Watcher implements FeedMember {
   /**
    * Reads the log through `throughLsn`, and adds the changes of watched keys to `events`.
    *
-   * If `throughLsn` is in the middle of a batch, the watcher never reads the rest of that batch. So no
-   * watched key may change in that rest.
+   * The caller must ensure that no watched key changes between `throughLsn` and the end of its batch. The
+   * watcher skips that part of the batch for good.
    */
   #read(events: WatchEvent[], throughLsn: number): Promise<void> | undefined {
     const piece = { events, bytes: 0 };
@@ -168,8 +169,8 @@ export class Watcher implements FeedMember {
    * Adds an event to `piece.events` for each change of a watched key in the batch. Returns false if it
    * stopped early because `piece` is full.
    *
-   * The batch's last event must carry the batch's position, which is set after the loop. So the size is
-   * checked before adding an event, never after: the loop can't return early once it has added the last one.
+   * The size of `piece` must be checked before adding an event, never after. Otherwise the method could
+   * return right after adding the batch's last event, without giving that event the batch's position.
    */
   #take(
     { payload, firstLsn, lastLsn }: Batch,

@@ -26,7 +26,7 @@ export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine
    * Returns whether this node is "in step": writes at `ack=step` wait for it, so its reads are up to date.
    */
   readonly isInStep: () => boolean;
-  /** Returns the highest LSN that is visible on all nodes that are in step (see `isInStep`). */
+  /** Returns the highest LSN that is visible on every node that writes at `ack=step` wait for. */
   readonly minAppliedLsn: () => number;
 }
 
@@ -77,8 +77,9 @@ export class Watches implements NodeWatches {
       await this.#reads.waitFor(position, LIMITS.positionWaitMs, signal);
     } catch (error) {
       if (!isShiplogError(error, 'position-lost')) throw error;
-      // Add `fork` to the error: the last position that the client and this node agree on. It is the end of
-      // the client's epoch in this node's log, or null if no such position is known.
+      // Add `fork` to the error: the last position that the client's view shares with this node's log. That
+      // is where the epoch of `position` ends in this node's log. `fork` is null if no shared position is
+      // known.
       const epoch = engine.history.epochs.find(
         ({ number, id }) => number === position.epochNumber && id.startsWith(position.epochTag),
       );
@@ -108,8 +109,9 @@ export class Watches implements NodeWatches {
   /**
    * Returns the highest LSN that watchers may see. Normally that is the LSN that is visible on this node.
    *
-   * If this node is in step (see step-lease.ts), watchers see a write only once all nodes in step have
-   * applied it. That way, losing the primary can't undo an event that a client has received.
+   * The rule is stricter on a node that is "in step", meaning that writes at `ack=step` wait for it. There,
+   * watchers see a write only once all such nodes have applied it. So losing the primary can't undo an event
+   * that a client has received.
    */
   #shownLsn(engine: Engine): number {
     const host = this.#host;

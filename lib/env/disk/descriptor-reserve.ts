@@ -5,8 +5,10 @@
 import { closeSync, openSync } from 'node:fs';
 
 /**
- * The number of file descriptors held in reserve. It is enough to open a new log segment and its directory, a
- * JSON file that is being replaced and its directory, and a few files for reading.
+ * The number of file descriptors held in reserve. It is enough for all of these at once:
+ * - a new log segment and its directory
+ * - a JSON file that is being replaced, and its directory
+ * - a few files that are being read
  */
 const RESERVED = 8;
 

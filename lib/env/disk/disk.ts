@@ -66,8 +66,8 @@ export interface DiskFile {
   readAt(offset: number, into: Uint8Array): Promise<number>;
   size(): Promise<number>;
   /**
-   * Hints that this range, which lies past the end of the file, will get many writes of about `writeBytes`
-   * each. The file may be extended with unsynced zeros to prepare the page cache. Never rejects.
+   * A performance hint: the given range will get many writes of about `writeBytes` each. The range lies past
+   * the end of the file. As a side effect, the file may grow by zeros that are not synced. Never rejects.
    */
   prepareSmallWrites?(offset: number, length: number, writeBytes: number): Promise<void>;
   truncate(sizeBytes: number): Promise<void>;
@@ -78,19 +78,21 @@ export interface DiskFile {
 
 export interface DiskLock {
   /**
-   * A fingerprint that tells the locked file from a copy of it. It stays the same across renames and reboots.
+   * A fingerprint of the locked file. A copy of the file has a different one. Renames and reboots don't
+   * change it.
    */
   readonly fileMark: string;
   /**
-   * Returns false if the locked file, or a directory above it, was removed, renamed, unmounted or replaced.
+   * Returns true if the locked file is still at its path. It is not if the file or a parent directory was
+   * removed, renamed, unmounted or replaced.
    */
   isInPlace(): Promise<boolean>;
   release(): Promise<void>;
 }
 
 /**
- * The errno values of EIO, EBADMSG and EUCLEAN. File systems report checksum failures with the last two, for
- * which Node.js has no names.
+ * The errno values of EIO, EBADMSG and EUCLEAN. File systems use EBADMSG and EUCLEAN for checksum failures.
+ * The list uses numbers because Node.js has no names for these two.
  */
 const UNREADABLE: readonly unknown[] = [-5, -74, -117];
 

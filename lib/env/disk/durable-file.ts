@@ -17,9 +17,10 @@ export class DurableJsonFile {
   readonly #directory: string;
   readonly #name: string;
   /**
-   * Called when a write fails with a disk error, so that the disk can no longer be trusted. Running out of
-   * space or file descriptors does not count. This is called even if the caller of `write` ignores the
-   * rejection, and before that rejection.
+   * Called when a failed write shows that the disk can no longer be trusted. Running out of space or file
+   * descriptors does not count.
+   *
+   * The call happens before `write` rejects, and whether or not the caller handles the rejection.
    */
   onDiskFailed: (error: unknown) => void = () => {};
   #writing: Promise<void> = Promise.resolve();
@@ -43,8 +44,8 @@ export class DurableJsonFile {
     onDurable: (content: Content) => void,
   ): Promise<void> {
     const writing = this.#writing.then(async () => {
-      // Call `content` even if the file is closed. That call is how the caller learns that its write has left
-      // the queue.
+      // Call `content` even if the file is closed. The caller relies on this call to learn that its write is
+      // no longer queued.
       const value = content();
       if (value === undefined) return;
       if (this.#isClosed) {

@@ -2,8 +2,8 @@ import { statSync, type StatsFs, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 
 /**
- * Returns the free bytes that an unprivileged process can use. `frsize` is the block size. Older Node.js
- * versions don't report it, so the preferred I/O size, `bsize`, is the fallback.
+ * Returns the free bytes that an unprivileged process can use: the available blocks times the block size,
+ * `frsize`. Older Node.js versions lack `frsize`, so `bsize` (the preferred I/O size) is the fallback.
  */
 export function freeBytesOf({
   bavail,
@@ -22,9 +22,9 @@ export function freeBytesBeside(path: string): number {
 }
 
 /**
- * Returns how many bytes a file must grow to reach `sizeBytes`, or 0 if its size is unknown.
+ * Returns how many bytes a file must grow to reach `sizeBytes`. Returns 0 if the current size can't be read.
  *
- * The file must not be opened here: closing it again would drop any POSIX lock that this process holds on it.
+ * This must not open the file. Closing it afterwards would drop any POSIX lock that this process holds on it.
  */
 export function bytesLacking(path: string, sizeBytes: number): number {
   try {

@@ -12,10 +12,10 @@ import { dirname } from 'node:path';
 const BTRFS = 0x9123683e;
 
 /**
- * On btrfs, replaces the file with an empty one and turns off copy-on-write for it. The second step needs
- * `chattr` to be installed.
+ * On btrfs, replaces the file with an empty one that has copy-on-write turned off. If `chattr` is not
+ * installed, copy-on-write stays on.
  *
- * On other file systems this does nothing, not even create the file.
+ * On other file systems this does nothing, and does not create the file.
  */
 export function makeInPlaceFile(path: string): void {
   if (process.platform !== 'linux' || statfsSync(dirname(path)).type !== BTRFS) return;

@@ -1,9 +1,11 @@
 /**
- * A file lock that is released when its process ends, even by a crash. Node.js has no flock, so this class
- * holds an exclusive transaction on an empty SQLite file, for which SQLite takes a POSIX lock.
+ * A file lock that is released when its process ends, even by a crash.
  *
- * The system drops a POSIX lock when the process closes *any* descriptor of the file. Nothing else in this
- * process may therefore open the file, not even for reading.
+ * Node.js has no flock, so this class uses SQLite. It keeps an exclusive transaction open on an empty
+ * database, which makes SQLite hold a POSIX lock on the file.
+ *
+ * Nothing else in this process may open the file, not even for reading. The system drops a POSIX lock when
+ * the process closes *any* descriptor of the file.
  */
 import Database from 'better-sqlite3';
 import { open, stat } from 'node:fs/promises';
@@ -17,7 +19,9 @@ const PIN_INTERVAL_MS = 24 * 3_600_000;
 export class RealDiskLock implements DiskLock {
   readonly #database: Database.Database;
   readonly #pin: NodeJS.Timeout;
-  /** The device and inode of the locked file. No other file can reuse them while this one is open. */
+  /**
+   * The device and inode numbers of the locked file. While the file is open, no other file can have this id.
+   */
   readonly #fileId: string;
   readonly fileMark: string;
 
@@ -68,8 +72,8 @@ export class RealDiskLock implements DiskLock {
 /** Creates the lock file with mode 0600. SQLite would create it readable for other users. */
 async function makeFile(path: string): Promise<void> {
   try {
-    // Use `wx`, which fails on an existing file without opening it. If this process holds a POSIX lock on the
-    // file, opening and closing the file would drop that lock.
+    // An existing lock file must not be opened: closing it would drop any POSIX lock that this process holds
+    // on it. The `wx` flag ensures this, by failing if the file exists.
     await (await open(path, 'wx', 0o600)).close();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') {
@@ -84,11 +88,11 @@ interface FileNames {
   readonly fileMark: string;
 }
 
-/** Identifies the lock file by `stat`, because opening and closing it would drop the lock. */
+/** Returns the identifiers of the lock file. It must not open the file, as closing it would drop the lock. */
 async function namesOf(path: string): Promise<FileNames> {
   const { dev, ino, birthtimeNs } = await stat(path, { bigint: true });
-  // `fileMark` tells a file from a copy of it. The birth time does that, because it can't be copied. If the
-  // file system records no birth times, the inode is used instead.
+  // A copy of the file must get a different `fileMark`. So use the birth time, which copying can't preserve.
+  // If the file system records no birth times, use the inode number.
   return { fileId: `${dev}-${ino}`, fileMark: birthtimeNs > 0n ? `born-${birthtimeNs}` : `inode-${ino}` };
 }
 

@@ -18,8 +18,8 @@ const { O_CREAT, O_DIRECTORY, O_DSYNC, O_RDONLY, O_RDWR } = fs.constants;
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
 /**
- * The smallest write of zeros that `prepareSmallWrites` issues. Smaller writes would need too many system
- * calls.
+ * `prepareSmallWrites` fills a range with zeros, in pieces of at least this size. Smaller pieces would need
+ * too many system calls.
  */
 const CACHE_PIECE_BYTES_MIN = 16 * 1024;
 const PIECE_BYTES = 64 * KIB;
@@ -181,11 +181,11 @@ class RealDiskFile implements DiskFile {
   }
 
   /**
-   * Fills the range with zeros in small writes, which makes later small syncs cheaper.
+   * Makes later small syncs cheaper, by filling the range with zeros in small writes.
    *
-   * Linux caches a file in pieces called folios. Each folio is as large as the write that first filled it,
-   * and changing one byte marks the whole folio dirty. After a write of a megabyte, syncing a few kilobytes
-   * would therefore make the kernel scan the whole megabyte and count it as written.
+   * Linux caches a file in pieces called folios. Each folio is as large as the write that first filled it.
+   * Changing one byte marks the whole folio dirty, so a sync must scan all of it. Small writes keep the
+   * folios small.
    *
    * The zeros need not be durable, so they go through a second descriptor without O_DSYNC.
    */

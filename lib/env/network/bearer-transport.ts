@@ -9,7 +9,7 @@ import { type Transport, type TransportRequest, type TransportResponse, readBody
 export class BearerTransport implements Transport {
   readonly #transport: Transport;
   readonly #tokens: () => readonly string[];
-  /** The number of 401 responses from each peer. Each one moves that peer on to the next access token. */
+  /** Counts the 401 responses from each peer. The count selects the access token to send to that peer. */
   readonly #refusals = new Map<string, number>();
 
   /**

@@ -2,8 +2,8 @@
  * Reads the body of a long response directly from the socket, into reused buffers. node:http would allocate
  * two buffers for every 64 KiB. On a large heap, the resulting garbage collection doubles the transfer time.
  *
- *   socket ─▶ one buffer for all reads ─┬─▶ node:http, up to the response head and what arrived with it
- *                                       └─▶ two alternating buffers: the reader borrows one, the other fills
+ * node:http still parses the response head. The body then goes into two buffers that take turns: the caller
+ * borrows one while the socket fills the other.
  */
 import type { IncomingMessage } from 'node:http';
 import { type NetConnectOpts, type Socket, connect } from 'node:net';
@@ -19,13 +19,15 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   #filling: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   #lent: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   #filledBytes = 0;
-  /** The bytes of the body that have not arrived yet. Undefined while node:http still reads the socket. */
+  /** The number of body bytes that have not arrived yet. Undefined until `take` has taken over the body. */
   #missingBytes: number | undefined;
   #isPaused = false;
   #lost: Error | undefined;
   readonly #progress = new Broadcast();
 
-  /** Opens the socket for a request. node:http reads from it until `take` takes over the response body. */
+  /**
+   * Opens the socket for a request. Incoming bytes go to node:http until `take` is called for the response.
+   */
   connect(options: NetConnectOpts): Socket {
     const socket: Socket = connect({
       ...options,
@@ -44,15 +46,16 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   }
 
   /**
-   * Takes over the body from node:http. Call it when the head has arrived, before the body is read.
-   * @returns false if the response has no Content-Length; node:http then keeps the body.
+   * Takes over reading the body from node:http. Call it when the head has arrived, before the body is read.
+   * @returns false if the response has no Content-Length. The caller must then read the body through
+   * node:http.
    */
   take(message: IncomingMessage): boolean {
     const length = message.headers['content-length'];
     if (length === undefined) return false;
     this.#missingBytes = Number(length);
-    // Some body bytes may have arrived together with the head. node:http emits them here before the socket is
-    // read again, so the bytes stay in order.
+    // Collect any body bytes that node:http received together with the head. It emits them before the socket
+    // is read again, so all bytes stay in order.
     message.on('data', (bytes: Buffer) => void this.#take(bytes));
     message.once('error', (error) => this.#end(error));
     message.once('close', () =>

@@ -28,10 +28,11 @@ import {
 /** The most idle keep-alive connections that are kept open to each peer. */
 const IDLE_CONNECTIONS_MAX = 16;
 /**
- * The client closes a connection that has been idle for this long. This is shorter than the servers' 75 s, so
- * the client never sends a write on a connection that the server is just closing.
+ * The client closes a connection that has been idle for this long. Servers do so only after 75 s. So the
+ * client never sends a write on a connection that the server is just closing.
  *
- * The Node.js agent also needs some timeout to be set, or it ignores the server's Keep-Alive header.
+ * Setting a timeout has a second purpose: without one, the Node.js agent ignores the server's Keep-Alive
+ * header.
  */
 const IDLE_MS_MAX = 60_000;
 
@@ -46,8 +47,8 @@ export interface RealTransportOptions {
   /** The timeout for DNS lookup and the TCP and TLS handshakes together. Default: 3 s. */
   readonly connectTimeoutMs?: number;
   /**
-   * Returns the TLS credentials. It is called for each https:// request, and may throw. If it returns a
-   * different object than before, new connections use that one. By default only the system's CAs are trusted.
+   * Returns the TLS credentials. It is called for each https:// request, and may throw. To change the
+   * credentials for new connections, return a new object. By default only the system's CAs are trusted.
    */
   readonly tls?: () => TlsCredentials;
 }
@@ -62,8 +63,8 @@ export class RealTransport implements Transport {
   readonly #tls: () => TlsCredentials;
   readonly #agent = new http.Agent(AGENT_OPTIONS);
   /**
-   * The agent for requests that turn off reading ahead (`leavesUnread`). Its sockets pause after each read,
-   * so further bytes stay in the kernel until the caller asks for them.
+   * The agent for requests that set `leavesUnread`. Its sockets pause after each read. Further response bytes
+   * stay in the kernel until the caller asks for them.
    */
   readonly #unbufferedAgent = new http.Agent({ ...AGENT_OPTIONS, readableHighWaterMark: 1 } as AgentOptions);
   /** The HTTPS agent, and the credentials that it was created with. */
@@ -147,7 +148,7 @@ const AGENT_OPTIONS = {
   // could use up any limit and block all other requests.
   maxSockets: Infinity,
   maxFreeSockets: IDLE_CONNECTIONS_MAX,
-  // This timeout closes only idle connections. On a connection that is in use, it merely emits an event.
+  // Node.js closes only idle connections at this timeout. A running request is never cut off by it.
   timeout: IDLE_MS_MAX,
 } as const;
 
@@ -188,8 +189,8 @@ class Exchange {
       }
     });
     outgoing.on('response', (message) => this.#incoming.resolve(this.#accept(message)));
-    // An error before the response head rejects the response promise. After the head, that promise is already
-    // resolved, and reading the body reports the error instead.
+    // This reports errors that occur before the response head arrives. For a later error, `reject` has no
+    // effect, and the caller gets the error when it reads the body.
     outgoing.on('error', (error) => this.#incoming.reject(this.describe(error)));
     outgoing.once('close', () => {
       this.#connectTimer?.cancel();
@@ -221,8 +222,9 @@ class Exchange {
         return;
       }
       this.#outgoing.once('close', resolve);
-      // An unhandled socket error would crash the process, so add a listener before destroying the socket.
-      // Node.js has a listener too, but removes it if the response ends in this turn of the event loop.
+      // Add an error listener before destroying the socket, because an unhandled error would crash the
+      // process. The listener that Node.js adds is not enough: it is removed if the response ends in this
+      // event-loop turn.
       this.#outgoing.socket?.on('error', () => {});
       if (this.#isConnected && !(this.#isAnswered && this.#isRequestComplete)) this.#resetConnection();
       this.#outgoing.destroy(this.describe(reason));
@@ -232,24 +234,24 @@ class Exchange {
   /**
    * Makes the connection close with a TCP reset, so that the kernel drops unsent bytes.
    *
-   * After a normal close, the kernel keeps trying to send them. A write could then arrive and be executed
-   * minutes later, when a network outage ends. By then the client may have read the key and concluded that
-   * the write never happened.
+   * After a normal close, the kernel would keep trying to send the request. An aborted write could then
+   * arrive minutes later, when a network outage ends, and be executed. By then the client may have read the
+   * key and concluded that the write never happened.
    */
   #resetConnection(): void {
     const socket: (Socket & { resetAndClosing?: boolean }) | null = this.#outgoing.socket;
     // Skip the reset if the socket's sending side is already closed, because the reset would fail.
     if (socket === null || socket.writableEnded) return;
     if (socket instanceof TLSSocket) resetAtClose(socket);
-    // Don't call `socket.resetAndDestroy()`, because it first waits until all pending bytes are sent. Set its
-    // internal flag directly instead.
+    // This internal Node.js flag makes `destroy` send a reset. The public `socket.resetAndDestroy()` won't
+    // do, because it first waits until all pending bytes are sent.
     else socket.resetAndClosing = true;
   }
 
   describe(error: unknown): TransportError {
     const cause = this.#abortReason ?? error;
     const isWithoutAnswer = this.#isWithoutAnswer(cause);
-    // A request that never connected can't have arrived, because Node.js sends nothing before it connects.
+    // The request may have arrived only if the socket connected. Node.js sends nothing before that.
     return new TransportError(`${this.#label}: ${isWithoutAnswer ? WITHOUT_ANSWER : reasonOf(cause)}`, {
       cause,
       mayHaveArrived: this.#isConnected,
@@ -258,8 +260,8 @@ class Exchange {
   }
 
   /**
-   * Returns true if a plain HTTP request was cut off before any reply (`socket hang up`). That suggests that
-   * the server expects TLS.
+   * Returns true if the server dropped a plain HTTP connection without sending a byte. A server that expects
+   * TLS behaves this way.
    */
   #isWithoutAnswer(cause: unknown): boolean {
     const { code } = (cause ?? {}) as NodeJS.ErrnoException;
@@ -366,7 +368,7 @@ function resetAtClose(socket: TLSSocket): void {
   };
 }
 
-/** Pulls from the connection only what is asked for, so a slow reader slows the peer down. */
+/** A response body that reads from the connection only on demand. A slow reader thus slows the peer down. */
 class ResponseBody implements AsyncIterable<Uint8Array> {
   readonly #message: IncomingMessage;
   readonly #chunks: AsyncIterator<Uint8Array>;
@@ -394,8 +396,8 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
         }
       },
       return: async () => {
-        // Drop the connection only if the body was not read to its end. Otherwise the next request can reuse
-        // it.
+        // If the body was left unfinished, drop the connection. After a complete body, keep the connection
+        // for the next request.
         if (!this.#message.readableEnded) {
           await this.#exchange.abort(new Error('the reader left the body early'));
         }

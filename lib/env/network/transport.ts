@@ -30,8 +30,9 @@ export interface TransportResponse {
   /**
    * The response body. Breaking out of a `for await` over it drops the connection.
    *
-   * A chunk's buffer may be reused once the next chunk is requested. This applies on the server side, and on
-   * the client side if the request set `borrowsBody`.
+   * In two cases, a chunk's buffer may be overwritten once the next chunk is requested:
+   * - on the server side, always;
+   * - on the client side, if the request set `borrowsBody`.
    */
   readonly body: AsyncIterable<Uint8Array>;
   /**
@@ -51,11 +52,14 @@ export interface Transport {
   close(): Promise<void>;
 }
 
-/** The server side of requests between nodes. http/ adapts Koa to it; the simulation calls it directly. */
+/**
+ * Serves a request from another node. A real node calls it from a Koa route, and the simulation calls it
+ * directly.
+ */
 export type TransportHandler = (request: TransportRequest) => Promise<TransportResponse>;
 
 export class TransportError extends Error {
-  /** False only if it is certain that no byte of the request left this node. */
+  /** True if the peer may have received the request. If false, no byte of the request has left this node. */
   readonly mayHaveArrived: boolean;
   /** True if the request used TLS, or if the peer behaved like a TLS server that received plain HTTP. */
   readonly involvesTls: boolean;

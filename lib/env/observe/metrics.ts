@@ -60,8 +60,8 @@ export interface RequestCounts {
   readonly fastRequests: number;
   readonly koaRequests: number;
   /**
-   * Counts the connections that Shiplog's own HTTP parser has handed over to Koa. The key is the reason for
-   * the handover. There are only a few reasons, so they are safe to use as metric labels.
+   * Counts the connections that Shiplog's own HTTP parser has handed over to Koa, grouped by reason. There
+   * are only a few reasons, so they are safe to use as metric labels.
    */
   readonly handOvers: ReadonlyMap<string, number>;
   /** The connections closed at once because of a connection limit or a lack of file descriptors. */
@@ -100,7 +100,7 @@ export interface NodeGauges {
    * does not apply to the node.
    */
   readonly isInStep: boolean | null;
-  /** How far a replica is behind the position in the primary's last heartbeat. */
+  /** On a replica: how many operations it lags behind the primary, as of the primary's last heartbeat. */
   readonly upstreamLagOperations: number | null;
   readonly upstreamLagSeconds: number | null;
   /** The gauges of each follower. They are labelled by node name, so the number of series is bounded. */

@@ -267,8 +267,8 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
 }
 
 /**
- * Registers the HTTP request counters, and returns a function that sets them on a scrape. The HTTP server
- * itself counts in plain numbers, so that requests never pay for a call to prom-client.
+ * Registers the HTTP request counters, and returns a function that updates them on a scrape. The HTTP server
+ * keeps its own counts between scrapes, because calling prom-client for each request would be slow.
  */
 function requestCounters(registry: Registry): (counts: RequestCounts) => void {
   const registers = [registry];
@@ -404,7 +404,10 @@ class ProcessGauges {
     this.#eventLoopDelay.disable();
   }
 
-  /** Node.js reports the time between two samples, so subtract the sampling interval to get the delay. */
+  /**
+   * Converts a reading of the event-loop monitor into a delay in seconds. The reading is the whole time
+   * between two samples, so the sampling interval must be subtracted.
+   */
   #delaySeconds(nanoseconds: number): number {
     return this.#eventLoopDelay.count === 0
       ? 0

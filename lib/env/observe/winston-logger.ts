@@ -127,7 +127,7 @@ function humanLine(withColor: boolean): winston.Logform.Format {
   });
 }
 
-/** Formats a field's value, and quotes it if its end would otherwise be unclear. */
+/** Formats a field's value. A string is quoted if it is empty or contains white space, `"`, `=` or `\`. */
 function readableValue(value: string | number | boolean | null): string {
   const text = String(value);
   return printable(typeof value === 'string' && !/^[^\s"=\\]+$/.test(text) ? JSON.stringify(text) : text);

@@ -1,7 +1,8 @@
 /**
- * The only source of time for a node, so that the simulation can control it. Timeouts use the monotonic
- * clock; wall-clock time is only stored and shown. The monotonic clock stops while the machine is suspended:
- * see `SuspendDetector`.
+ * The only source of time for a node, so that the simulation can control it.
+ *
+ * Timeouts use the monotonic clock, which stops while the machine is suspended (see `SuspendDetector`). The
+ * wall clock provides timestamps.
  */
 export interface Clock {
   /** Milliseconds, fractional, since some fixed moment; never goes back. */
