@@ -36,9 +36,8 @@ export class ReadGate {
 
   notReady(): ShiplogError {
     const { directory, role, replacement } = this.#options;
-    // If the snapshot download is failing, report that first, even if this node is also fenced (deposed as
-    // the primary). A fenced node needs the snapshot to recover, so the download is what the operator must
-    // fix.
+    // Report a failing snapshot download first, even if this node is also fenced (deposed as the primary).
+    // The node cannot recover without the snapshot, so that is what the operator must fix.
     const failure = replacement.snapshotFailure;
     if (failure !== undefined) return this.#noSnapshot(failure);
     const { fence } = directory.identity;
@@ -49,9 +48,8 @@ export class ReadGate {
   #noSnapshot(failure: SnapshotFailure): ShiplogError {
     const { directory, role, upstreamAddress } = this.#options;
     const { nodeId } = directory.identity;
-    // Nodes may wait for each other's snapshots in a cycle. In that case, leave the upstream's error text out
-    // of this message. Each node would include the other's text, and the message would grow with every
-    // attempt.
+    // Leave out the upstream's error text if nodes wait for each other's snapshots in a cycle. Otherwise each
+    // node would quote the previous node's message, and the text would grow with every attempt.
     const isCycle = failure.waitingNodeIds.includes(nodeId);
     const reason = isCycle
       ? 'that node waits for this one; set follow so that it leads to the primary'

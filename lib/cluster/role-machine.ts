@@ -61,20 +61,19 @@ export type RoleEvent =
   /** The promotion that this node voted for was abandoned. */
   | 'released'
   /**
-   * Like `released`, the promotion that this node voted for was abandoned. But this node is a former primary
-   * that had already ended its epoch, so it goes back to waiting for its chosen successor.
+   * The promotion that this node voted for was abandoned, and this node is a former primary that had already
+   * ended its epoch. It goes back to waiting for the successor that it chose.
    */
   | 'released-handed-over'
   /** This node's epoch-begin record is durable. */
   | 'epoch-opened'
   /**
-   * This node can no longer be the primary. Another node has opened a later epoch, or holds operations of
-   * this node's epoch that this node has lost.
+   * This node can no longer be the primary, for one of two reasons:
+   * - Another node has opened a later epoch.
+   * - This node has lost operations of its own epoch, and another node still has them.
    */
   | 'superseded'
-  /**
-   * `Failover` has found a primary that this node can follow: the primary's history continues this node's.
-   */
+  /** A primary has been found whose log continues this node's log, so this node can follow it. */
   | 'primary-found'
   /**
    * A snapshot must replace this node's data. Either its table is damaged, or it has to discard operations
@@ -113,7 +112,7 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
     'recovered-without-data': BOOTSTRAP,
     'recovered-handed-over': { to: 'handed-over', effects: [] },
     'recovered-promised': PROMISED,
-    // The node had already diverged before the restart.
+    // At startup, the node finds that it had already diverged before it was restarted.
     'history-diverged': DIVERGED,
     superseded: FENCED,
     'primary-found': FOLLOW,
@@ -130,8 +129,7 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
     'handover-failed': PRIMARY,
     'epoch-ended': { to: 'handed-over', effects: [] },
     superseded: FENCED,
-    // An operator can promote the node that is already the primary. That node goes through `handing-over`,
-    // and then opens the next epoch itself.
+    // This happens when an operator promotes the current primary: it hands over to itself.
     'epoch-opened': PRIMARY,
     'stop-requested': STOP,
     fault: FAIL,
@@ -238,7 +236,7 @@ export function servesReads(state: RoleState): boolean {
   }
 }
 
-/** Returns true if the node commits accepted writes to its own epoch in this state. */
+/** Returns true if, in this state, the node commits the writes that it has accepted as the primary. */
 export function commitsWrites(state: RoleState): boolean {
   return state === 'primary' || state === 'handing-over';
 }

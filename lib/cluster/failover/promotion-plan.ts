@@ -32,8 +32,8 @@ export interface PromotionFacts {
   /** The id of the primary of the latest epoch that this node knows. */
   readonly primaryNodeId: string | null;
   /**
-   * Says why this node is `fenced` (deposed as the primary) or `diverged`; null in any other state. If it is
-   * set, some other node has a conflicting log, even if that node is unreachable now.
+   * Why this node is `fenced` (deposed as the primary) or `diverged`. Null in any other state. A reason here
+   * proves that some other node has a conflicting log, even if that node cannot be reached now.
    */
   readonly fenceReason: string | null;
   /** A description of the damage in this node's table, if there is any. */
@@ -42,8 +42,8 @@ export interface PromotionFacts {
   readonly keepsStep: boolean;
   readonly options: PromoteOptions;
   /**
-   * True if `answers` were collected after the members were asked to vote. Voting stops a member's
-   * replication, so a replication stream that was live before no longer blocks the failover.
+   * True if `answers` are the members' replies to the request to vote. A member stops replicating when it
+   * votes, so the failover need no longer wait for its stream from the old primary to end.
    */
   readonly haveVoted: boolean;
 }
@@ -55,9 +55,8 @@ export interface JudgedPromotion {
   /** The running primary that would hand over in a switchover. */
   readonly primary: PeerState | undefined;
   /**
-   * The highest LSN known to exist in the epoch that the node being promoted is in. An LSN is known if a node
-   * has stored it, or has heard of it from the primary. The promotion loses operations if the promoted node's
-   * log ends before this LSN.
+   * The highest LSN that any node has stored, or heard of from the primary. Only the current epoch of the
+   * node being promoted counts. If that node's log ends before this LSN, the promotion loses operations.
    */
   readonly announcedLsn: number;
   /**
@@ -98,9 +97,9 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       refusal = refuse('promotion-under-way', `${own.name} is handing over to another node at this moment`);
       break;
     case 'primary':
-      // Promoting the current primary normally does nothing. The exception is when a replica has voted for a
-      // later epoch, and the node that was to open it is gone. That vote keeps the replica from replicating.
-      // To free the replica, the primary runs a failover to an even later epoch.
+      // Promoting the current primary normally does nothing. But a replica may be stuck: it voted to promote
+      // a node that is now gone, and cannot replicate while that vote stands. The primary then runs a
+      // failover to an epoch later than the vote's, which ends the vote.
       kind = hasLaterVote(facts) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
@@ -219,8 +218,8 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
 }
 
 /**
- * Looks for a vote that keeps a node (first argument) from following a primary (second argument). A node that
- * has voted for another node's failover may not follow the old primary while that vote stands.
+ * Returns a vote that forbids the node `own` to follow the given primary, if there is one. After voting for
+ * another node's failover, a node may not follow the old primary until the vote ends.
  */
 function voteAgainst(own: PeerState, { history }: PeerState): Vote | undefined {
   const { id, number } = history.current!;
@@ -261,9 +260,9 @@ function judgeFailover(
   }
   const uncounted = whyUncounted(facts);
   if (uncounted !== null) return unlessForced(uncounted);
-  // Refuse an unforced failover while a replica still streams from the primary.
-  // Such a stream does not make the number of lost operations unknown, so `whyUncounted` ignores it. The
-  // replica stops streaming when it votes, and then reports its final position.
+  // Unless forced, refuse a failover while some replica still streams from the primary.
+  // This check is separate from `whyUncounted`, because the loss can still be counted here. The replica stops
+  // streaming when it votes, and then reports its final position.
   const streaming = stillStreaming(facts);
   if (streaming !== undefined) {
     return unlessForced(
@@ -327,9 +326,9 @@ function whyUncounted(facts: PromotionFacts): string | null {
     );
   }
   if (fenceReason !== null) return `${own.name} is ${own.state}: ${fenceReason}`;
-  // A failover can normally skip the old primary, because every confirmed write is also on a replica. But if
-  // a node's disk was reset to an older state, the old primary may have the only copy of a write. So if such
-  // a reset is suspected, the old primary must answer too.
+  // A failover normally needs no answer from the old primary, because every confirmed write is also on a
+  // replica. That no longer holds if some node's disk was reset to an older state. So if a reset is
+  // suspected, the old primary must answer too.
   const isSure = rolledBackTargets([own, ...peers]).length === 0;
   const unreachableMembers = members.filter(
     (member) =>
@@ -337,16 +336,16 @@ function whyUncounted(facts: PromotionFacts): string | null {
       !answers.has(member.nodeId) &&
       !(isSure && member.nodeId === primaryNodeId),
   );
-  // A wiped node returns with a new id. Its old id stays in the member list, but can never answer. If the
-  // node being promoted is such a node and is the only replica, ignore its old id. The node must have copied
-  // its data from the primary, so it has regained everything that it held before the wipe.
+  // If the node being promoted was wiped, its old id is still in the member list, but can never answer.
+  // Ignore that id if there is no other replica. The node can then only have copied its data from the
+  // primary, so it has regained everything that it held before the wipe.
   const silent =
     answers.size === 0 && unreachableMembers.every((member) => isFormerSelf(facts, member))
       ? []
       : unreachableMembers;
-  // Replicas may be blocked because they voted for a node that was later removed from the cluster. The
-  // primary frees them by promoting itself. It needs no answer from the removed node, provided that no other
-  // node is unreachable.
+  // A primary that promotes itself may ignore one unreachable node, if that node has been removed from the
+  // cluster. This case arises when replicas are stuck on a vote for the removed node: the primary frees them
+  // by opening a later epoch.
   const isForgotten =
     isSure &&
     own.state === 'primary' &&
@@ -387,10 +386,10 @@ function isInPlaceOf(node: PeerState, former: Member): boolean {
 }
 
 /**
- * Returns true if `member` is the node being promoted, under the id that it had before it was wiped.
+ * Returns true if `member` is the old entry of the node being promoted, from before that node was wiped.
  *
- * Returns false once all members know the node's current id (`isSettled`). Both ids have then been active at
- * the same time, so they are two nodes that share a name.
+ * This is assumed only until all members know the node's new id (`isSettled`). By then both ids have been
+ * active at the same time, so they must be two nodes that share a name.
  */
 function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): boolean {
   return (
@@ -401,10 +400,10 @@ function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): b
 }
 
 /**
- * Returns true if the node being promoted got its member list from the latest primary. The test is that the
- * list names both that primary and the node itself.
+ * Returns true if the node being promoted has a member list from the latest primary. Such a list names both
+ * that primary and the node itself.
  *
- * A node that has only fetched a snapshot fails the test: its list is empty, or names only its own followers.
+ * Returns false for a node that has only fetched a snapshot. Its list is empty, or names only its followers.
  */
 function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
   const isMember = (nodeId: string): boolean => own.members.some((member) => member.nodeId === nodeId);
@@ -488,9 +487,9 @@ function forcedWarnings(facts: PromotionFacts, overridden: PromotionRefusal): st
   const asked = replicas.filter((member) => member.nodeId === own.nodeId || answers.has(member.nodeId));
   const warnings = [`overridden: ${overridden.message}`];
   if (asked.length < replicas.length) {
-    // Work out which ack levels are safe. If a write was confirmed by more replicas than are now unreachable,
-    // at least one replica that answered has it. The write survives if the node being promoted has everything
-    // that the answering replicas have.
+    // Tell the operator which writes are safe. Suppose that 2 replicas did not answer. A write that 3 or more
+    // replicas confirmed is then on at least one that did answer. That write survives, provided that no
+    // replica that answered has more than the node being promoted.
     const hasMost = [...answers.values()].every(
       (peer) => !['ahead', 'superseded', 'conflict'].includes(judgePeer(own, peer).kind),
     );

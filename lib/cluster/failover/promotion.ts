@@ -100,8 +100,8 @@ export class Promotion {
       await this.#failover.exclusivelySoon(PROMOTING, () => this.#execute(judged));
     } catch (error) {
       this.#refuse(this.#refusalFrom(error));
-      // The failed promotion may have left a vote behind. Wake `Failover` now, so that it either completes
-      // the promotion or withdraws the vote.
+      // This node may have voted for itself before the error. Wake `Failover`, which will either finish the
+      // promotion or withdraw that vote.
       this.#failover.wake();
     } finally {
       this.#failover.peers.endPromotion();
@@ -109,8 +109,8 @@ export class Promotion {
   }
 
   async #plan(): Promise<JudgedPromotion> {
-    // If another promotion of this node is running, give that as the reason for any refusal. The plan's own
-    // reason would describe a half-finished change and mislead the operator.
+    // If this node is already being promoted, any refusal should say just that. The usual checks would see
+    // the other promotion half finished, and give the operator a misleading reason.
     const isUnderWay = this.#failover.changeUnderWay?.kind === 'promotion';
     const judged = await this.#judgeAfterSilence();
     if (!isUnderWay || judged.plan.refusal === null) return judged;
@@ -168,9 +168,9 @@ export class Promotion {
     const answers = new Map(
       [...states].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId),
     );
-    // Look for signs that a node's disk was reset to an older state: others have voted for its promotion, but
-    // it has no record of that promotion. Ask each such node again, because it may simply have answered just
-    // before its promotion began.
+    // A node is suspect if others have voted to promote it, but it has no record of that promotion. Its disk
+    // may have been reset to an older state. Or it may simply have answered just before its promotion began.
+    // Ask it again to rule that out.
     const rolledBack = rolledBackTargets([this.#facts.peerState(), ...answers.values()]);
     for (const answer of (await this.#failover.peers.askStates(rolledBack.map(({ url }) => url))).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);
@@ -190,8 +190,8 @@ export class Promotion {
    * knows the nodes in its member list, and the nodes that it has voted for in a failover.
    */
   #addMembers(members: Map<string, Member>, { members: listed, promises }: PeerState): void {
-    // If the peer voted for a node in a failover, that node may now be a primary. So it must be asked, even
-    // if it is in no member list.
+    // Also add the nodes that the peer voted for in a failover. One of them may be the primary by now, even
+    // if no member list names it.
     const kept = promises.filter(({ kind }) => kind === 'failover');
     const targets = kept.map(({ targetNodeId, targetUrl }) => ({
       nodeId: targetNodeId,
@@ -218,8 +218,8 @@ export class Promotion {
   }
 
   /**
-   * Returns the id of the node that is or was the primary in the latest known epoch. A failover needs a vote
-   * from every member except this one.
+   * Returns the id of the latest known primary, whether or not it is still running. A failover needs the vote
+   * of every member except that primary.
    */
   #primaryNodeId(own: PeerState, answers: ReadonlyMap<string, PeerState>): string | null {
     if (own.history.current !== undefined && this.#facts.term.lastEpochId === own.history.current.id) {
@@ -362,9 +362,10 @@ export class Promotion {
     if (plan.refusal !== null) {
       return { ...plan.refusal, message: [plan.refusal.message, ...refusals].join('; ') };
     }
-    // A member that did not vote may keep confirming the old primary's writes. So the number of writes that
-    // the promotion would lose is unknown. The exception is a primary that promotes itself: it has every
-    // write, and loses none.
+    // Work out how many writes a forced promotion would lose:
+    // - None, if the primary promotes itself. It has every write.
+    // - Otherwise an unknown number. A member that did not vote may go on confirming the old primary's
+    //   writes.
     const loss = this.#facts.state === 'primary' ? 0 : 'unknown';
     if (this.#options.force && isAccepted(loss, this.#options.acceptLoss)) {
       return this.#refuseRiskier('forced');
@@ -397,16 +398,16 @@ export class Promotion {
   }
 
   /**
-   * Asks every member for its vote. In the result, `refusals` has the messages of the members that refused,
-   * and `busy` is set if one refused only because it was busy.
+   * Asks every member for its vote. The result's `refusals` lists the messages of the members that refused.
+   * Its `busy` is set if a member refused only because it was busy.
    *
    * If an answer names a member that this node did not know, that member is asked too. It may have joined
-   * recently, and hold confirmed writes that no other replica has.
+   * recently, and be the only replica that holds some acknowledged write.
    *
-   * This finds every member whose confirmations count:
-   * - A new member's confirmations count only after all members have confirmed a member list that names it.
-   * - A voter that confirmed such a list before it voted names the new member in its answer.
-   * - Any other voter confirms no more lists, so the new member's confirmations cannot start to count.
+   * This cannot miss a member that matters. A new member's confirmations count only after all others have
+   * confirmed a member list that names it. For each voter, there are two cases:
+   * - It confirmed that list before voting. Then its answer names the new member.
+   * - It did not. After voting it confirms nothing, so the new member's confirmations will not count.
    */
   async #collect(
     known: readonly Member[],
@@ -447,8 +448,8 @@ export class Promotion {
       const unasked = [...members.values()].filter(({ nodeId }) => !asked.has(nodeId));
       if (unasked.length === 0) return { members: [...members.values()], answers, refusals, busy };
       for (const { nodeId } of unasked) asked.add(nodeId);
-      // If several members have the same URL, ask them one at a time. This happens with the old and the new
-      // id of a wiped node. Asked twice at once, that node would refuse one request as busy.
+      // Ask members that share a URL one after the other, because a node refuses a second concurrent request
+      // as busy. A URL is shared when a wiped node is listed under both its old and its new id.
       await Promise.all(
         [...Map.groupBy(unasked, ({ url }) => url).values()].map(async (sharing) => {
           for (const member of sharing) await ask(member);
@@ -459,8 +460,8 @@ export class Promotion {
 
   #newVote(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>): Vote {
     const own = this.#facts.peerState();
-    // Collect the epoch numbers that may be in use. If a peer's log ends with the epoch-end record of epoch
-    // N, count N + 1: a node that is now unreachable may have opened it.
+    // Collect the epoch numbers that may be in use, so that the new epoch gets a higher one. If a log shows
+    // that epoch N has ended, assume that N + 1 is in use. An unreachable node may have opened it.
     const numbers = [own, ...answers.values()].flatMap((peer) => [
       (peer.history.current?.number ?? 0) + (peer.isEnded ? 1 : 0),
       ...peer.promises.map(({ epoch }) => epoch.number),

@@ -26,23 +26,22 @@ export class ReplacedMembers {
   /**
    * Removes the old ids of wiped nodes from the member list.
    *
-   * A wiped node returns with the same name and URL but a new id, and its old id never answers again. While
-   * the old id is listed, failovers need `--force`, and no new member can become settled (known to all
-   * members).
+   * A wiped node returns with the same name and URL, but a new id. Its old id never answers again. While the
+   * old id is listed, failovers need `--force`, and no new member can become settled (known to all members).
    *
-   * An old id is removed only if at least two other members are settled. This guards against someone
-   * restoring the node's old disk and promoting it. The restored node does not know the new id, but must
-   * learn of it. A failover may skip only the primary, so it asks at least one of the two members, which
-   * reports the new id.
+   * The old id is removed only if at least two other members are settled. This guards against someone
+   * restoring the node's old disk and promoting it:
+   * - The restored node does not know the new id, yet its failover must ask that id too.
+   * - A failover may skip only the primary, so it asks at least one of the two settled members.
+   * - That member's answer names the new id.
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#parts;
     if (this.#facts.state !== 'primary') return;
     const own = this.#facts.peerState();
     const termStartLsn = this.#termStartLsn(own);
-    // A wiped node returns as a new member, so consider only members that are not yet known to all others
-    // (`isSettled`). Any other member has run alongside the rest. It cannot be a wiped one of them, even if
-    // the names match.
+    // Only a new member can be a wiped node that has come back. A member is new until all others know it
+    // (`isSettled`). After that it has run alongside them, so it is a separate node even if it shares a name.
     const isNew = (peer: PeerState): boolean =>
       members.all.some(({ nodeId, isSettled }) => nodeId === peer.nodeId && isSettled !== true);
     const present = [own, ...peers.filter((peer) => peer.isReady && peer.isFollowing)].filter(isNew);
@@ -62,8 +61,8 @@ export class ReplacedMembers {
       // checking who answers.
       if (successor !== own && !holdsAll((await this.#parts.peers.askStates([url])).get(successor.nodeId)))
         continue;
-      // Keep the old id if a node with that id still streams from this primary. That node was not wiped;
-      // another node has only taken over its URL. It may still confirm writes that no other replica has.
+      // Keep the old id if it still streams from this primary. Then the old member was not wiped, and the new
+      // node has merely taken over its URL. The old member may be the only replica that has some write.
       if (this.#facts.state !== 'primary' || this.#facts.isStreamingTo(nodeId)) continue;
       logger.info('a member has come back with a new node id: its former id is removed from the members', {
         member: name,
@@ -75,8 +74,10 @@ export class ReplacedMembers {
   }
 
   /**
-   * Returns an upper bound on the LSN confirmed by a member that has not connected since this node started or
-   * was promoted. The bound is the end of the log, taken at the first call after that start or promotion.
+   * Returns where this node's log ended when it started as the primary or was promoted. A member that has not
+   * connected since cannot have confirmed more than this.
+   *
+   * The value is read at the first call, so it may be too high. That is safe for an upper bound.
    */
   #termStartLsn({ end }: PeerState): number {
     const epochId = this.#facts.term.lastEpochId;

@@ -1,7 +1,8 @@
 /**
- * A term is an unbroken run of epochs in which one node was the primary. The node wrote all operations of its
- * term itself. If a later primary lacks some of them, the node may therefore move them to a salvage file
- * without asking an operator.
+ * A term is an unbroken run of epochs in which one node was the primary.
+ *
+ * Terms matter when a former primary rejoins with operations that the new primary lacks. If they are all from
+ * its own term, it wrote them itself. It may then move them to a salvage file without asking an operator.
  */
 import type { Identity } from '../../storage/directory/data-directory.ts';
 
@@ -20,8 +21,8 @@ export function termOf({ reignBeganIn, reignEpochId }: Identity): Term {
 }
 
 /**
- * Converts a term to the fields that store it in node.json. A term is an unbroken run of epochs in which this
- * node was the primary. If the term has only one epoch, `firstEpochId` may be null.
+ * Converts a term (an unbroken run of epochs with this node as the primary) to its fields in node.json.
+ * `firstEpochId` may be null for a term of only one epoch.
  */
 export function storedTerm({ firstEpochId, lastEpochId }: Term): Partial<Identity> {
   return { reignEpochId: lastEpochId, reignBeganIn: firstEpochId ?? undefined };

@@ -1,16 +1,16 @@
 /**
- * Stores this node's votes for promotions, and the highest position that the primary has announced. Both are
- * on disk before any other node learns of them.
+ * Stores this node's votes for promotions. Also stores the highest log position that this node has heard from
+ * the primary. Both are on disk before this node reports them to another node.
  *
- * The node that a vote would promote is the vote's "target". On disk, on the wire and in messages, a vote is
- * called a "promise" (promises.json, /peer/promise, the state `promised`).
+ * A vote's "target" is the node to be promoted. In files, requests and messages, a vote is called a
+ * "promise", as in promises.json and /peer/promise.
  *
  * A vote ends in one of two ways:
- * - Its target withdraws it.
- * - This node's log reaches the vote's epoch or a later one.
+ * - The target withdraws it.
+ * - This node's log reaches the epoch that the vote is for, or a later one.
  *
- * A later vote does not end an earlier one, even for the same target. The earlier promotion may have
- * succeeded and still rely on its vote, while the later one may fail.
+ * A new vote does not end an older one, even for the same target. The older promotion may have succeeded and
+ * still depend on its vote, and the new promotion may fail.
  */
 import * as v from 'valibot';
 import { ID, WHOLE_NUMBER } from '../../base/schema.ts';
@@ -22,8 +22,8 @@ import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.
  * A node's commitment to support the promotion of one node, the target. `epoch` is the epoch that the target
  * will open. There are two kinds:
  * - `failover`: the voter stops confirming writes of earlier epochs.
- * - `switchover`: only the target votes, for itself. It opens `epoch` once it has received the old primary's
- *   epoch-end record, which must name `epoch` as the next epoch.
+ * - `switchover`: only the target votes, for itself. The old primary then ends its own epoch with a record
+ *   that names `epoch` as the next one. The target opens `epoch` once it has received that record.
  */
 export interface Vote {
   readonly kind: 'switchover' | 'failover';
@@ -133,11 +133,11 @@ export class VoteBook {
   }
 
   /**
-   * Removes the votes that this node cast for other nodes, for epoch `number` and earlier.
+   * Removes this node's votes for other nodes, if they are for epoch `number` or an earlier one.
    *
-   * Call this only once this node's log has reached epoch `number`. Being connected to the new primary is not
-   * enough. Until the log has the new epoch, only the vote keeps this node from confirming the old primary's
-   * writes.
+   * Call this only after this node's log has reached that epoch. A connection to the new primary is not
+   * enough. Until the new epoch is in the log, nothing but the vote stops this node from confirming the old
+   * primary's writes.
    */
   async fulfil(number: number): Promise<void> {
     await this.#withdraw(
@@ -165,8 +165,10 @@ export class VoteBook {
   }
 
   /**
-   * Saves a position that the primary has announced, unless a later one is known. If several positions arrive
-   * during a save, only the newest is saved next. So a peer cannot queue up unbounded work.
+   * Saves the log position that the primary reported in a heartbeat, unless a later one is already known.
+   *
+   * At most one save waits at a time, and it writes the newest position. This keeps a peer from queueing up
+   * unbounded work.
    */
   saveAnnounced(position: AnnouncedPosition): Promise<void> {
     const known = this.#unsaved ?? this.#content.heard;

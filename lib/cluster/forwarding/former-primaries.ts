@@ -1,9 +1,8 @@
 /**
- * Decides when to stop waiting for a former primary to answer forwarded writes. Two conditions must both
- * hold:
- * - This node no longer forwards new writes to it. A silent node that is still the primary may resume.
- * - It does not respond to a probe. After a switchover, the former primary still answers the writes that it
- *   was sent. Giving up on it would needlessly leave their outcomes unknown.
+ * Decides when to give up on forwarded writes that a former primary has not answered. Both must hold:
+ * - New writes no longer go to that node. As long as they do, it counts as the primary, and may only be slow.
+ * - That node does not respond to a probe. After a switchover, the former primary is alive and still answers
+ *   the writes that it received. Giving up would needlessly leave their outcomes unknown.
  */
 import { LIMITS } from '../../base/limits.ts';
 import { type Clock, type Timer, deadlineAfter, sleep } from '../../env/time/clock.ts';

@@ -36,8 +36,10 @@ export interface ForwardListener {
   /** Reports that the write was a put, and is durable on the primary at `position`. */
   onPut(position: Position): void;
   /**
-   * Delivers the primary's response, unless `onPut` reports it. The value `'local'` means that the write was
-   * not executed, and that this node has since become the primary and can execute the write itself.
+   * Delivers the primary's response. A successful put may be reported through `onPut` instead.
+   *
+   * `'local'` means that the caller should execute the write here. The former primary did not execute it, and
+   * this node has since become the primary.
    */
   onAnswer(answer: ForwardedResponse | 'local'): void;
   /**

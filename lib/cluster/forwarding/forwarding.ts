@@ -26,7 +26,7 @@ import { type ChannelListener, WriteChannel } from './write-channel.ts';
 export interface VisibilityWaiter {
   readonly awaited: Position;
   onShown(): void;
-  /** Is called if the position was lost in a failover, or this node has stopped serving reads. */
+  /** Is called if `awaited` will never be visible: a failover lost it, or this node stopped serving reads. */
   onNeverShown(error: Error): void;
 }
 
@@ -59,11 +59,10 @@ export interface ForwardingOptions {
   /** Returns true if a new write would be forwarded to this URL. */
   readonly forwardsTo: (url: string) => boolean;
   /**
-   * Finds where to resend a write that the former primary did not execute. Waits until the next primary is
-   * known, and resolves to undefined if that takes too long.
+   * Waits until the next primary is known, and returns where to resend a write that the former primary did
+   * not execute. Resolves to undefined if the wait times out.
    *
-   * The parameters describe the failed attempt: where the write was sent, in which epoch, and at what
-   * monotonic time.
+   * The parameters are the URL, the epoch and the monotonic time of the failed attempt.
    */
   readonly routeAfter: (
     formerUrl: string,
@@ -173,8 +172,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   readonly #sentMs: number;
   readonly #epochId: string | undefined;
   /**
-   * The primary's response, once it has arrived. For a successful put, the primary may send just the log
-   * position instead of an HTTP response. This field is then `'put'`, and `this.awaited` has the position.
+   * The primary's response, or undefined until it arrives. The value `'put'` stands for the short answer to a
+   * successful put. That answer consists only of a log position, which is kept in `awaited`.
    */
   #answer: ForwardedResponse | 'put' | undefined;
   #connection: AbortController | undefined;
@@ -228,8 +227,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
         },
         signal: this.#connection.signal,
       })
-      // Read the response with a size limit. The limit fits the largest valid response, which lists the 4,096
-      // positions of a full batch.
+      // Limit the size of the response. The largest valid one fits: the answer to a batch of 4,096
+      // operations, with a log position for each.
       .then(async (response) => ({
         status: response.status,
         headers: response.headers,
@@ -270,9 +269,9 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
       return;
     }
     this.#answer = response;
-    // Hold the response back until its position is visible on this replica, even if the write was refused. A
-    // refusal, such as a failed condition, reveals the primary's state, and the client's next read here must
-    // not return an older state.
+    // Delay the response until this replica has caught up to the position in it. Do this for refusals too. A
+    // failed condition, for example, shows the client the primary's state, and the client's next read from
+    // this replica must not return something older.
     const position =
       response.status < 500 ? parsePosition(response.headers['shiplog-position'] ?? '') : undefined;
     if (position === undefined) this.onShown();
@@ -289,12 +288,11 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   }
 
   /**
-   * Handles a write that got no answer because the connection failed. The client gets an error, unless both
-   * of these hold:
+   * Handles a write that got no answer. The write is resent to the next primary if both of these hold:
    * - This node has given up on the primary to which it sent the write.
    * - The write certainly never arrived there.
    *
-   * If both hold, the write is sent to the next primary.
+   * Otherwise the client gets an error.
    */
   #onNoAnswer(error: unknown): void {
     const mayResend = this.#isAbandoned && error instanceof TransportError && !error.mayHaveArrived;
@@ -329,9 +327,10 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   }
 
   /**
-   * Answers the client when the primary has responded, but this replica failed to catch up to that response.
+   * Answers the client if the primary has responded, but this replica could not apply the log up to the
+   * position in that response.
    * - If the primary refused the write, the client gets that refusal unchanged.
-   * - If the write succeeded, the client gets an error, because it cannot read its write back from this node.
+   * - If the write succeeded, the client gets an error, because it cannot read the write back from this node.
    */
   onNeverShown(cause: Error): void {
     const answer = this.#answer!;
@@ -339,8 +338,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
     else if (answer.status >= 300) {
       this.onShown();
     }
-    // At `ack=memory` the primary answers before the write has a log position, so report none. The
-    // `shiplog-position` header of such an answer only says how far the primary had applied its log.
+    // The error names the write's log position, except at `ack=memory`. There the write has no position yet,
+    // and the `shiplog-position` header only says how far the primary has applied its log.
     else {
       this.#fail(
         notShown(
@@ -390,8 +389,7 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
 
 /**
  * Builds the error for a write that succeeded on the primary but is not visible on this replica.
- * @param position is undefined at `ack=memory`, where the primary answers before the write has a log
- * position.
+ * @param position the write's log position. Undefined at `ack=memory`, where the write has none yet.
  */
 function notShown(position: string | undefined, cause: unknown): ShiplogError {
   const isLost = isShiplogError(cause, 'position-lost');

@@ -23,8 +23,8 @@ const PAUSE_MS = 100;
 export class RepeatedForward implements ForwardListener {
   readonly #options: RepeatedForwardOptions;
   /**
-   * The error of the first attempt with an unknown outcome. That attempt may have been executed, even if a
-   * later attempt is refused.
+   * Set once an attempt has ended with an unknown outcome, to the first such error. From then on the write
+   * may have been executed, even if a later attempt is refused.
    */
   #unknownOutcome: ShiplogError | undefined;
 

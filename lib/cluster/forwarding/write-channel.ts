@@ -44,8 +44,8 @@ export interface ChannelListener {
 }
 
 /**
- * Before it sends a write, the channel waits at least this many turns of the event loop for more writes to
- * send with it. That adds little latency, because an idle turn takes microseconds.
+ * The channel collects writes for at least this many turns of the event loop before it sends them. This adds
+ * little latency, because an idle turn takes microseconds.
  */
 const GATHER_TURNS_MIN = 3;
 /**
@@ -76,8 +76,8 @@ export class WriteChannel {
   /** The number of the last write that the primary is known to have read. */
   #readNumber = 0;
   /**
-   * Writes numbered higher than this were certainly not executed. The primary reports the number in its final
-   * `end` message, when it stops reading writes. Until then it is Infinity.
+   * The sequence number of the last write that the primary read before it stopped reading. Later writes were
+   * certainly not executed. Infinity until the primary's final `end` message reports the number.
    */
   #endNumber = Number.POSITIVE_INFINITY;
   #isFlushScheduled = false;
@@ -124,9 +124,9 @@ export class WriteChannel {
   /**
    * Stops waiting for a write's answer.
    *
-   * Also closes the channel, unless the primary is known to have read the write. On an open channel, the
-   * write could still arrive and be executed long after its client has checked the outcome.
-   * @returns false if the write will certainly never be executed.
+   * If the primary may not have read the write yet, this also closes the channel. Otherwise the write could
+   * still arrive and be executed long after its client has checked the outcome.
+   * @returns true if the write may have been executed or still may be, false if it certainly never will be.
    */
   giveUp(number: number): boolean {
     this.#pending.delete(number);
@@ -153,9 +153,9 @@ export class WriteChannel {
   }
 
   /**
-   * Waits for more writes, so that they can be sent as one batch. Keeps waiting, up to a limit, while each
-   * turn of the event loop brings a new write. This pays off because clients that were answered together tend
-   * to send their next writes together.
+   * Delays sending for a few turns of the event loop, to collect more writes into one batch. It waits longer,
+   * up to a limit, as long as each turn brings a new write. More writes are likely: clients that were
+   * answered together tend to write again together.
    */
   #gather(turn: number): void {
     const before = this.#lastNumber;
@@ -195,8 +195,8 @@ export class WriteChannel {
   }
 
   /**
-   * Checks with a GET that the primary supports `/peer/writes`. Trying the POST directly would hang on an
-   * older release, which reads the whole request body before it answers, and this body never ends.
+   * Checks with a GET that the primary supports `/peer/writes`. A POST would hang on an older release: that
+   * release reads the whole request body before it answers, and the channel's body never ends.
    */
   async #probe(): Promise<void> {
     const { transport, clock, primaryUrl } = this.#options;

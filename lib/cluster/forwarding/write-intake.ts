@@ -46,8 +46,8 @@ export class WriteIntake {
   #readNumber = 0;
   #inFlightCount = 0;
   /**
-   * True once a message has arrived from the replica. Until then the primary sends no keep-alive (`alive`)
-   * message, because the replica takes one as proof that the connection works in both directions.
+   * True once a message has arrived from the replica. The primary sends no `alive` message before then,
+   * because `alive` tells the replica that the connection works in both directions.
    */
   #hasReceived = false;
   /**
@@ -119,7 +119,8 @@ export class WriteIntake {
   #handle(message: WriteMessage): void {
     const { kind, number } = message;
     this.#hasReceived = true;
-    // Check the sequence number, because a proxy may deliver the same bytes twice.
+    // Check the sequence number, because a proxy may deliver the same bytes twice. A write has the next
+    // number. An `alive` message repeats the number of the last write.
     if (number !== this.#readNumber + (kind === 'write' ? 1 : 0)) {
       throw new ShiplogError(
         'peer-protocol',

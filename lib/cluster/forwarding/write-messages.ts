@@ -10,13 +10,14 @@
  *   line    = method SP target
  *   fields  = *( name ":" value LF )
  *
- * The timeout says how many milliseconds the replica waits for the answer. Writes are numbered consecutively
- * from 1, so a duplicated message is detected. An answer carries the number of its write.
- *
- * `puts` answers `count` consecutive writes, starting at `number`. They are durable on the primary at
- * consecutive LSNs, starting at `position`. The primary sends `puts` only to replicas that ask for it.
- *
- * `alive` and `end` carry the number of the last write that was read. After `end`, the primary reads no more.
+ * The kinds of message:
+ * - `write`: a forwarded write. Writes are numbered from 1, so that a duplicate is detected. `timeout` is
+ *   how many milliseconds the replica waits for the answer.
+ * - `answer`: the response to write `number`.
+ * - `puts`: a short answer to `count` successful puts, starting with write `number`. They are durable at
+ *   consecutive LSNs, starting at `position`. Only replicas that ask for this kind get it.
+ * - `alive`: a keep-alive. From the primary, `number` is the last write that it has read.
+ * - `end`: the primary has read up to write `number`, and will read no more.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
@@ -49,8 +50,8 @@ const PREFIX_BYTES = 4 + 1 + 6;
 const LENGTHS_BYTES = 4;
 const TIMEOUT_BYTES = 4;
 /**
- * The maximum size of a message that the decoder accepts. It leaves room for the largest valid answer, which
- * lists the 4,096 positions of a full batch.
+ * The decoder refuses larger messages. The largest valid answer fits: the answer to a batch of 4,096
+ * operations, with a log position for each.
  */
 const MESSAGE_BYTES_MAX = LIMITS.controlPayloadBytesMax;
 const BUFFER_BYTES = 64 * KIB;
@@ -64,8 +65,8 @@ export class OutgoingMessages {
   #lastHeaders: ForwardedWrite['headers'] = {};
   #lastFields = '';
   /**
-   * Lets consecutive puts share one answer. It is set while the last buffered message is a `puts` message,
-   * which acknowledges `count` puts. To acknowledge the next put, it is enough to raise that count.
+   * The `puts` message at the end of the buffer, or undefined if the buffer ends with something else. One
+   * such message acknowledges `count` consecutive puts, so the next put can be added by raising `count`.
    */
   #puts:
     | { readonly countIndex: number; readonly number: number; readonly position: Position; count: number }

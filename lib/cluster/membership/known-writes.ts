@@ -76,7 +76,9 @@ export class KnownWrites {
   }
 
   /**
-   * @throws ShiplogError `outdated-member` if a follower with this write level cannot decode the whole log.
+   * Refuses a follower whose release is too old to decode everything in the log.
+   * @param writeLevel the newest version of the operation format that the follower can decode.
+   * @throws ShiplogError `outdated-member`.
    */
   refuseOutdated(writeLevel: number): void {
     const needed = this.neededLevel;

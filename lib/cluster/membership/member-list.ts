@@ -2,12 +2,12 @@
  * Stores the list of the cluster's nodes. The primary adds replicas as they connect, and every node saves a
  * copy.
  *
- * A member is "settled" once every other replica has saved a list that contains it. Only a settled member's
- * confirmations count toward acknowledging a write. The reason is that a node being promoted asks only the
- * members that it knows. It could miss a write that only an unknown member has confirmed.
+ * A member is "settled" once every other replica has saved a list that contains it. Until then, its
+ * confirmations do not count toward acknowledging a write. Otherwise a failover could lose that write: the
+ * node being promoted asks only the members that it knows.
  *
- * The URLs of removed members are kept too. If a removed primary comes back, it can then be told that it has
- * been replaced.
+ * The URLs of removed members are kept too, so that a removed primary can be told of its successor if it
+ * comes back.
  */
 import * as v from 'valibot';
 import { LIMITS } from '../../base/limits.ts';
@@ -139,9 +139,9 @@ export class MemberList {
     const known = this.all.find((each) => each.nodeId === nodeId);
     if (known !== undefined && matches(known, { nodeId, name, url, writeLevel })) return this.save();
     if (known === undefined && this.all.length >= LIMITS.membersMax) return;
-    // Keep `isSettled` (every replica knows this member) even if the member's URL changes. This is safe. If a
-    // replica with the old URL is promoted, it finds the member unreachable, and so the promotion is refused
-    // unless it is forced.
+    // A member stays settled (known to every replica) when its URL changes. This is safe even if a replica
+    // that still has the old URL is promoted. That replica cannot reach the member, so its promotion is
+    // refused unless forced.
     const level = writeLevel ?? known?.writeLevel;
     const member = {
       nodeId,

@@ -28,9 +28,8 @@ export class Membership {
   /** True once any follower has sent a confirmation since this node started or became the primary. */
   #hasConfirmation = false;
   /**
-   * The start of the grace period before `warnIfIsolated` warns: the monotonic time at which this node
-   * started or became the primary. It is set to Infinity after the warning, so that the warning is not
-   * repeated.
+   * The monotonic time at which this node started or became the primary. `warnIfIsolated` counts its grace
+   * period from here, and sets this to Infinity so that it warns only once.
    */
   #termStartMs: number;
 
@@ -57,16 +56,17 @@ export class Membership {
   }
 
   /**
-   * Lists the other members, each with the last LSN that it has on disk. The LSN is null if the member's
-   * confirmations do not count, which is the case while:
-   * - it is disconnected, or still downloading a snapshot; or
-   * - some replica does not know it yet, or does not know this node yet.
+   * Lists the other members, each with the last LSN that it has on disk. The LSN is null while the member's
+   * confirmations do not count, which is when:
+   * - the member is disconnected, or still downloading a snapshot;
+   * - some replica does not know the member yet; or
+   * - some replica does not know this node yet.
    */
   get confirmedMembers(): readonly ConfirmedMember[] {
     const { members, followers, nodeId } = this.#options;
-    // Count no confirmations until every member has saved a list that contains this node (`isSettled`).
-    // Otherwise a member that does not know this node could be promoted without asking this node's followers.
-    // Writes that only those followers had confirmed would be lost.
+    // No confirmation counts until every member knows this node (`isSettled`). A member that does not know it
+    // could be promoted without asking the nodes that follow it. That would lose any write that only those
+    // followers had confirmed.
     const isSettled = members.all.some((member) => member.nodeId === nodeId && member.isSettled === true);
     return this.others.map((member) => {
       const follower = followers.get(member.nodeId);
@@ -81,9 +81,10 @@ export class Membership {
   }
 
   /**
-   * Lists the nodes that must be able to decode this log: connected followers, and offline members. Each
-   * entry says which version of the operation format the node supports. For a connected node, that version
-   * comes from its current request rather than from the member list.
+   * Lists the nodes that must be able to decode this log: connected followers and offline members.
+   *
+   * Each entry has the version of the operation format that the node supports. A connected follower stated
+   * its version when it connected. An offline member's version comes from the member list.
    */
   get readers(): readonly WriteReader[] {
     const live = this.#options.followers.all.filter(({ streamId }) => streamId !== null);
@@ -94,11 +95,11 @@ export class Membership {
   }
 
   /**
-   * Adds the stream's follower to the member list, if this node is the primary. Call this only once the
-   * follower has opened its `POST /peer/confirm` request.
+   * On the primary, adds the stream's follower to the member list.
    *
-   * A `GET /wal` alone must not create a member, because any web page can make a browser send a GET. Nodes
-   * ask the members who the primary is, so a forged member could mislead them.
+   * Call this only once the follower has sent `POST /peer/confirm`. A `GET /wal` is not enough, because any
+   * web page can make a browser send a GET. A fake member would be dangerous: nodes ask the members who the
+   * primary is, and it could lie.
    */
   async enroll(stream: StreamRef): Promise<void> {
     const { members, followers, isPrimary } = this.#options;
@@ -109,9 +110,10 @@ export class Membership {
   }
 
   /**
-   * Is called when this node becomes the primary. Forgets the log positions of disconnected followers, which
-   * may be outdated because those nodes may have followed another node since. While a member's position is
-   * unknown, this node keeps its whole log.
+   * Is called when this node becomes the primary.
+   *
+   * Forgets how far each disconnected follower had got, because it may have followed another node since. This
+   * node then keeps its whole log until every member has reported its position.
    */
   beginTerm(): void {
     const { followers, clock } = this.#options;
@@ -121,16 +123,17 @@ export class Membership {
   }
 
   /**
-   * Handles a follower's confirmation. Once every other member has confirmed that the current member list is
-   * on its disk, the primary marks all members as settled, so that their confirmations count.
+   * Is called for each confirmation from a follower. On the primary, checks whether all other members have
+   * now saved the current member list. If so, it marks every member as settled. From then on, their
+   * confirmations count toward acknowledging writes.
    */
   noteConfirmation(): void {
     const { members, followers, isPrimary, logger } = this.#options;
     this.#hasConfirmation = true;
     if (!isPrimary() || members.all.every((member) => member.isSettled === true)) return;
     if (!this.others.every((member) => followers.get(member.nodeId)?.members === members.all)) return;
-    // Only log a failure to save the `isSettled` flags. Losing the flags is harmless: every replica already
-    // has the member list. After a restart the replicas confirm the list again, and the flags are set again.
+    // If saving the `isSettled` flags fails, a warning is enough. After a restart, the replicas confirm the
+    // member list again, which sets the flags again.
     members
       .settle()
       .catch((error: unknown) =>
@@ -139,13 +142,11 @@ export class Membership {
   }
 
   /**
-   * Forgets disconnected followers that will not return, so that no log is kept for them. There are two
-   * cases:
-   * - The follower is not a member, and a node with the same name and URL has connected under a new id. So
-   *   the follower was wiped.
-   * - The follower is a member, and this node is a replica. Members follow only the primary.
+   * Forgets disconnected followers that will not return, so that no log is kept for them:
+   * - A non-member that was wiped. The sign is that another id has connected with the same name and URL.
+   * - Any member, if this node is a replica. Members follow only the primary.
    *
-   * On the primary, it is `Failover` that removes departed members.
+   * The primary forgets no members here. `Failover` removes those that have left.
    */
   forgetDepartedFollowers(): void {
     const { followers, isPrimary } = this.#options;

@@ -52,8 +52,8 @@ export class ConfirmationIntake {
     stream.hasConfirmationRequest = true;
     try {
       await this.#options.membership.enroll(stream);
-      // Stop reading when the log stream is dropped. On a half-open connection the request body would never
-      // end.
+      // Stop reading confirmations when this follower's log stream is dropped. Waiting for the request body
+      // to end is not enough: on a half-open connection it never does.
       await unlessAborted(this.#readConfirmations(stream, request.body), stream.dropping.signal);
     } catch (error) {
       if (isDiskFull(error)) {
@@ -88,12 +88,12 @@ export class ConfirmationIntake {
     const follower = followers.ofStream(stream);
     if (follower === undefined) return;
     stream.pace.noteConfirmation(follower, clock.monotonicMs());
-    // Accept the follower's LSNs only if its epoch is in this log's history. In any other epoch the same LSNs
-    // refer to different writes, so they count as 0.
+    // Treat the follower's LSNs as 0 unless its epoch is in this log's history. In an unknown epoch, the same
+    // LSNs stand for different writes.
     const isOurs = wal.history.find(confirmation.epochId) !== undefined || confirmation.durableLsn === 0;
-    // Check whether the follower has saved the last member list that it was sent. Compare the lists' sequence
-    // numbers, not their content. If a node is removed and rejoins, the same content is sent twice, and
-    // confirming the first list must not count for the second.
+    // Check whether the follower has saved the latest member list sent to it. Compare sequence numbers,
+    // because two lists can have the same content, as when a node is removed and rejoins. A confirmation of
+    // the older list must not count for the newer one.
     const savedMembers = confirmation.listCount === stream.listCount ? stream.sentMembers : null;
     followers.confirm(
       follower,

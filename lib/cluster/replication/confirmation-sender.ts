@@ -68,8 +68,8 @@ export class ConfirmationSender {
   noteGrant(grant: StepGrant): void {
     if (grant.ask === RELEASE_REQUEST) return this.#onReleased();
     const wasInStep = this.isInStep;
-    // Mark `minAppliedLsn` as unknown (-1) at the first lease grant. The primary sends the value only after
-    // the grant.
+    // With its first lease, this replica needs `minAppliedLsn` from the primary. That value arrives only
+    // after the lease, so mark it as unknown (-1) until then.
     if (this.minAppliedLsn === Number.POSITIVE_INFINITY) this.minAppliedLsn = -1;
     this.#lease.accept(grant, this.#options.sink.visibleLsn);
     if (!wasInStep) this.#notifier.notify();

@@ -1,9 +1,9 @@
 /**
- * Encodes and decodes the body of `POST /peer/confirm`. A replica sends one line after each group of frames
- * that it has made durable, and also periodically as a sign of life.
+ * Encodes and decodes the body of `POST /peer/confirm`. A replica sends a line whenever it has made more of
+ * the log durable. It also sends one periodically, as a sign of life.
  *
- * A line is `<CRC-32 of the JSON> <JSON>`. It carries a checksum because the primary acknowledges writes on
- * the strength of these LSNs.
+ * A line is `<CRC-32 of the JSON> <JSON>`. The checksum matters: a corrupted LSN could make the primary
+ * acknowledge a write that the replica does not have.
  */
 import { crc32 } from 'node:zlib';
 import * as v from 'valibot';
@@ -23,13 +23,16 @@ export interface Confirmation {
    */
   readonly isReady: boolean;
   /**
-   * Confirms that the replica has saved a member list. The value is the list's sequence number on this
-   * stream, or 0 if the last list received is not on disk yet.
+   * Tells the upstream which member list the replica has saved. The lists sent on a stream are numbered from
+   * 1, and this is the number of the last one. It is 0 while that list is not on disk yet.
    */
   readonly listCount?: number | undefined;
   /** The sequence number of a new lease request, if the replica makes one: see `step-lease.ts`. */
   readonly leaseRequest?: number | undefined;
-  /** The sequence number of the lease request whose grant the replica has just received. */
+  /**
+   * Tells the primary that the replica has received a lease. The value is the sequence number with which the
+   * replica had requested that lease.
+   */
   readonly receivedGrant?: number | undefined;
   /**
    * The result of the last integrity check of the replica's SQLite table; undefined before the first check.
@@ -59,8 +62,8 @@ export function encodeConfirmation(confirmation: Confirmation): Buffer {
     durable: confirmation.durableLsn,
     applied: confirmation.appliedLsn,
     ready: confirmation.isReady,
-    // `members` is only here for compatibility: every supported release refuses a confirmation without it.
-    // Its value is ignored, because the `lists` field below replaces it.
+    // Always empty, and ignored by the receiver; `lists` has replaced it. It must still be sent, because
+    // every supported release refuses a confirmation that lacks it.
     members: '',
     lists: confirmation.listCount,
     ask: confirmation.leaseRequest,

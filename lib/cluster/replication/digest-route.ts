@@ -1,10 +1,9 @@
 /**
- * Serves `GET /peer/digest?at=<lsn>`, which returns a digest (a hash) of the table, so that nodes can be
- * compared.
+ * Serves `GET /peer/digest?at=<lsn>`. It returns a hash of the table, which is used to compare nodes.
  *
- * The digest is taken at the end of the first batch that reaches LSN `at`. Batches end at the same LSNs on
- * every node. So two nodes that are asked for the same future LSN hash the same state, even while writes
- * continue.
+ * To compare nodes while writes continue, ask each for the same future LSN. Each node hashes its table right
+ * after the first batch that reaches that LSN. Batches end at the same LSNs on every node, so all nodes hash
+ * the same state.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';

@@ -8,8 +8,8 @@ export interface FollowerRetentionOptions {
   readonly followers: Pick<FollowerTable, 'all' | 'get'>;
   readonly membership: Pick<Membership, 'others' | 'isMember'>;
   /**
-   * On a replica, returns the LSN after which some member still needs the log, according to the primary's
-   * last heartbeat. Returns undefined on the primary, and before the first heartbeat.
+   * Returns how much log the primary's last heartbeat says to keep: everything after the returned LSN.
+   * Returns undefined on the primary itself, and before the first heartbeat.
    */
   readonly primaryNeededAfterLsn: () => number | undefined;
 }
@@ -32,9 +32,9 @@ export class FollowerRetention implements LogHolder {
         membership.others.map(({ nodeId }) => followers.get(nodeId)?.durableLsn ?? wal.start.lsn),
       );
     }
-    // The primary's figure (`primaryLsn`) covers only members. So also keep the log for this replica's own
-    // followers that are not members. That includes disconnected ones: a follower may disconnect while it
-    // loads a snapshot, and reconnect once it has built its table.
+    // `primaryLsn` says how much log the members need. This replica may also have followers that are not
+    // members, so keep the log for them too. Include the disconnected ones: a follower may be offline while
+    // it builds its table from a snapshot.
     const own = followers.all.filter(
       ({ nodeId, hasConfirmed }) => hasConfirmed && !membership.isMember(nodeId),
     );

@@ -55,9 +55,9 @@ export class FollowerTable {
   }
 
   /**
-   * Makes room for a new follower if the limit on follower records is reached. It forgets a disconnected
-   * follower, preferably a non-member. The limit exists because a peer can invent any number of node ids.
-   * @throws ShiplogError `overloaded` if there is no room and every follower is connected.
+   * If the table is full, forgets one disconnected follower to make room, preferably one that is not a
+   * member. The table's size is limited because a peer can invent any number of node ids.
+   * @throws ShiplogError `overloaded` if the table is full and every follower is connected.
    */
   evictIfFull(): void {
     if (this.#followers.size < LIMITS.membersMax) return;

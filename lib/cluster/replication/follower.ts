@@ -36,8 +36,8 @@ export interface Follower extends FollowerIdentity {
   /** The monotonic time of the follower's last request or confirmation. */
   readonly lastContactMs: number;
   /**
-   * A recent sample of the end of this node's log, used to measure lag. Until the follower has applied this
-   * LSN, its lag is the age of the sample.
+   * The LSN that is used to time the follower's lag. It was the end of this node's log a short while ago.
+   * Until the follower has applied it, the time since then is the follower's lag.
    */
   readonly awaitedLsn: number;
   /** The monotonic time at which `awaitedLsn` was the end of this node's log. */
@@ -81,9 +81,9 @@ export function confirmed(
   // A follower cannot have more than it was sent, so a higher claim is capped.
   const durableLsn = Math.min(Math.max(follower.durableLsn, confirmation.durableLsn), follower.sentLsn);
   const appliedLsn = Math.min(Math.max(follower.appliedLsn, confirmation.appliedLsn), durableLsn);
-  // To measure lag, this node samples the end of its log (`awaitedLsn`) and times how long the follower takes
-  // to apply it. Then it takes the next sample. Timing until the follower has caught up would not work,
-  // because under steady writes it never does.
+  // Lag is measured one LSN at a time. This node notes the end of its log in `awaitedLsn`. When the follower
+  // has applied that LSN, this node notes the new end. Timing how long the follower takes to catch up fully
+  // would not work: under steady writes it never does.
   const hasReachedMark = appliedLsn >= follower.awaitedLsn;
   return {
     ...follower,

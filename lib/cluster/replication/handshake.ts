@@ -13,8 +13,8 @@ export interface FollowerClaim {
    */
   readonly epochId: string | undefined;
   /**
-   * The follower's checksum over all frames through `afterLsn`. `LogSender` compares it with this node's
-   * checksum after it has opened the log at that LSN.
+   * The follower's running checksum of its log, up to and including `afterLsn`. `LogSender` compares it with
+   * this node's checksum at the same LSN.
    */
   readonly chain: number | undefined;
 }
@@ -31,8 +31,8 @@ export type HandshakePlan =
   | { readonly verdict: 'stream' }
   | { readonly verdict: 'other-cluster' }
   /**
-   * The follower's log has forked from this node's log. `forkLsn` only appears in the error message. The
-   * follower finds the exact fork itself, by comparing the epoch histories of both nodes.
+   * The follower's log has forked from this node's log. `forkLsn` is only for the error message: the follower
+   * works out the exact fork itself, from the epoch histories of both nodes.
    */
   | { readonly verdict: 'history-diverged'; readonly forkLsn: number }
   /** The follower has operations of the current epoch that this node lacks. */

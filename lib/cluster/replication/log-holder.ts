@@ -1,9 +1,7 @@
 /**
- * Something that still needs old log segments, and so keeps them from being deleted. Examples are an open
- * stream and an offline replica.
+ * Something that keeps old log segments from being deleted, such as an open stream or an offline replica.
  *
- * A new kind of holder takes effect once it is in the list that the node passes to the function
- * `neededAfterLsn`.
+ * To add a new kind of holder, put it in the list that the node passes to `neededAfterLsn()`.
  */
 export interface LogHolder {
   /** The holder still needs every operation after this LSN. Null means that it needs no log. */

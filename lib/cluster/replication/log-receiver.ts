@@ -28,7 +28,10 @@ export interface LogReceiverOptions extends StreamSessionOptions {
   /** Is called when the primary announces a new LSN through which all lease holders have applied the log. */
   readonly onMinAppliedLsn?: () => void;
   readonly onHeartbeat?: (heartbeat: HeartbeatFrame) => void;
-  /** Returns true if this cluster's primary has been seen at the upstream URL before. */
+  /**
+   * Returns true if the upstream URL has led to this cluster's primary before. If so, the receiver keeps
+   * retrying when a node of another cluster answers there.
+   */
   readonly isProven?: () => boolean;
   /**
    * Is called after the receiver has stopped because of a permanent refusal: `position-gone`,
@@ -60,21 +63,22 @@ const FINAL_REFUSALS = [
   'other-cluster',
 ] as const;
 /**
- * How long the receiver keeps retrying when the upstream refuses it with `duplicate-node`. At first, the
- * "duplicate" may just be this node's previous, broken stream, which the upstream drops within this time. If
- * the refusals go on for longer, another process is using this node's id.
+ * How long the receiver keeps retrying after a `duplicate-node` refusal.
+ *
+ * The upstream may still have this node's previous, broken stream open, and take that for the duplicate. It
+ * drops such a stream within this time. If it refuses for longer, another process is using this node's id.
  */
 const DUPLICATE_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
 const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 3_000;
 /**
- * Added to the timeout error if data from the upstream has always arrived with long gaps, or not at all. A
- * likely cause is a proxy that buffers the stream.
+ * A hint for the timeout error, used if the upstream's data has never arrived at a steady pace. A likely
+ * cause is a proxy that buffers the stream.
  */
 const NEVER_STEADY_HINT = ': it is cut off, or a proxy in between buffers its answers';
 /**
- * A replica with a lease presumes the primary dead if it gets no lease renewal and no heartbeat for this
- * long. Normally, seven renewals would arrive in this time.
+ * A replica that holds a lease presumes the primary dead after this long without a lease renewal or a
+ * heartbeat. This is about seven renewal intervals.
  */
 const GRANTS_SILENT_MS = 1_100;
 
@@ -121,7 +125,7 @@ export class LogReceiver {
     };
   }
 
-  /** True if this node holds a lease, and therefore shows every write that was acknowledged at `ack=step`. */
+  /** True if this replica holds a lease. Its reads then see every write acknowledged at `ack=step`. */
   get isInStep(): boolean {
     return this.#session?.confirmations.isInStep ?? false;
   }
@@ -139,14 +143,17 @@ export class LogReceiver {
    */
   isFollowingPrimary(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
-    // A primary that grants leases renews them several times a second. So if this node was granted a lease
-    // recently, a shorter silence is enough to suspect the primary.
+    // Use a shorter timeout if this replica got a lease recently. Leases are renewed several times a second,
+    // so even a short silence suggests that the primary is gone.
     const silentMs =
       nowMs - this.#grantedMs < LIMITS.primarySilentMs ? GRANTS_SILENT_MS : LIMITS.primarySilentMs;
     return this.#isConnected && nowMs - Math.max(this.#primaryContactMs, this.#grantedMs) < silentMs;
   }
 
-  /** Returns true if the primary was granting leases until recently, but has now missed two renewals. */
+  /**
+   * Returns true if lease renewals from the primary have just stopped. At least two are overdue, but the last
+   * one arrived less than `peerSilentMs` ago.
+   */
   isQuiet(): boolean {
     const quietMs = this.#options.clock.monotonicMs() - this.#grantedMs;
     return quietMs > 2 * LEASE_RENEWAL_MS && quietMs < LIMITS.peerSilentMs;
@@ -166,7 +173,10 @@ export class LogReceiver {
     this.#running = this.#run();
   }
 
-  /** Releases this node's lease. Resolves when the primary confirms the release, or after a short timeout. */
+  /**
+   * Gives up this replica's `ack=step` lease, so that writes stop waiting for this replica. Resolves when the
+   * primary confirms that, or after a short timeout.
+   */
   async leaveStep(): Promise<void> {
     await this.#session?.confirmations.releaseLease();
   }
@@ -287,11 +297,10 @@ export class LogReceiver {
   }
 
   /**
-   * Returns the member list, with the upstream's URL corrected if it is unusable from here.
+   * Returns the member list, with the upstream's URL replaced if it would not work from this node.
    *
-   * If the upstream is behind a tunnel or a proxy, it may advertise a URL such as `http://localhost`. Used
-   * here, that URL would lead to this node or this host. It is replaced with the URL from which this node
-   * streams the log.
+   * For example, an upstream behind a tunnel may advertise `http://localhost`, which here means this host.
+   * The replacement is the URL from which this node streams the log.
    */
   #withReachableUpstream(members: readonly Member[]): readonly Member[] {
     const { upstreamUrl, advertiseUrl } = this.#options;

@@ -262,9 +262,9 @@ export class LogSender implements LogHolder {
             salt = chunk.salt;
             yield encodeControl({ kind: 'salt', salt: salt.toString('hex') });
           }
-          // A follower on an older release must never get a kind of write that it cannot decode. If this node
-          // is a replica, it learns which kinds are in a chunk only by applying the chunk. So wait for that
-          // first, and then check the follower.
+          // Never send a follower on an older release a write that it cannot decode. A replica knows what
+          // kinds of write a chunk contains only after applying it. So wait until the chunk is applied here,
+          // then check.
           if (stream.writeLevel < OWN_WRITE_LEVEL) {
             await this.#options.untilVisible(chunk.throughLsn, gone);
             knownWrites.refuseOutdated(stream.writeLevel);
@@ -280,8 +280,8 @@ export class LogSender implements LogHolder {
             members: this.#nextList(stream),
             listCount: stream.listCount,
           });
-          // Send a heartbeat right after a new member list. The follower deletes removed members from its own
-          // list only when the next heartbeat arrives.
+          // Send a heartbeat right after a new member list. The follower does not apply the list's removals
+          // until it gets a heartbeat.
           heartbeatDueMs = 0;
         }
         if (clock.monotonicMs() >= heartbeatDueMs) {

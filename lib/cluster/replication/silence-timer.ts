@@ -36,7 +36,7 @@ export class SilenceTimer {
     this.#idleTimer.restart(this.#silentMs);
   }
 
-  /** True if data has arrived more than once, and without long gaps. */
+  /** True if at least two chunks have arrived, and there was never a long gap between chunks. */
   get wasSteady(): boolean {
     return this.#chunkCount > 1 && this.#longestGapMs < STEADY_GAP_MS_MAX;
   }

@@ -25,9 +25,8 @@ const CONTROL_HEADER_BYTES = 16;
 const CONTROL_KINDS = ['salt', 'hello', 'heartbeat', 'end', 'members', 'lease', 'everywhere'] as const;
 type ControlKind = (typeof CONTROL_KINDS)[number];
 /**
- * The maximum number of table digests that the decoder keeps from one heartbeat. It also drops any digest
- * that is too long. Both limits ensure that the heartbeat still fits in a control frame when a replica relays
- * it.
+ * These limit the number and the length of the table digests in a heartbeat. The decoder drops digests that
+ * exceed them, so that a replica can still fit the heartbeat in one control frame when it passes it on.
  */
 const DIGEST_COUNT_MAX = 256;
 const DIGEST_LENGTH_MAX = 128;
@@ -61,7 +60,10 @@ export interface HeartbeatFrame {
   readonly digests?: readonly DigestPoint[];
   /** True if clients of the primary have recently waited for confirmations from replicas. */
   readonly isAwaited?: boolean;
-  /** True if the primary grants leases: see `step-lease.ts`. Releases up to 0.7 omit this field. */
+  /**
+   * True if the primary grants replicas the leases that `ack=step` uses: see `step-lease.ts`. Releases up to
+   * 0.7 omit this field.
+   */
   readonly keepsStep?: boolean;
   /** The log after this LSN must be kept, because at least one member still needs it. */
   readonly neededAfterLsn?: number;
@@ -171,8 +173,8 @@ export class StreamDecoder {
   }
 
   /**
-   * Appends bytes from `chunk` to the incomplete record. It copies only up to the end of the header while the
-   * record's size is unknown, and up to the end of the record after that.
+   * Adds bytes from `chunk` to the partly received record. One call completes at most the header or, if the
+   * header is already complete, the rest of the record.
    * @returns the number of bytes consumed.
    */
   #buffer(chunk: Buffer): number {

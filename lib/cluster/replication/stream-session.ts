@@ -52,7 +52,7 @@ export class StreamSession {
    */
   #pendingBytes = 0;
   #lastChunk: ArrayBufferLike | undefined;
-  /** True if clients of the primary wait for replicas to confirm their writes. */
+  /** True if writes on the primary are waiting for confirmations from replicas. */
   #isAwaited = true;
   #hasPaused = false;
   #isCommitting = false;
@@ -130,9 +130,9 @@ export class StreamSession {
     if (control.kind === 'lease') this.confirmations.noteGrant(control);
     if (control.kind === 'everywhere') this.confirmations.minAppliedLsn = control.lsn;
     this.#onControl(control);
-    // Update `listCount` only after `#onControl` has started to save the new member list. Confirmations
-    // report `listCount` to the primary whenever no save is pending. An earlier update could therefore
-    // confirm a list that is not on disk.
+    // This must come after `#onControl`, which starts to save the new member list. Whenever no save is
+    // running, confirmations tell the primary that list number `listCount` is on disk. Raising the number
+    // before the save has started would make that claim false.
     if (control.kind === 'members') this.confirmations.listCount = control.listCount;
   }
 
@@ -218,8 +218,8 @@ export class StreamSession {
 }
 
 /**
- * Refuses an epoch number that is implausibly far ahead, before this node stores it. Each promotion needs a
- * higher number than any seen before. So a forged, huge number could make all promotions impossible.
+ * Throws if a peer's epoch number is implausibly far ahead. Call this before storing the number. Every
+ * promotion needs a higher number than any seen so far, so one huge forged number could block them all.
  */
 export function refuseOutOfReach({ number }: EpochRef, { history }: LogSink): void {
   const known = history.current?.number ?? 0;

@@ -36,9 +36,8 @@ export class UpstreamAddress {
       configuredFollow: follow ?? null,
       followsPrimary,
     } as const;
-    // Save the URL before using it, so that this node follows the same upstream after a restart. If the disk
-    // is full but already holds the same settings, carry on. Any other failure is thrown, and the caller
-    // retries later.
+    // Save the URL before using it, so that this node follows the same upstream after a restart. A full disk
+    // does not matter if these settings are already saved. After any other failure, the caller retries later.
     await directory.setIdentity(change).catch((error: unknown) => {
       if (!isDiskFull(error) || !directory.hasSaved(change)) throw error;
     });
@@ -59,7 +58,9 @@ export class UpstreamAddress {
     if (path.length === 1) this.trackPrimary();
   }
 
-  /** Records that this replica follows the primary, so that it moves to the new primary after a failover. */
+  /**
+   * Makes this replica follow whichever node is the primary, so that it switches upstream after a failover.
+   */
   trackPrimary(): void {
     const { directory, fullDisk } = this.#options;
     if (directory.identity.followsPrimary) return;

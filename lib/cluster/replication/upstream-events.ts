@@ -37,15 +37,15 @@ export interface UpstreamEventsOptions {
 export class UpstreamEvents implements UpstreamListener {
   readonly #options: UpstreamEventsOptions;
   /**
-   * The last member list received, until it is known to be current. A heartbeat that comes directly from the
-   * primary proves that. Only then does this node delete members that are missing from the list: see
+   * The last member list received, while it might still be outdated. Members that it omits are not removed
+   * yet. A heartbeat directly from the primary proves the list current and clears this field: see
    * `onMembers`.
    */
   #unconfirmedList: readonly Member[] | undefined = [];
   /** The node id of the primary, according to the last heartbeat. */
   #primaryNodeId: string | undefined;
-  // Two disk writes are retried at every heartbeat if they fail: saving the primary's position, and removing
-  // a vote. Each failure is logged only once, so that the retries do not flood the log.
+  // These log a repeated failure only once. Saving the primary's position and removing a vote are both
+  // retried at every heartbeat, so their failures would otherwise flood the log.
   readonly #positionSaveFailure: LogOnce;
   readonly #voteRemovalFailure: LogOnce;
 
@@ -60,21 +60,21 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /**
-   * Handles a heartbeat. If this replica is behind, it saves the primary's position, so that a later
-   * promotion of this replica can report how many operations would be lost.
+   * Handles a heartbeat. If the primary's log is ahead of this replica's, saves how far it goes. Should this
+   * replica be promoted later, that shows how many operations would be lost.
    */
   onHeartbeat(heartbeat: HeartbeatFrame): void {
     const { book, time, role, generation, upstreamAddress } = this.#options;
     const { epoch, lsn, path } = heartbeat;
     upstreamAddress.noteHeartbeat(heartbeat);
-    // Sync to the heartbeat's time only if it came from a primary. Its `path` (the nodes that it has passed)
-    // is empty if the upstream has had no contact with a primary, and so does not know the primary's time.
+    // Adopt the heartbeat's time only if it originates from a primary. `path` lists the nodes that the
+    // heartbeat has passed. An empty path means that the upstream has not heard from any primary.
     if (path.length > 0) time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
     this.#removeFulfilledVotes();
     const saved = book.announced;
     const primaryNodeId = path[0];
-    // Signal a change of primary. Forwarded writes that the former primary refused wait for this signal
-    // before they are sent again.
+    // If the primary has changed, wake the waiting requests. Among them are forwarded writes that the former
+    // primary refused, which can now be sent to the new one.
     if (primaryNodeId !== this.#primaryNodeId) role.changes.fire();
     this.#primaryNodeId = primaryNodeId;
     const needsSaving =
@@ -94,13 +94,12 @@ export class UpstreamEvents implements UpstreamListener {
     }
   }
 
-  /** Resolves with false if the position could not be saved. */
+  /** Saves the log position that the primary reported in a heartbeat. Resolves with false if that fails. */
   async #savePrimaryPosition(position: AnnouncedPosition): Promise<boolean> {
     const { book, members } = this.#options;
     try {
-      // Save the member list before saving the id of a new primary. If this replica is promoted later, the
-      // failover need not ask that primary, and so cannot learn of members from it. The members that the
-      // primary knows must therefore already be on this replica's disk.
+      // Save the member list before recording who the new primary is. A later failover skips the recorded
+      // primary, and so cannot ask it for its members. They must already be on this replica's disk.
       if (book.announced?.primaryNodeId !== position.primaryNodeId) await members.save();
       await book.saveAnnounced(position);
       this.#positionSaveFailure.end();
@@ -127,16 +126,16 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /**
-   * Handles a member list from the upstream. New members are added at once. Removals wait until a heartbeat
-   * comes directly from the primary, which proves that the list is current.
+   * Handles a member list from the upstream. New members are added at once. Removals wait for a heartbeat
+   * directly from the primary, which proves that the list is current.
    *
-   * Removals wait because this node may be promoted later, and must then ask every node that may have
-   * confirmed a write. Before that heartbeat, a removal is unsafe for two reasons:
-   * - The list may be outdated, if it came from a replica.
-   * - The removed member may have confirmed operations that have not arrived here yet.
+   * Removing a member too early is unsafe. If this node is promoted, it must ask every node that may have
+   * confirmed a write. Until the heartbeat arrives:
+   * - the list may be an outdated one, passed on by a replica;
+   * - the removed member may have confirmed operations that have not arrived here yet.
    *
-   * A node that is not a member applies removals at once, so its list may lack nodes that it would have to
-   * ask. When such a node joins, it therefore waits for that heartbeat before it adds itself to its own list.
+   * A node that is not a member applies removals at once, so its own list may be incomplete. When it joins
+   * the cluster, it therefore leaves itself out of its list until the heartbeat arrives.
    */
   onMembers(list: readonly Member[]): void {
     const { node, directory, members, upstreamAddress } = this.#options;
@@ -146,8 +145,8 @@ export class UpstreamEvents implements UpstreamListener {
     const isOwn = (member: Member): boolean =>
       member.nodeId === nodeId || (member.name === node.name && member.url === node.advertiseUrl);
     const isMember = list.some(isOwn);
-    // If this node is a member, make it follow whichever node is the primary. Its confirmations have to reach
-    // the primary, and another replica would not pass them on.
+    // A member must follow the primary directly, and switch when the primary changes. If it followed a
+    // replica, its confirmations would never reach the primary.
     if (isMember) upstreamAddress.trackPrimary();
     const isListed = members.all.length === 0 || members.all.some((member) => member.nodeId === nodeId);
     const accepted =
@@ -173,8 +172,8 @@ export class UpstreamEvents implements UpstreamListener {
     const { members, role, upstream, fullDisk } = this.#options;
     try {
       const isSaved = await fullDisk.trySave('save the list of members', () => members.replace(list));
-      // Tell the primary at once that the list is saved. Until every replica has done so, a new member's
-      // confirmations do not count toward acknowledging writes.
+      // Tell the primary at once that the list is saved. The primary waits to hear this from every replica
+      // before it counts a new member's confirmations.
       if (isSaved) upstream.confirm();
     } catch (error) {
       role.fail(error);
@@ -223,9 +222,9 @@ export class UpstreamEvents implements UpstreamListener {
     const isOwn = await failover.peers.isOwn(url);
     const mayChange = (): boolean =>
       role.state === 'following' && upstreamAddress.url === url && failover.changeUnderWay === undefined;
-    // Keep the id if this node follows itself, or can't change its id right now. Just let `Failover`
-    // reconnect. If the id really is a duplicate, the upstream will refuse again, and this method will get
-    // another chance.
+    // Keep the id if this node is following itself, or if its state allows no change right now. `Failover`
+    // will reconnect. If the id really is a duplicate, the upstream refuses again, and this method runs
+    // again.
     if (isOwn || !mayChange()) return failover.wake();
     await failover.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
       const { followsPrimary } = directory.identity;

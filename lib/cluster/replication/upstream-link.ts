@@ -152,10 +152,10 @@ export class UpstreamLink {
   }
 
   /**
-   * Returns the LSN through which every holder of an `ack=step` lease has applied the log.
+   * Returns the LSN through which every replica with an `ack=step` lease has applied the log.
    *
-   * In a cluster of two, it returns Infinity, meaning that there is no other node to wait for. The only other
-   * member is the primary, which has already applied everything that it sends.
+   * Returns Infinity if there is no other replica to wait for. That is so in a cluster of two: the other
+   * member is the primary, which applies everything before sending it.
    */
   get minAppliedLsn(): number {
     return this.#receiver === undefined || this.#options.members.all.length <= 2
@@ -172,7 +172,10 @@ export class UpstreamLink {
     await this.#receiver?.leaveStep();
   }
 
-  /** Returns the time since the stream relayed anything new from the primary; Infinity without a stream. */
+  /**
+   * Returns the time since this node last heard anything new from the primary, directly or through other
+   * replicas. Returns Infinity if there is no stream.
+   */
   get silentMs(): number {
     return this.#receiver?.primarySilentMs() ?? Number.POSITIVE_INFINITY;
   }

@@ -107,10 +107,10 @@ export function refuseOtherHistory(
 }
 
 /**
- * Checks that a follower is a separate node with the same log, because the primary relies on its
- * confirmations to acknowledge writes. The follower is refused if:
- * - it has this node's own id; or
- * - its log is not empty, and it omits the epoch or the chain checksum that prove its position.
+ * Refuses a follower whose confirmations could not be trusted. There are two cases:
+ * - It has the same id as this node.
+ * - Its log is not empty, but it did not send both its epoch and its log's checksum. Without them, this node
+ *   cannot check that the two logs match.
  */
 export function refuseImposter(
   { afterLsn, epochId, chain }: FollowerClaim,

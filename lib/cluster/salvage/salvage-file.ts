@@ -12,9 +12,9 @@
  *
  * A truncated file is recognized by its missing footer.
  *
- * The node's log may no longer have held the oldest of these operations. The file then has table rows in
- * their place, up to `completeAfterPosition`. These rows come first, unordered and without a time. They show
- * neither overwritten values nor deletes.
+ * The oldest operations, up to `completeAfterPosition`, may already have been gone from the node's log. In
+ * their place, the file then starts with the table rows that they left behind. These rows are unordered and
+ * have no time. They show neither overwritten values nor deletes.
  */
 import * as v from 'valibot';
 import { type Epoch, EpochHistory, type EpochRef } from '../../protocol/epoch-history.ts';
@@ -36,25 +36,25 @@ export interface SalvageHeader {
   readonly clusterId: string;
   /** The node that held the operations. */
   readonly nodeId: string;
-  /** The position of the last operation that this node's discarded log shares with the cluster's log. */
+  /** Where the discarded log forked from the cluster's log: the last position that both have in common. */
   readonly forkPosition: string;
   /** The position of the last operation in the log that the node discarded. */
   readonly throughPosition: string;
   /**
-   * All epochs of the log that the node discarded. A reader needs them to tell whether a given position lies
-   * before the point at which that log forked from the cluster's log.
+   * The epoch history of the discarded log. A reader uses it to tell whether a position comes before or after
+   * `forkPosition`.
    */
   readonly epochs: readonly Epoch[];
-  /** The epoch with which the cluster's log continues after `forkPosition`, or null if it is unknown. */
+  /** The epoch that follows `forkPosition` in the cluster's log, or null if unknown. */
   readonly openedEpoch: EpochRef | null;
   /** The number of operation lines, or null if it was unknown when the header was written. */
   readonly operations: number | null;
   /**
-   * False if a part of the log was no longer readable. For that part the file holds the table's rows instead,
-   * so it lacks deletes and overwritten values.
+   * True if the file holds every discarded operation. False if part of the log could no longer be read, and
+   * rows from the table were saved in its place. Those rows show no deletes and no overwritten values.
    */
   readonly isComplete: boolean;
-  /** The file contains every operation after this position exactly as it was logged. */
+  /** After this position, the file is an exact copy of the log's operations, with none missing. */
   readonly completeAfterPosition: string;
   /** A human-readable reason why the operations were salvaged. */
   readonly reason: string | null;

@@ -20,9 +20,9 @@ import {
 
 const CHUNK_BYTES = 256 * KIB;
 /**
- * The maximum length of a line; a longer one counts as damage. It allows for the largest key and value, even
- * if JSON escapes every byte as six characters (`\u0000`). The extra 16 MiB are for the header line, which
- * needs about 150 bytes per epoch.
+ * A line longer than this counts as damage. The limit is the sum of:
+ * - the largest key and value, times six, because JSON may escape one byte as `\u0000`;
+ * - 16 MiB for the header line, which takes about 150 bytes per epoch.
  */
 const LINE_BYTES_MAX = 6 * (LIMITS.valueBytesMax + LIMITS.keyBytesMax) + 16 * MIB;
 
