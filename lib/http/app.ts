@@ -44,9 +44,10 @@ export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' 
   /** A request is aborted if its body makes almost no progress for this long. */
   readonly bodyIdleMs?: number;
   /**
-   * A large response is aborted if the client reads nothing for this long. A very slow client may be aborted
-   * too. The kernel reports progress only after a third of its send buffer has drained, and that buffer can
-   * be as large as 4 MiB.
+   * A large response is aborted if the client reads nothing for this long.
+   *
+   * A very slow client can look as if it reads nothing. The kernel reports progress only after a third of its
+   * send buffer has drained, and that buffer can be as large as 4 MiB.
    */
   readonly answerIdleMs?: number;
   readonly lingerMs?: number;

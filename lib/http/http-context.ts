@@ -29,7 +29,7 @@ export interface HttpState {
 export type HttpContext = Koa.ParameterizedContext<HttpState>;
 export type HttpMiddleware = Koa.Middleware<HttpState>;
 
-/** What the application gives its routes and middleware. */
+/** The services and settings that routes and middleware receive from the application. */
 export interface RouteOptions extends Lingering {
   readonly node: NodeApi;
   readonly streams: OpenStreams;

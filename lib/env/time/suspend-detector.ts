@@ -13,8 +13,8 @@ import type { Clock } from './clock.ts';
 export type SuspendClock = Pick<Clock, 'monotonicMs' | 'wallMs' | 'sinceBootMs'>;
 
 /**
- * The shortest gap between the clocks that counts as a suspend of the machine. A smaller gap may be a
- * rounding error, because some systems count the time since boot in whole seconds.
+ * The shortest suspend that the detector reports. Anything shorter may be a rounding error, because some
+ * systems count the time since boot in whole seconds.
  */
 const SUSPEND_MS_MIN = 2_000;
 
@@ -22,7 +22,7 @@ export class SuspendDetector {
   readonly #clock: SuspendClock;
   /** Wall time minus monotonic time. Updated whenever the detector reads the time since boot. */
   #wallOffsetMs: number;
-  /** The time since boot minus the monotonic clock, when the time since boot was last read. */
+  /** Time since boot minus monotonic time. Updated whenever the detector reads the time since boot. */
   #bootOffsetMs: number;
 
   constructor(clock: SuspendClock) {
@@ -42,14 +42,15 @@ export class SuspendDetector {
     if (Math.abs(wallGapMs) < SUSPEND_MS_MIN) return 0;
 
     const sinceBootMs = this.#clock.sinceBootMs();
-    // `monotonicMs` may be out of date, so read the clock again. If the process was paused (as by SIGSTOP)
-    // after the caller read the clock, that pause would otherwise look like a suspend of the machine.
+    // Read the monotonic clock again instead of using `monotonicMs`. The process may have been paused (as by
+    // SIGSTOP) since the caller took that reading. With the old reading, the pause would look like a suspend.
     const bootGapMs = sinceBootMs - this.#clock.monotonicMs() - this.#bootOffsetMs;
     this.#wallOffsetMs = wallMs - monotonicMs;
     this.#bootOffsetMs = sinceBootMs - monotonicMs;
 
-    // In a real suspend, both the wall clock and the time since boot jump ahead, so take the smaller jump.
-    // The time since boot is not proof by itself: it also jumps when a container moves to another machine.
+    // A real suspend makes two clocks jump ahead of the monotonic clock: the wall clock and the time since
+    // boot. Count only the smaller jump, because either clock can also jump alone. For example, the time
+    // since boot jumps when a container moves to another machine.
     const suspendedMs = Math.min(wallGapMs, bootGapMs);
     return suspendedMs < SUSPEND_MS_MIN ? 0 : suspendedMs;
   }

@@ -6,8 +6,8 @@ const RETRIES_MS_MAX = 10_000;
 
 /**
  * Retries `attempt` while it fails with `overloaded`. Background work uses this to wait until client load
- * drops.
- * @throws the `overloaded` error after 10 s or once the signal aborts, and any other error at once.
+ * drops. Any other error is thrown at once.
+ * @throws ShiplogError `overloaded` if 10 s of retries did not help, or if `signal` aborts.
  */
 export async function whileOverloaded<Result>(
   clock: Clock,

@@ -42,8 +42,10 @@ export class AccessGuard {
   }
 
   /**
-   * Checks the token of a running request again, and returns whether it still allows the request. Here `url`
-   * holds only the route (such as `/get/`), because the admission middleware has rewritten it.
+   * Returns whether the token of a running request is still accepted.
+   *
+   * The request must have passed the admission middleware, which shortens `url` to the route (such as
+   * `/get/`).
    */
   allowsStill({ method, url, headers }: IncomingMessage): boolean {
     try {

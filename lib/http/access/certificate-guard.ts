@@ -54,8 +54,9 @@ function scopesIn(socket: Socket, nowMs: number): readonly Scope[] {
   // expired.
   if (certificate === undefined || certificate.validToDate.getTime() < nowMs) return [];
   const names = certificate.subjectAltName ?? '';
-  // Drop quoted text before splitting the list of names at its commas. Node.js quotes any name that contains
-  // a separator, and our scope URIs never contain one.
+  // `names` is a comma-separated list, in which Node.js quotes any name that itself contains a comma. Remove
+  // the quoted text before splitting, so that part of a name cannot pass for a scope URI. Real scope URIs
+  // never need quotes.
   const uris = names.replaceAll(/"(?:[^"\\]|\\.)*"/g, '').split(', ');
   return SCOPES.filter((scope) => uris.includes(SCOPE_URI + scope));
 }

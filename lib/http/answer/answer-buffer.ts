@@ -22,13 +22,13 @@ const ETAG_BEGINNING = `\r\n${ETAG_HEADER}: "`;
 export class AnswerBuffer {
   readonly #keepAliveS: number;
   /**
-   * Holds the serialized responses. There is always room for one more, because:
-   * - the buffer is flushed as soon as it holds `FULL_BYTES`;
-   * - a response's head and body each add less than `LARGE_ANSWER_BYTES`, since larger ones are sent
-   *   directly.
+   * Holds the serialized responses. The next response always fits:
+   * - Before it is added, the buffer holds less than `FULL_BYTES`, because it is flushed at that size.
+   * - Its head adds less than `LARGE_ANSWER_BYTES`, and so does its body. Anything larger bypasses the
+   *   buffer.
    */
   readonly #writer = new ByteWriter(Buffer.allocUnsafeSlow(2 * FULL_BYTES + 2 * LARGE_ANSWER_BYTES));
-  /** Splits the buffer into pieces, each for one connection. A piece ends where the next one starts. */
+  /** Which part of the buffer goes to which connection. Each piece ends where the next one starts. */
   #pieces: { readonly outlet: Outlet; readonly start: number }[] = [];
   #second = Number.NaN;
   /**
@@ -67,8 +67,8 @@ export class AnswerBuffer {
   }
 
   /**
-   * Sets the Date header for the following responses. Reading the clock for each response would cost too
-   * much.
+   * Sets the time that the Date header shows from now on. Responses share this value, because reading the
+   * clock for each one would be too slow.
    */
   setDate(wallMs: number): void {
     const second = Math.floor(wallMs / 1_000);

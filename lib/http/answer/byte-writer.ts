@@ -6,8 +6,10 @@ const DOT = 0x2e;
 const DASH = 0x2d;
 
 /**
- * Writes responses into a buffer without creating strings. This saves memory. V8 caches the string for each
- * number that it converts, so LSNs, which never repeat, would fill that cache with garbage.
+ * Writes responses into a buffer without creating strings.
+ *
+ * This saves memory. When V8 converts a number to a string, it caches the string. Each write has a new LSN,
+ * so converting LSNs would fill that cache with strings that are no longer needed.
  */
 export class ByteWriter implements ByteRange {
   readonly bytes: Buffer;

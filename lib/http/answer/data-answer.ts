@@ -52,14 +52,14 @@ export interface AnswerKind {
   readonly status: number;
   readonly format: ValueFormat;
   /**
-   * The constant headers of this kind of response. They are sent after the position, ETag and expiry headers.
-   * Content-Length is added separately. A kind without Content-Type has no body.
+   * The headers that are the same in every response of this kind. Content-Length is not among them. They are
+   * sent after the position, ETag and expiry headers. If they lack Content-Type, the response has no body.
    */
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * The serialized head has two constant parts:
-   * - `beginning` runs from the status line up to the value of `Shiplog-Position`.
-   * - `end` runs from the lines of `headers` up to the value of `Content-Length`.
+   * The constant parts of the response head, already serialized:
+   * - `beginning` is the status line, followed by `Shiplog-Position: `.
+   * - `end` is the lines of `headers`, followed by `Content-Length: ` if the response has a body.
    */
   readonly beginning: Buffer;
   readonly end: Buffer;
@@ -80,10 +80,12 @@ const WRITTEN: Readonly<Record<ValueFormat, Map<ReachedAck, AnswerKind>>> = {
 };
 
 /**
- * The usual response to a data request. It stores values such as the position, not formatted headers, so that
- * `AnswerBuffer` can serialize it without creating strings.
+ * The usual response to a data request. It stores raw values, such as the log position, instead of formatted
+ * headers.
  *
- * The `headers` getter formats the same values as strings. Both ways must produce the same headers.
+ * The values can become headers in two ways, which must give the same result:
+ * - `AnswerBuffer` writes them as bytes, without creating strings.
+ * - The `headers` getter formats them as strings.
  */
 export class UsualAnswer implements DataAnswer {
   readonly kind: AnswerKind;
@@ -130,11 +132,14 @@ export class UsualAnswer implements DataAnswer {
 }
 
 /**
- * Returns the log position that the response to a write reports.
- * - Normally this is the write's own position, even if later writes are visible. A failover might lose only
- *   those later writes. A client holding their position would get `position-lost` although its write
- *   survived.
- * - A write that is not synced has no position yet. It reports `visible`, the latest position that reads see.
+ * Returns the log position to report in the response to a write.
+ *
+ * Normally this is the write's own position, even if later writes are already visible. Suppose we reported a
+ * later position, and a failover lost only the later writes. The client would then get `position-lost`,
+ * although its own write survived.
+ *
+ * A write that is not synced has no position yet. For such a write, the result is `visible`: the latest
+ * position that reads see.
  */
 export function positionAfterWrite(
   { position }: { readonly position: Position | null },
@@ -196,7 +201,7 @@ export function writtenKind(ack: ReachedAck, format: ValueFormat): AnswerKind {
   return WRITTEN[format].get(ack)!;
 }
 
-/** Returns the position of a response that `putAnswer` built, or undefined for any other response. */
+/** If `answer` was built by `putAnswer`, returns the log position of the put. Otherwise returns undefined. */
 export function positionOfPut(answer: DataAnswer): Position | undefined {
   return answer instanceof UsualAnswer &&
     answer.body === OK &&
@@ -288,8 +293,8 @@ const MISSING = kindOf(NO_KEY.status, 'text', NO_KEY.headers['Content-Type']);
 const [BEFORE_KEY, BEHIND_KEY] = NO_KEY.body.split(MARK).map((text) => Buffer.from(text)) as [Buffer, Buffer];
 
 /**
- * Builds the same response as the error `noSuchKey`, but from a template, because reads of missing keys are
- * common.
+ * Builds the 404 response for a missing key. Such reads are common, so this uses a template where it can. The
+ * result is the same as if it were built from the `noSuchKey` error.
  */
 export function missingAnswer(key: ByteRange, visible: Position): DataAnswer {
   const { bytes, start, end } = key;

@@ -14,8 +14,8 @@ import { ClientGoneError } from '../request/request-chunks.ts';
 export const LARGE_ANSWER_BYTES = 64 * KIB;
 
 /**
- * Waits for a separate turn of the event loop in which to encode a large value. Encoding the largest value as
- * JSON takes most of a second, so many such requests in one turn would block other clients.
+ * Waits until the request gets an event-loop turn to itself. Call this before encoding a large value as JSON,
+ * which can take most of a second. If many requests did that in one turn, other clients would stall.
  */
 export async function untilTurn(client: Client, clock: PacedClock): Promise<void> {
   await new Promise<void>((resolve) => clock.inTurn(resolve));
@@ -23,8 +23,9 @@ export async function untilTurn(client: Client, clock: PacedClock): Promise<void
 }
 
 /**
- * Refuses a request if its JSON response might not fit in the memory budget for large responses. This runs
- * before the value is encoded, so it assumes the worst case: each character becomes a six-byte `\u` escape.
+ * Refuses a request if its JSON response might not fit in the memory budget for large responses. The value is
+ * not encoded yet, so its size as JSON is unknown. The check assumes the worst case: six bytes for each
+ * character, as in a `\u` escape.
  * @throws ShiplogError `overloaded`.
  */
 export function checkJsonBudget({ usedBytes, bytesMax }: BodyBudget, length: number): void {

@@ -65,9 +65,11 @@ export class ProgressLines {
   }
 
   /**
-   * Writes one JSON line. The warning that a failover may lose the writes goes in each line's `step` field,
-   * not in the `Shiplog-Step` header. The header is sent only once, and the primary may lose contact with its
-   * replicas after that.
+   * Writes one JSON line.
+   *
+   * A line's `step` field warns the client if a failover may lose the writes. Other responses use the
+   * `Shiplog-Step` header for that warning. Here a header is not enough, because the primary may lose contact
+   * with its replicas after the headers are sent.
    */
   #write(progress: Progress): Promise<unknown> {
     const { node, request } = this.#options;

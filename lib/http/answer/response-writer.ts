@@ -8,7 +8,10 @@ export const UNBUFFERED = { 'X-Accel-Buffering': 'no' } as const;
 
 const SLICE_BYTES = 256 * KIB;
 
-/** A client that does not accept a slice of the response within `stallMs` is disconnected. */
+/**
+ * The timeout for a client that stops reading. A response is sent in slices, and the client is disconnected
+ * if one slice takes longer than `stallMs`.
+ */
 export interface StallBound {
   readonly clock: Clock;
   readonly stallMs: number;

@@ -12,8 +12,8 @@ import type { StepReadsApi } from '../../cluster/step/step-reads-api.ts';
 export interface StampedRequest {
   readonly isRead: boolean;
   /**
-   * True for a `read=step` read that passed its final check: after reading the data, this node confirmed that
-   * it was not missing any acknowledged write.
+   * True if this `read=step` request is known to have read up-to-date data. It is set after the read, once
+   * this node has confirmed that it has every acknowledged write.
    */
   isVerified: boolean;
   /**
@@ -27,14 +27,14 @@ export interface StampedRequest {
 export function stepStamp(request: StampedRequest, step: StepReadsApi): StepDoubt | undefined {
   if (request.isVerified) return undefined;
   const doubt = request.earlierDoubt ?? step.doubt;
-  // The response to a write omits the warning `behind` (this replica lags). The primary executes the write,
-  // so the lag of the replica that forwards it does not matter.
+  // `behind` means that this replica lags. That does not matter for a write, which the primary executes, so
+  // leave the warning out.
   return doubt === 'behind' && !request.isRead ? undefined : doubt;
 }
 
 /**
- * Records in the request whether, and why, this node may lack acknowledged writes right now. Call it at the
- * moment when the node reads or writes for the request.
+ * If this node may be missing acknowledged writes right now, saves the reason in the request. Call this at
+ * the moment when the request reads or writes its data.
  */
 export function noteDoubt(request: StampedRequest, step: StepReadsApi): void {
   request.earlierDoubt = step.doubt;

@@ -47,8 +47,8 @@ export function problemAsEvent(problem: Problem, accept: string | undefined): Pr
 
 /**
  * Formats one event of a watch.
- * @param doubt why this node may be missing changes, for example because it is isolated. It is sent in the
- * `step` field, to warn the client that it may not have seen every change.
+ * @param doubt set if this node may be missing changes. It gives the reason, for example that the node is
+ * isolated. The client receives it in the event's `step` field.
  */
 export function watchLine(
   format: WatchFormat,

@@ -27,8 +27,8 @@ export class CompactRequest extends http.IncomingMessage {
    * @returns false to pause the input.
    */
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
-    // Merge a small chunk only if the stream still holds unread data. The consumer is then sure to call
-    // `read` again, and `read` is what delivers the merged chunks.
+    // Hold a small chunk back, to merge it with the next ones. Held chunks are delivered when the consumer
+    // calls `read`. So hold one back only if the stream has unread data, which guarantees such a call.
     if (chunk !== null && chunk.length < SMALL_BYTES && this.readableLength > 0) {
       this.#gather(chunk);
       return (

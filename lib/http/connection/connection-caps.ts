@@ -11,8 +11,8 @@ import { descriptorOf } from './node-insides.ts';
 
 const LOG_INTERVAL_MS = 60_000;
 /**
- * The number of file descriptors kept free for files and for connections to peers. If an eighth of the
- * process's descriptor limit is less than this, only that eighth is kept.
+ * The number of file descriptors kept free for files and for connections to peers. A process with a low
+ * descriptor limit keeps fewer: at most an eighth of its limit.
  */
 const DESCRIPTORS_KEPT = 64;
 
@@ -77,11 +77,11 @@ export class ConnectionCaps {
 }
 
 /**
- * Returns whether enough file descriptors remain free to keep this connection. Some must stay free: without
- * any, libuv would drop new connections, and we could neither count nor log that.
+ * Returns whether enough file descriptors remain free to keep this connection. If they ran out, libuv would
+ * silently drop new connections, and we could neither count nor log them.
  *
- * The check uses the socket's descriptor number. The kernel always assigns the lowest free number, so a high
- * one means that few are left.
+ * The check looks at the socket's descriptor number. The kernel always assigns the lowest free number, so a
+ * high number means that few are left.
  */
 export function isWithinDescriptorCap(socket: Socket, limit = Infinity): boolean {
   return descriptorOf(socket) < limit - Math.min(DESCRIPTORS_KEPT, Math.ceil(limit / 8));

@@ -61,8 +61,8 @@ export class FastConnection implements Requester {
   readonly #host: FastPathHost;
   readonly #reader: RequestReader;
   /**
-   * Ends this connection's use of the read buffer that all connections share. Further input goes to the
-   * socket's own stream.
+   * Call this to stop reading into the buffer that all connections share. Input then goes to the socket's own
+   * stream again.
    */
   readonly #endInput: () => void;
   readonly #outlet: SocketOutlet;
@@ -70,8 +70,8 @@ export class FastConnection implements Requester {
   #rest: Buffer = EMPTY;
   #restChunks = 0;
   /**
-   * A buffer in which an incomplete request is assembled, if one was allocated. It has room for the whole
-   * request, and starts with the bytes received so far.
+   * A buffer that collects a request that arrives in several chunks. It is large enough for the whole
+   * request. Undefined if no such buffer is in use.
    */
   #memory: Buffer | undefined;
   /**
@@ -80,7 +80,7 @@ export class FastConnection implements Requester {
    * - 0 if its head is incomplete, so that its size is not known yet.
    */
   #wantedBytes: number | undefined;
-  /** The incomplete request for whose body memory is already reserved, if any. */
+  /** The request that is still arriving, if we have already reserved memory for its body. */
   #reservedFor: DataRequest | undefined;
   /** The requests whose responses have not been sent yet, in order of arrival. */
   readonly #pending: DataRequest[] = [];
@@ -120,8 +120,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Whether the client has left. As in node:http, closing only the sending side counts as leaving. Requests
-   * that have already started are still answered, and the others are dropped.
+   * True if the client has disconnected or has closed its sending side. node:http treats both alike too.
+   * After that, only requests that have already started are answered. The others are dropped.
    */
   get isGone(): boolean {
     return this.#isGone || this.#hasEnded;
@@ -133,8 +133,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Checks the connection's timeouts. `FastPath` calls this periodically. Idle time is measured from these
-   * calls, so a timeout may fire late but never early.
+   * Checks the connection's timeouts. `FastPath` calls this periodically. Activity is noticed only during
+   * these calls, so a timeout may fire late, but never early.
    * @returns true if the connection was closed or handed over to node:http.
    */
   tick(nowMs: number): boolean {
@@ -162,8 +162,9 @@ export class FastConnection implements Requester {
   close(): void {
     this.#isClosing = true;
     this.#socket.pause();
-    // Let node:http close the connection if output is still waiting to be sent. That output was serialized
-    // with `Connection: keep-alive`, so the client may send more requests, which node:http then handles.
+    // Responses that are still waiting to be sent already say `Connection: keep-alive`, so the client may
+    // send more requests. If there are such responses, hand over to node:http, which handles those requests
+    // and then closes the connection.
     if (this.#outlet.isBusy && !this.#isDiscardingInput) this.#requestHandOver('closing');
     else this.#proceed();
   }
@@ -203,8 +204,8 @@ export class FastConnection implements Requester {
   };
 
   /**
-   * Appends `chunk` to the input that is not consumed yet, and returns the result. Uses the request's
-   * preallocated buffer if possible, so that each chunk of a long body is copied only once.
+   * Appends `chunk` to the unconsumed input, and returns the result. If a buffer was allocated for the whole
+   * request, the chunk goes into that buffer. This way, each chunk of a long body is copied only once.
    */
   #joined(chunk: Buffer): Buffer {
     const length = this.#rest.length + chunk.length;
@@ -214,8 +215,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Keeps the unconsumed bytes for later.
-   * @param isOwn whether `rest` stays valid after this call, so that it needs no copy.
+   * Saves the bytes that are not consumed yet, for later.
+   * @param isOwn true if nothing will overwrite `rest` after this call. It can then be kept without a copy.
    */
   #keep(rest: Buffer, isOwn: boolean): void {
     const wantedBytes = this.#wantedBytes ?? 0;
@@ -284,8 +285,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Turns on or off the timeout for a client that does not read its responses. The socket restarts the timer
-   * whenever the client accepts any bytes.
+   * Enables or disables the write timeout, which disconnects a client that does not read its responses. The
+   * timeout starts over whenever the client accepts any bytes.
    */
   #setWriteTimeout(isEnabled: boolean): void {
     if (isEnabled === this.#hasWriteTimeout) return;
@@ -381,9 +382,9 @@ export class FastConnection implements Requester {
     this.#reservedFor = undefined;
     this.#pending.push(request);
     this.#path.noteRequest();
-    // Delay a `/get` that is not pipelined until the end of this event-loop turn, because looking up many
-    // keys together is faster. Start any other request now. A delayed write could miss this turn's group
-    // commit.
+    // If this is a `/get` that is not pipelined, delay it until the end of this event-loop turn. It is faster
+    // to look up the keys of many requests together.
+    // Start any other request now. A write must not be delayed, or it could miss this turn's group commit.
     if (
       request.head.route === '/get/' &&
       this.#rest.length === 0 &&
@@ -398,8 +399,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Counts a request's body in the memory budget, even if it is incomplete. Returns false if the budget is
-   * full.
+   * Reserves memory for the request's whole body, including any part that has not arrived yet. Returns false
+   * if the memory budget has no room for it.
    */
   #reserve(request: DataRequest): boolean {
     if (request.bodyBytes === 0 || this.#reservedFor !== undefined) return true;
@@ -416,8 +417,8 @@ export class FastConnection implements Requester {
   /**
    * Receives a request's response. Responses are sent in request order, so this one may have to wait.
    *
-   * A response body is normally valid only during this call, but keeping this one without a copy is safe.
-   * Only responses to pipelined writes ever have to wait, and their bodies are never overwritten.
+   * A waiting response is not copied, although most response bodies may be overwritten after this call. That
+   * is safe because only responses to pipelined writes ever wait, and their bodies are never overwritten.
    */
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void {
     // Release the request body's memory reservation. This can't be done earlier, even if the client has

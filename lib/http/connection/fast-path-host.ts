@@ -7,7 +7,10 @@ import type { WriteGuard } from '../access/write-guard.ts';
 import type { DataCalls } from '../data/data-calls.ts';
 import type { ListenerLimits } from './listener-limits.ts';
 
-/** The objects that the fast path shares with Koa. The fast path answers data requests without Koa. */
+/**
+ * The options of the fast path, which answers data requests without going through Koa. The Koa application
+ * uses these same objects.
+ */
 export interface FastPathOptions {
   readonly calls: DataCalls;
   /**
@@ -33,8 +36,8 @@ export interface FastPathHost extends FastPathOptions {
   /** Returns whether the listener as a whole has reached its limit of unanswered requests. */
   readonly isFull: () => boolean;
   /**
-   * Called when a connection has closed or was handed to node:http. A listener that is shutting down then
-   * checks whether it still has to wait.
+   * Called when a connection has closed or was handed to node:http. During shutdown, this makes the listener
+   * check again whether any requests are left to wait for.
    */
   readonly onProgress: () => void;
 }

@@ -28,7 +28,7 @@ export class FastPath implements ConnectionOwner {
   readonly heads: KnownHeads = new Map();
   readonly handOvers = new Map<HandOverReason, number>(HAND_OVER_REASONS.map((reason) => [reason, 0]));
   readonly #connections = new Set<FastConnection>();
-  /** Maps each socket that node:http is handling for now to a function that returns it to the fast path. */
+  /** The sockets that were handed over to node:http. Each maps to a function that tries to take it back. */
   readonly #lent = new WeakMap<Socket, () => boolean>();
   #isTurnPlanned = false;
   #requestCount = 0;
@@ -75,8 +75,8 @@ export class FastPath implements ConnectionOwner {
   noteRequest(): void {
     this.#requestCount += 1;
     this.#pendingCount += 1;
-    // Schedule the sending of buffered responses before this request starts. Deferred callbacks run in order,
-    // so any slow work that the request defers will not delay those responses.
+    // Schedule the end-of-turn callback, which sends the buffered responses, before this request starts. The
+    // request may defer slow work of its own. Deferred callbacks run in order, so the responses go out first.
     this.#planEndOfTurn();
   }
 
@@ -106,7 +106,10 @@ export class FastPath implements ConnectionOwner {
     this.host.onProgress();
   }
 
-  /** Lends a connection to node:http. `rest` holds the bytes that were received but not consumed. */
+  /**
+   * Passes a connection to node:http, until `takeBack` is called. `rest` holds the bytes that the fast path
+   * has received but not consumed.
+   */
   handOver(
     connection: FastConnection,
     socket: Socket,
@@ -127,7 +130,10 @@ export class FastPath implements ConnectionOwner {
     this.noteGone(connection, 0);
   }
 
-  /** Takes a lent connection back after node:http has answered, since its next request may be a data call. */
+  /**
+   * Moves a connection from node:http back to the fast path, if possible. Call this once node:http has
+   * answered all its requests, because the next one may be a data request again.
+   */
   takeBack(socket: Socket): void {
     if (!this.#isClosing && this.#lent.get(socket)?.() === true) this.take(socket, true);
   }
@@ -141,8 +147,9 @@ export class FastPath implements ConnectionOwner {
   }
 
   /**
-   * Checks the connections for timeouts, a few in each event-loop turn. Closing a connection or handing it to
-   * node:http is slow. So each turn does that at most once, to avoid delaying other clients.
+   * Checks the connections for timeouts, a few in each event-loop turn. A connection that has timed out is
+   * closed or handed to node:http, and both are slow. So after one such connection, the rest wait for the
+   * next turn.
    */
   #tick(connections: Iterator<FastConnection>): void {
     const nowMs = this.host.clock.monotonicMs();

@@ -23,8 +23,8 @@ type ReceivedHead = Pick<IncomingMessage, 'method' | 'url' | 'headers'>;
 const SILENT_STREAM_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/snapshot', '/peer/']);
 
 /**
- * Watches for the client to close its sending side during a request. If the request must not continue without
- * its client, the connection is then closed. The top of this file lists those requests.
+ * Watches for a half-close (the client closes its sending side) during a request. Most requests carry on. For
+ * those that must not outlive their client, such as a forwarded write, this closes the connection.
  * @param res the response of the request that is about to start.
  * @param node undefined for a listener that serves no node.
  */
@@ -34,10 +34,10 @@ export function handleHalfClose(res: ServerResponse, node: DataNode | undefined)
   const onEnd = (): void => {
     if (needsClient({ method, url, headers }, node)) socket.end();
   };
-  // If the client has already closed its sending side and the request is complete, act now. An incomplete
-  // request must not be cut off here, for either of its two possible causes:
+  // If the client has already closed its sending side, act now, but only if the request is complete. If it is
+  // incomplete, the connection must stay open. There are two cases:
   // - The fast path is still passing buffered input to node:http. It will emit `end` again when it is done.
-  // - The request is truncated. The client should still get its 400 response.
+  // - The client sent only part of the request. It should still get its 400 response.
   if (socket.readableEnded && res.req.complete) return onEnd();
   socket.once('end', onEnd);
   res.once('close', () => socket.off('end', onEnd));

@@ -6,7 +6,10 @@ const OWN_REASONS = [
   'overload',
   /** The memory budget for request bodies is exhausted. */
   'memory',
-  /** The request may have to be refused before its body arrives. */
+  /**
+   * The body has not fully arrived, and the request may be refused. node:http can send a refusal without
+   * waiting for the body.
+   */
   'refused',
   /** The request arrives slowly or in many chunks. */
   'slow',

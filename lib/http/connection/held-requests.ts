@@ -16,29 +16,31 @@ import { announcesBody } from '../request/request-body.ts';
  * requests that were already read from the socket are still accepted after the pause.
  */
 const COUNT_MAX = 256;
-/** A connection with at most this many waiting requests is never closed to enforce the total limit. */
+/**
+ * When too many requests wait across all connections, one connection is closed. A connection with no more
+ * waiting requests than this is always spared.
+ */
 const GUARANTEED_COUNT = 16;
 /** The estimated heap size of one header name or value. */
 const HEADER_PART_BYTES = 64;
 
 interface Held {
   count: number;
-  /** The number of this connection's waiting requests that did not fit in the memory budget. */
+  /** How many of the requests in `count` did not fit in the memory budget. */
   overBudgetCount: number;
 }
 
 export class HeldRequests {
   readonly #totalMax: number;
   /**
-   * The memory budget for waiting pipelined requests. A connection that exceeds it is only paused. It is
-   * separate from the budget for request bodies, because waiting requests are not authorized yet and must not
-   * take memory from authorized ones.
+   * The memory budget for waiting pipelined requests. If a request does not fit, its connection is paused,
+   * not closed.
+   *
+   * Request bodies have a different budget. Waiting requests are not authorized yet, so they must not take
+   * memory from authorized ones.
    */
   readonly #memory: BodyBudget;
-  /**
-   * The counts of waiting requests for each connection. An entry stays until its connection closes, even at
-   * zero.
-   */
+  /** How many requests wait on each connection. An entry is not removed when its count drops to zero. */
   readonly #bySocket = new Map<Socket, Held>();
   #total = 0;
 
@@ -76,7 +78,10 @@ export class HeldRequests {
     if (mayRead(held)) socket.resume();
   }
 
-  /** Stops limiting a connection whose further input is discarded anyway, and resumes reading it. */
+  /**
+   * Stops counting a connection's waiting requests, and resumes reading from it. Use this only if all its
+   * further input is discarded.
+   */
   release(socket: Socket): void {
     const held = this.#bySocket.get(socket);
     if (held === undefined) return;

@@ -3,8 +3,9 @@ import { LIMITS } from '../../base/limits.ts';
 export const DEFAULT_LIMITS = {
   connectionsMax: LIMITS.connectionsMax,
   /**
-   * The most requests that may be active at once, including streams. The same number also limits, separately,
-   * the pipelined requests that wait behind another request.
+   * This number sets two separate limits:
+   * - how many requests may be active at once, including streams;
+   * - how many pipelined requests may wait behind another request.
    */
   waitingRequestsMax: LIMITS.waitingRequestsMax,
   /** The memory budget for all pipelined requests that wait behind another request. */

@@ -58,8 +58,8 @@ export interface CloseOptions {
   /** Connections that are still open after this time are destroyed. */
   readonly graceMs: number;
   /**
-   * Lets the caller end streams (such as `/watch`) cleanly. Called once, after all other responses have
-   * finished. Any stream that the caller leaves open is then aborted.
+   * A callback that should end the open streams (such as `/watch`) cleanly. The listener calls it once, after
+   * all other responses have finished. It then aborts any stream that is still open.
    */
   readonly endStreams?: () => void;
 }
@@ -167,8 +167,9 @@ export class HttpListener {
   }
 
   /**
-   * @throws ShiplogError `port-in-use`, `no-such-address`, or `bad-config` if this user may not bind the
-   * port.
+   * Starts listening, and returns the address that was bound.
+   * @throws ShiplogError `port-in-use` or `no-such-address`.
+   * @throws ShiplogError `bad-config` if this user may not bind the port.
    */
   async listen(): Promise<{ readonly host: string; readonly port: number }> {
     const { host, port } = this.#options;
@@ -254,8 +255,8 @@ export class HttpListener {
     });
     const { certificates } = this.#options;
     this.#server.removeAllListeners(event).on(event, (socket: Socket) => {
-      // The fast path does not check the client certificate for each request. So give it the connection only
-      // if the certificate allows every data call, which the `client-write` scope does.
+      // The fast path does not check the client certificate for each request. So it gets only connections
+      // that may make every data call. These are the ones whose certificate allows `client-write`.
       if (certificates?.allows(socket, 'client-write') ?? true) fast.take(socket);
       else accept!.call(this.#server, socket);
     });
@@ -288,8 +289,9 @@ export class HttpListener {
     this.#unreadable.noteHead(req.socket);
     const isFull = this.#isFull();
     const before = this.#inFlight.add(res);
-    // Disconnect a client that stops reading its response. The timeout has no effect while no output is
-    // waiting, nor on streaming responses, which have their own timeouts.
+    // Disconnect a client that stops reading its response. Two cases are exempt:
+    // - No output is waiting, so there is nothing for the client to read.
+    // - The response is a stream. Streams have their own timeouts.
     res.setTimeout(this.#limits.answerIdleMs, () => {
       this.#pacedClock.inTurn(() => {
         if (!this.#options.streams.has(res) && (res.socket?.writableLength ?? 0) > 0) res.destroy();
@@ -340,9 +342,9 @@ export class HttpListener {
       endWait();
       if (!req.socket.destroyed) this.#begin(req, res);
     };
-    // Defer a request without a body to a later event-loop turn. It may finish immediately and so start the
-    // next one. Without deferring, a thousand pipelined requests could run in one turn and delay other
-    // clients.
+    // If this request has no body, start it in a later event-loop turn. Such a request can finish
+    // immediately, which starts the next one, and so on. A thousand pipelined requests could otherwise run in
+    // one turn and delay other clients.
     before.once('close', () => (announcesBody(req) ? proceed() : this.#options.clock.defer(proceed)));
   }
 
@@ -359,8 +361,8 @@ export class HttpListener {
   }
 
   /**
-   * Returns whether only read-only streams are still in progress. Requests that are pipelined behind such a
-   * stream do not count.
+   * Returns whether every request still in progress is a read-only stream. Requests that are pipelined behind
+   * such a stream are ignored.
    */
   #hasOnlyStreams(): boolean {
     // Any connection that is still on the fast path has a request to answer, because shutdown has already

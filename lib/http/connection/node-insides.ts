@@ -33,7 +33,10 @@ export function descriptorOf(socket: Socket): number {
 
 /** The size of the shared read buffer, which matches libuv's default read size. */
 const SIZE_BYTES = 64 * KIB;
-/** Views (subarrays) of the read buffer are cached only up to this length. Requests are rarely longer. */
+/**
+ * `InputBuffer` caches the subarrays that it makes of its buffer, but only up to this length. Requests are
+ * rarely longer.
+ */
 const KEPT_VIEW_BYTES_MAX = 4 * KIB;
 
 /**
@@ -130,8 +133,10 @@ export class SocketOutlet implements Outlet {
   }
 
   /**
-   * Whether output is backed up because the client is not reading it. An open TLS socket buffers every write
-   * briefly, even for a fast client. So it counts as busy only when its buffer is above the high-water mark.
+   * Whether output is backed up because the client is not reading it.
+   *
+   * Usually, any buffered output counts. But an open TLS socket buffers every write briefly, even for a fast
+   * client. For such a socket, only output that reaches the high-water mark counts.
    */
   get isBusy(): boolean {
     return this.#isEncrypted && !this.#socket.writableEnded
@@ -172,8 +177,11 @@ export function allowHalfOpen(server: Server): void {
 
 /**
  * Gives a connection to a node:http server, as if the server had accepted it.
- * @returns a function that takes the connection back between two requests. That function returns false and
- * changes nothing if another request has begun, or if this version of Node.js does not expose its parser.
+ *
+ * Returns a function that takes the connection back between two requests. That function returns false and
+ * changes nothing if, for example:
+ * - another request has begun;
+ * - this version of Node.js does not expose its HTTP parser.
  */
 export function lend(socket: Socket, accept: (socket: Socket) => void): () => boolean {
   const before = listenersOf(socket);
@@ -184,8 +192,8 @@ export function lend(socket: Socket, accept: (socket: Socket) => void): () => bo
   return () => {
     const { parser, _httpMessage: answer } = internalsOf(socket);
     if (parser?.finish === undefined || answer != null || !socket.readable || !socket.writable) return false;
-    // `finish` returns an error if the parser is in the middle of another request. The parser still works
-    // after that error, so leave the connection with node:http.
+    // `finish` returns an error if another request has partly arrived. The connection must then stay with
+    // node:http. The failed call does no harm, because the parser keeps working.
     if (parser.finish() !== undefined) return false;
     for (const [event, listener] of added) socket.off(event, listener);
     // Pretend to node:http that the socket has closed, so that node:http frees the socket's parser.

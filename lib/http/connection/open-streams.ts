@@ -12,8 +12,8 @@ import { ClientGoneError } from '../request/request-chunks.ts';
  */
 export class OpenStreams {
   /**
-   * Called when a stream opens. At shutdown, the listener waits for every response that is not a stream, so
-   * it must learn when a response becomes one.
+   * Called when a response turns into a stream. At shutdown, the listener waits for ordinary responses but
+   * not for streams. This callback tells it that there is one response fewer to wait for.
    */
   onOpened: () => void = () => {};
   /**

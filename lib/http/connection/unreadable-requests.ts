@@ -26,8 +26,8 @@ export class UnreadableRequests {
   readonly #options: UnreadableRequestsOptions;
   readonly #refused = new WeakSet<Socket>();
   /**
-   * Timers for extended deadlines. If a request head times out while this server has paused the socket, the
-   * client gets more time to send it.
+   * A timer for each socket whose client was given extra time to send a request head. That happens if the
+   * head timed out while this server had paused the socket.
    */
   readonly #lateHeads = new WeakMap<Socket, Timer>();
 
@@ -35,7 +35,10 @@ export class UnreadableRequests {
     this.#options = options;
   }
 
-  /** Call this when a request head has fully arrived. It cancels the head's extended deadline, if any. */
+  /**
+   * Call this when a request head has fully arrived. If the client was given extra time to send the head,
+   * this cancels the timer.
+   */
   noteHead(socket: Socket): void {
     this.#lateHeads.get(socket)?.cancel();
   }
@@ -49,8 +52,9 @@ export class UnreadableRequests {
     }
     this.#refused.add(socket);
     const { inFlight, pacedClock } = this.#options;
-    // Ignore the parse error if the connection is about to close anyway, and all its accepted requests have
-    // fully arrived. The invalid bytes belong to none of those requests.
+    // Ignore the parse error if it can't affect any request that we will answer. Two things must hold:
+    // - The connection is about to close, so it takes no new requests.
+    // - The requests in flight have fully arrived, so the invalid bytes are not part of them.
     if (inFlight.isGivenUp(socket) && inFlight.over(socket).every((res) => res.req.complete)) return;
     inFlight.giveUp(socket);
     // Node.js reports timeouts in a batch, once a second. Answer each one in its own event-loop turn, so that
@@ -60,9 +64,11 @@ export class UnreadableRequests {
   }
 
   /**
-   * Gives a client more time for a request head that timed out while this server had paused the socket. The
-   * new timeout starts when the socket resumes. It needs its own timer, because Node.js reports a timeout
-   * only once.
+   * Gives a client more time to send a request head. This is for a head that timed out while this server had
+   * paused the socket.
+   *
+   * The timeout starts over when the socket resumes. We set our own timer for it, because Node.js reports a
+   * head's timeout only once.
    */
   #extendDeadline(error: NodeJS.ErrnoException, socket: Socket): void {
     const { pacedClock, limits } = this.#options;

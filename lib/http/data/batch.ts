@@ -37,7 +37,8 @@ export function batch(request: DataRequest, calls: CallContext): void {
 }
 
 /**
- * Validates everything but the body. The getters of `head` are read only because they throw on invalid input.
+ * Validates everything but the body. The getters of `head` throw on invalid input, so reading them is the
+ * check. Their values are not needed here.
  * @throws ShiplogError
  */
 export function admitBatch({ head }: DataRequest): void {
@@ -85,19 +86,22 @@ function answerTo(
 
 const WRITTEN = Buffer.from('{"outcome":"written","position":');
 /**
- * The maximum JSON size of one operation's result, not counting its position and counter value. The same
- * amount is also enough for the JSON that encloses the list of results.
+ * The most bytes that one operation's result takes as JSON, not counting its position and counter value. The
+ * JSON around the list of results also fits in this many bytes, not counting the batch's position.
  */
 const FIXED_BYTES_MAX = 52;
 
-/** Writes the result as JSON by hand, which is safe because positions and numbers need no escaping. */
+/**
+ * Builds the JSON response body of a successful batch. It is safe to build by hand, because positions and
+ * numbers need no escaping.
+ */
 function documentOf({
   position,
   ack,
   results,
 }: Extract<BatchResult, { readonly outcome: 'written' }>): ByteRange {
-  // Each result may include a log position. Allow it the length of the batch's position, which is the highest
-  // in the batch and so the longest as text.
+  // Each result may include a log position. The batch's own position is the highest, so none of them is
+  // longer as text.
   const bytesEach = FIXED_BYTES_MAX + (position === null ? 0 : formatPosition(position).length);
   const json = new ByteWriter(
     Buffer.allocUnsafe(

@@ -97,7 +97,7 @@ export class DataCalls implements CallContext {
   readonly #seconds: ReadonlyMap<DataCall, BulkHistogram | undefined>;
   readonly #writeBodies: BodyBudget;
   readonly #readBodies = new BodyBudget(LIMITS.readRequestBodiesBytesMax);
-  /** Counts the requests answered during the current call of `executeAll`. Undefined outside such a call. */
+  /** While `executeAll` runs, the number of requests that it has answered so far. Otherwise undefined. */
   #answeredTogether: number | undefined;
 
   constructor(options: DataCallsOptions) {
@@ -112,8 +112,8 @@ export class DataCalls implements CallContext {
   }
 
   /**
-   * Returns the memory budget for the request bodies of a call. The caller must count a body against it until
-   * the request is answered.
+   * Returns the memory budget for this route's request bodies. The caller must reserve each body's size in
+   * the budget, and release it when the request is answered.
    */
   budgetOf({ bodies }: DataCall): BodyBudget {
     return bodies === 'of reads' ? this.#readBodies : this.#writeBodies;
@@ -128,7 +128,7 @@ export class DataCalls implements CallContext {
   }
 
   /**
-   * Returns whether it is worth waiting for the request's body. It is not in two cases:
+   * Returns whether it is worth waiting for the request's body. Returns false in two cases:
    * - The head is invalid.
    * - The request is a write that this node can't execute itself right now.
    */
@@ -161,8 +161,10 @@ export class DataCalls implements CallContext {
   }
 
   /**
-   * Executes several requests for the same route. The latency metric times them as a group: each request that
-   * is answered before this method returns is recorded with the method's total duration.
+   * Executes several requests for the same route.
+   *
+   * To measure latency, it times the whole group once. That duration is recorded for every request that is
+   * answered before this method returns.
    */
   executeAll(requests: readonly DataRequest[]): void {
     const beganMs = this.clock.monotonicMs();

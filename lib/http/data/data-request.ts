@@ -13,22 +13,23 @@ import type { RequestHead } from '../request/request-head.ts';
 /** The connection on which a data request arrived, and on which its response leaves. */
 export interface Requester extends Client {
   /**
-   * Reads the body. This is absent if the body arrived together with the head.
-   * @throws ShiplogError `length-required`, `overloaded`, `body-timeout` or the result of `tooLarge`;
-   * ClientGoneError.
+   * Reads the body. This function is absent if the body arrived together with the head.
+   * @throws the error that `bounds.tooLarge` returns, if the body is too large.
+   * @throws ShiplogError `length-required`, `overloaded` or `body-timeout`.
+   * @throws ClientGoneError if the client disconnects.
    */
   readonly readBody?: (bounds: BodyBounds) => Promise<ByteRange>;
   /**
-   * Receives the response, exactly once for each request.
-   * @param answer is undefined if the client has disconnected. Its body is valid only until this method
+   * Receives the response, exactly once for each request. The response body is valid only until this method
    * returns.
+   * @param answer undefined if the client has disconnected.
    */
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void;
 }
 
 /** Describes one data route, such as `/get/` or `/batch`. */
 export interface DataCall {
-  /** If the route ends with a slash, the rest of the path is the key. */
+  /** The route's path, such as `/batch` or `/get/`. If it ends with a slash, a key follows it in the URL. */
   readonly route: string;
   /** The HTTP methods that the route accepts. Listing GET also allows HEAD. */
   readonly methods: readonly string[];
@@ -39,7 +40,7 @@ export interface DataCall {
   readonly bodies: 'none' | 'of writes' | 'of reads';
   readonly isRead?: true;
   /**
-   * Validates everything but the body, before the call begins.
+   * Validates everything in a request but its body. It runs before `answer`.
    * @throws ShiplogError
    */
   readonly admit?: (request: DataRequest) => unknown;
@@ -51,8 +52,8 @@ export interface DataCall {
   /** Lists the query parameters that this call takes in addition to the common ones. */
   readonly parameters?: readonly string[];
   /**
-   * Returns whether requests with this head may overlap on one connection, so that the next one starts before
-   * the previous one is answered (see `DataRequest.isQueued`).
+   * Returns whether this kind of request can be queued. When two such requests follow each other on a
+   * connection, the second need not wait for the response to the first (see `DataRequest.isQueued`).
    */
   readonly mayQueue?: (head: RequestHead) => boolean;
 }
@@ -60,7 +61,7 @@ export interface DataCall {
 /** The parts of a node that data calls use. */
 export type DataNode = Pick<NodeApi, 'clusterId' | 'reads' | 'step' | 'writes' | 'routing'>;
 
-/** Gives the handler of a data call its node, and the means to respond. */
+/** What the handler of a data route works with: the local node, and methods to send the response. */
 export interface CallContext {
   readonly node: DataNode;
   readonly clock: PacedClock;
@@ -73,7 +74,8 @@ export interface CallContext {
 }
 
 /**
- * A request that may have to wait, for example until this node reaches a log position, or for a new primary.
+ * A request that may have to wait. For example, it may wait until this node reaches a log position, or until
+ * there is a new primary.
  */
 export interface WaitingRequest extends StampedRequest {
   readonly head: RequestHead;
@@ -101,8 +103,8 @@ export class DataRequest implements WaitingRequest {
    */
   idempotencyKey: string | undefined;
   /**
-   * True if this write has a fixed place in the commit order. Later unconditional sets on the same connection
-   * may then start without waiting for its response.
+   * True if this write is sure to commit before any later write from the same connection. The connection may
+   * then start further unconditional sets without waiting for this write's response.
    */
   isQueued = false;
   isVerified = false;
@@ -157,7 +159,7 @@ export class DataRequest implements WaitingRequest {
     return this.head.route + this.#bytes.toString('latin1', this.#keyStart, this.#keyEnd) + this.head.search;
   }
 
-  /** Returns the body, as a promise only if the requester still has to read it. */
+  /** Returns the body. If it still has to be read from the connection, the result is a promise. */
   body(bounds: BodyBounds): ByteRange | Promise<ByteRange> {
     return (
       this.requester.readBody?.(bounds) ?? {

@@ -37,7 +37,8 @@ export function get(request: DataRequest, calls: CallContext): Answering {
 /**
  * Reads the key once `waiting` resolves. The value is read as a string, because the row cache's bytes could
  * be overwritten before the response is sent.
- * @param hasTurn whether the request already has its own event-loop turn for a large response (`untilTurn`).
+ * @param hasTurn true if `waiting` comes from `untilTurn`, which gives the request an event-loop turn to
+ * itself. A large value can then be encoded without another wait.
  */
 async function readAfter(
   waiting: Promise<void>,
@@ -51,8 +52,8 @@ async function readAfter(
 }
 
 /**
- * Delays the response until the row is visible on every node that promises up-to-date reads. Without this
- * wait, a client could read the new value here and then an older value on one of those nodes.
+ * Responds with `row`, but only once it is visible on every node that promises up-to-date reads. Without this
+ * wait, a client could read the new value here, and then an older value on one of those nodes.
  */
 function whenEverywhere(
   row: Row | undefined,
@@ -60,9 +61,9 @@ function whenEverywhere(
   calls: CallContext,
   hasTurn: boolean,
 ): Answering {
-  // Take the response's log position before waiting, so that it matches the row. The key may change during
-  // the wait. If the response paired the old row with a newer position, a client that starts a watch from
-  // that position would miss the change.
+  // Take the log position for the response now, because the key may change during the wait. A position taken
+  // afterwards could include that change, although `row` does not. A client that starts a watch from such a
+  // position would never see the change.
   const visible = calls.node.reads.visiblePosition();
   const waiting = untilEverywhere(request, calls.node, row?.position.lsn, request.key);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);

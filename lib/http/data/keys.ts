@@ -78,8 +78,8 @@ function documentOf({ entries }: KeyList, { delimiter }: KeyListRequest, next: s
 }
 
 function nextTarget(asked: Query, after: string): string {
-  // The link to the next page repeats the query with a new `after`. It drops `min` and `wait`, which make a
-  // request wait for a log position. This node has already reached that position.
+  // The link to the next page repeats the query with a new `after`. It leaves out `min` and `wait`. They are
+  // no longer needed, because this node has already reached the log position `min`.
   const kept = [...asked].filter(([name]) => name !== 'after' && name !== 'min' && name !== 'wait');
   return `/keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKeepingSlashes(value)}`).join('&')}`;
 }

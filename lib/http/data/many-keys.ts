@@ -5,8 +5,11 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 
 /**
- * Limits the size of the JSON: the parser accepts this many JSON entries per allowed list item. The limit is
- * generous, so that a slightly too long list still parses and gets the clearer error `batch-too-large`.
+ * The JSON parser refuses a body with too many entries (array elements and object fields). Its limit is this
+ * number times the maximum length of the list.
+ *
+ * The factor is generous on purpose. A list that is slightly too long still parses, and so gets the clearer
+ * error `batch-too-large`.
  */
 export const ENTRIES_PER_ITEM = 16;
 

@@ -24,7 +24,8 @@ export async function mget(request: DataRequest, calls: CallContext): Promise<Da
 /**
  * Reads the keys and builds the response. The values and the log position are read in the same event-loop
  * turn, so no write can come between them.
- * @param hasTurn whether the request already has its own event-loop turn for a large response (`untilTurn`).
+ * @param hasTurn true if the request has already waited for an event-loop turn to itself (`untilTurn`). A
+ * large response is built only in such a turn.
  */
 function answerWith(
   keys: readonly string[],
@@ -67,7 +68,7 @@ function shownText(key: string, found: ReadResult | undefined): string {
 }
 
 /**
- * Reads the keys within the size limit of a response.
+ * Reads the keys, and checks that their values fit in one response.
  * @throws ShiplogError `answer-too-large`, which says how many keys would fit.
  */
 function readWithin(reads: Reads, keys: readonly string[]): readonly (ReadResult | undefined)[] {

@@ -18,8 +18,8 @@ import type { DataRequest } from './data-request.ts';
 import type { ParsedWrite, WriteCall } from './write-call.ts';
 
 /**
- * Validates everything but the body. It does so by reading getters that throw on invalid input. If a request
- * has several faults, the order of those reads decides which one is reported.
+ * Validates everything but the body. Most checks just read a getter, which throws on invalid input. If a
+ * request has several faults, the order of the checks decides which one is reported.
  * @throws ShiplogError
  */
 export function admitWrite(request: DataRequest): void {
@@ -53,8 +53,9 @@ export function refuseBody({ headers }: RequestHead, hint: string): void {
 }
 
 /**
- * Returns a body size limit of zero for a chunked request, and undefined for any other request. Use it for
- * calls that take no body. A chunked body has to be read to find out whether it is empty.
+ * Returns the body size limit for a route that takes no body.
+ * - A chunked request gets a limit of zero. Only reading its body shows whether the body is empty.
+ * - Any other request gets undefined, because its headers already show whether it has a body.
  * @param hint tells the client where to put the content instead.
  */
 export function emptyBodyBounds({ headers }: RequestHead, hint: string): BodyBounds | undefined {
@@ -93,8 +94,8 @@ function answerTo(result: WriteResult, operation: RequestedOperation, call: Writ
         ? writtenAnswer(result, isPut, visible)
         : countedAnswer(result, result.count, call.request.head.format, visible);
     case 'precondition-failed':
-      // The condition failed, which gives 412. The exception is a delete of a missing key. That would give
-      // 404 without the condition, so it gives 404 with it too (RFC 9110, 13.2.1).
+      // A failed condition gives 412, except for a delete of a missing key, which gives 404. A condition is
+      // ignored if the request would fail anyway (RFC 9110, 13.2.1).
       if (result.current !== null || isPut) return preconditionFailed(result.current, 'text', visible);
       return problemAnswer(noSuchKey(operation.key), visible);
     case 'absent':

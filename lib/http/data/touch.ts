@@ -14,7 +14,7 @@ export function touch(request: DataRequest, calls: CallContext): void {
   );
 }
 
-/** Validates a touch before it begins, and throws a ShiplogError if it is invalid. */
+/** Validates a `/touch` request before it runs. Throws a ShiplogError if it is invalid. */
 export function admitTouch(request: DataRequest): void {
   admitWrite(request);
   if (!request.head.query.has('ttl')) {

@@ -23,11 +23,12 @@ export function isFresh(node: ReadingNode, { min, isSure }: Freshness): boolean 
 }
 
 /**
- * Waits until this node can serve the request. Reads here must see the request's `min` position and, for
- * `read=step`, all acknowledged writes.
+ * Waits until this node is up to date enough for the request:
+ * - It must have reached the log position in the request's `min` parameter.
+ * - For `read=step`, it must also show every acknowledged write.
  *
- * The request is dropped if the client disconnects during the wait. If it were kept, a write could take
- * effect minutes after the client had given up on it.
+ * The request is dropped if the client disconnects during the wait. Otherwise a write could take effect
+ * minutes after the client had given up on it.
  * @throws ClientGoneError if the client disconnects.
  * @throws ShiplogError from `Reads.waitFor`, `StepReadsApi.untilSure` or `RequestHead.checkAccess`.
  */
@@ -37,8 +38,8 @@ export async function untilShown(
   freshness: Freshness,
 ): Promise<void> {
   if (!isFresh(node, freshness)) await waitUntilFresh(request, node, freshness);
-  // The read is about to happen. If this node may be missing acknowledged writes, record that now. The
-  // response must warn of stale data even if the node catches up before the response is sent.
+  // The data is about to be read, so note now whether this node may be missing acknowledged writes. If so,
+  // the response must warn of stale data, even if the node catches up before sending it.
   if (request.isRead) noteDoubt(request, node.step);
 }
 
@@ -61,10 +62,11 @@ async function waitUntilFresh(
 }
 
 /**
- * Waits until the row that was just read is visible on every node that promises up-to-date reads ("in step").
- * Returns undefined if no wait is needed.
- * @param lsn the LSN of the row, or undefined if the key is missing.
- * @throws ShiplogError `not-in-step` for a `read=step` request, if this node is no longer in step.
+ * Call this after reading a key. It waits until the result is also visible on every other node that promises
+ * up-to-date reads. Returns undefined if no wait is needed.
+ * @param lsn the LSN of the key's last write, or undefined if the key is missing.
+ * @throws ShiplogError `not-in-step` if the request has `read=step` and this node may now be missing
+ * acknowledged writes.
  */
 export function untilEverywhere(
   request: WaitingRequest,

@@ -46,7 +46,7 @@ export class WriteCall implements PlainSetListener, ForwardListener {
 
   /**
    * Starts the write.
-   * @param bounds is undefined if the call takes no body.
+   * @param bounds the size limit for the request body, or undefined if the route takes no body.
    * @throws ShiplogError if the write is refused at once.
    */
   begin(parse: ParseWrite, bounds?: BodyBounds): void {
@@ -73,8 +73,8 @@ export class WriteCall implements PlainSetListener, ForwardListener {
   async #beginAsync(parse: ParseWrite, bounds: BodyBounds | undefined): Promise<void> {
     const { request } = this;
     const { node } = this.#calls;
-    // Find out where the write goes before reading its body. A node that can't take the write then refuses or
-    // redirects it before the client uploads the body.
+    // Find out where the write goes before reading its body. If this node has to refuse or redirect the
+    // write, the client is spared the upload.
     const before = bounds && (await routeOfWrite(request, node));
     if (before?.kind === 'redirect') return this.#dispatch(before, undefined);
     const body = bounds && (await request.body(bounds));

@@ -16,9 +16,10 @@ import { CLUSTER_HEADER, FORWARDED_HEADER } from './forwarded-write.ts';
 type RoutingNode = Pick<NodeApi, 'clusterId' | 'reads' | 'routing'>;
 
 /**
- * Returns where a write goes (execute here, forward or redirect), without waiting. Returns undefined if the
- * route is not known yet, or if the write must be refused. Call `routeOfWrite` to get the route or the error
- * in those cases.
+ * Returns where a write goes (execute here, forward or redirect), without waiting. Returns undefined in two
+ * cases:
+ * - The route is not known yet. `routeOfWrite` waits for it.
+ * - The write must be refused. `routeOfWrite` throws the error.
  */
 export function routeAtOnce(node: RoutingNode): WriteRoute | undefined {
   try {
@@ -42,11 +43,10 @@ export async function routeOfWrite(
 ): Promise<WriteRoute> {
   const known = routeAtOnce(node);
   const route = known ?? (await node.routing.writeRoute());
-  // If the sender seems to have disconnected, what happens depends on the write:
-  // - A forwarded write is dropped, because the replica has given up and has told its client so.
-  // - A client's own write goes ahead if this node can execute it without waiting. The client may have closed
-  //   only its sending side, and may still want the response.
-  // - Any other write is dropped.
+  // If the sender seems to have disconnected, drop the write. The exception is a write that comes directly
+  // from a client and that this node can execute without waiting. That client may have closed only its
+  // sending side, and may still want the response.
+  // A forwarded write is always dropped. The replica has given up on it, and has told its own client so.
   if (requester.isGone && (known?.kind !== 'local' || head.headers[FORWARDED_HEADER] !== undefined)) {
     throw new ClientGoneError();
   }

@@ -37,8 +37,8 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
 }
 
 /**
- * Refuses a missing Host header in HTTP/1.1, and duplicate Host headers. Of duplicates, Node.js uses the
- * first, but a proxy in front may have used the last.
+ * Refuses an HTTP/1.1 request without a Host header, and any request with more than one. If there are
+ * several, Node.js uses the first, but a proxy in front of it may have used the last.
  */
 function checkHostCount(req: IncomingMessage): void {
   const count = req.headersDistinct['host']?.length ?? 0;

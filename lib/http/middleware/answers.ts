@@ -54,8 +54,8 @@ function showProblem(ctx: HttpContext, error: unknown, node: NodeApi): void {
   ctx.respond = true;
   ctx.status = problem.status;
   ctx.set(problem.headers);
-  // Remove any ETag that the route has set, because the error replaces the value. A 412 keeps the ETag, to
-  // name the key's current version.
+  // Remove any ETag that the route has set, because the response now carries an error and not the value. A
+  // 412 keeps its ETag, which tells the client the key's current version.
   if (problem.status !== 412) ctx.remove(ETAG_HEADER);
   ctx.body = problem.body;
   if (target !== undefined && isDataTarget(target)) {

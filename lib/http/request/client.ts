@@ -1,6 +1,9 @@
 import type { AccessGuard } from '../access/access-guard.ts';
 
-/** The client of a request, as seen by code that makes the request wait. */
+/**
+ * The client that sent a request. A waiting request uses this to learn whether the client is still connected
+ * and still authorized.
+ */
 export interface Client {
   /** This is true once the client has disconnected, and so will not read the response. */
   readonly isGone: boolean;

@@ -1,11 +1,14 @@
 /**
  * Formats ETags and evaluates conditional requests.
  *
- * A key's ETag is the log position of its last write, plus a suffix if the value is sent as JSON. `If-Match`
- * accepts the ETag with or without that suffix, since both name the same write.
+ * A key's ETag is the log position of its last write. If the value is sent as JSON, the ETag also has a
+ * suffix.
  *
- * A proxy that compresses a response may mark the ETag as weak, or append a name such as `-gzip`. `If-Match`
- * accepts those forms too. An ETag in any other format never matches.
+ * `If-Match` accepts an ETag in any of these forms, because they all name the same write:
+ * - with or without the JSON suffix;
+ * - marked as weak, or with a name such as `-gzip` appended. Proxies do this when they compress a response.
+ *
+ * An ETag in any other format never matches.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -68,7 +71,10 @@ export const UNCONDITIONAL: WriteCondition = {};
 /** The suffix that Apache, Caddy and Jetty add inside an ETag's quotes when they compress a response. */
 const COMPRESSION_SUFFIX = /--?(?:gzip|br|zstd|deflate)$/;
 
-/** Parses a list of ETags, and strips their quotes and any marks that a proxy has added. */
+/**
+ * Parses a list of ETags. It strips the quotes, the weak prefix `W/`, and any compression suffix such as
+ * `-gzip`.
+ */
 function parseETags(header: string, text: string): '*' | readonly string[] {
   if (text.trim() === '*') return '*';
   const tags: string[] = [];

@@ -20,8 +20,9 @@ export function countingOf(query: Query): Counting {
 }
 
 /**
- * Parses the counter's lifetime from `ttl` or `window`.
- * @param where a prefix for the parameter's name in error messages.
+ * Parses the `ttl` and `window` parameters of an increment, which say when the counter expires. At most one
+ * of them may be given.
+ * @param where text that error messages put in front of the parameter's name.
  * @throws ShiplogError `bad-request`.
  */
 export function lifetimeIn(

@@ -1,14 +1,16 @@
 /**
- * Handles `Idempotency-Key`, which lets a client retry a write without executing it twice. Two hashes are
- * computed for each request:
+ * Handles `Idempotency-Key`, which lets a client retry a write without executing it twice. A request with
+ * this header gets three hashes:
  *
- * - The request id is a hash of the idempotency key. The log stores it, so that a retry is recognized.
+ * - The request id is a hash of the idempotency key, exactly as sent. The log stores it, so that a retry is
+ *   recognized.
  * - The fingerprint is a hash of everything that determines what is written. It detects a different request
  *   that reuses the key. It leaves out the ack level, which a retry may change.
+ * - The alias is the id that the request would have if its key were spelled the other way.
  *
- * A key may be sent bare (abc) or quoted ("abc", an RFC 8941 String), and both mean the same key. But the id
- * is hashed from the key exactly as sent, because releases up to 0.10.2 expect that. So each request also
- * carries an alias, which is the id of the other spelling.
+ * A key has two spellings that mean the same: bare (abc) and quoted ("abc", an RFC 8941 String). The alias
+ * lets a retry use either. We can't simply normalize the key before hashing, because releases up to 0.10.2
+ * hash it as sent.
  */
 import { createHash, hash } from 'node:crypto';
 import { ShiplogError } from '../../base/errors.ts';
@@ -59,14 +61,14 @@ export function idempotentRequestOf(
 }
 
 /**
- * Returns the quoted form of a bare idempotency key, or the bare form of a quoted one. It uses JSON for this,
- * because JSON and RFC 8941 quote printable ASCII in the same way.
+ * Adds quotes to a bare idempotency key, or removes them from a quoted one. The JSON functions can do this,
+ * because JSON quotes printable ASCII just as RFC 8941 does.
  */
 function otherSpellingOf(key: string): string | undefined {
   if (!QUOTED_KEY.test(key)) return JSON.stringify(key);
   const bare = JSON.parse(key) as string;
-  // A key that is quoted twice, such as "\"abc\"", has no bare form. Removing the outer quotes gives "abc",
-  // which is the quoted spelling of a different key.
+  // If the result still has quotes, the key has no bare form. For example, unquoting "\"abc\"" gives "abc". A
+  // client that sends "abc" means the key abc, which is a different key.
   return QUOTED_KEY.test(bare) ? undefined : bare;
 }
 

@@ -20,7 +20,7 @@ export interface DataParameters extends Freshness {
   readonly durability: WriteDurability;
 }
 
-/** The query parameters common to all reads. `WRITE_PARAMETERS` is the same for writes. */
+/** The query parameters that every read accepts. The next list has those that every write accepts. */
 export const READ_PARAMETERS = ['min', 'wait', 'read'];
 export const WRITE_PARAMETERS = ['min', 'wait', 'ack', 'timeout'];
 

@@ -1,9 +1,11 @@
 /**
- * Encodes a batch of unconditional sets directly into the log's format, without creating strings or objects:
+ * A fast parser for the body of a batch that has only unconditional sets:
  *
- *   {"operations":[{"set":"key","value":"text"}, …]}      with any white space, and any escape but \u
+ *   {"operations":[{"set":"key","value":"text"}, …]}
  *
- * For any other body, valid or not, the scanner returns undefined, and the caller uses `JSON.parse`.
+ * It encodes the sets directly into the log's format, without creating strings or objects. It accepts any
+ * white space, and any escape but `\u`. For any other body, valid or not, it returns undefined, and the
+ * caller falls back to `JSON.parse`.
  */
 import { LIMITS } from '../../base/limits.ts';
 import {

@@ -15,15 +15,15 @@ export interface RequestBodyOptions {
   readonly reservation: BodyReservation;
   readonly clock: Clock;
   /**
-   * The body times out if too little of it arrives within this time. The required amount is the announced
-   * length divided by `PERIODS_MAX`, or the rest of the body.
+   * The time that the client has to send each portion of the body. A portion is the announced length divided
+   * by `PERIODS_MAX`, but at least 1 KiB. The last portion may be smaller.
    */
   readonly idleMs: number;
 }
 
 /**
- * The whole body must arrive within `PERIODS_MAX * idleMs`. This keeps a slow client from holding the memory
- * that is reserved for its body for too long.
+ * A body of known length may take about this many periods of `idleMs` to arrive. The limit keeps a slow
+ * client from tying up the memory that is reserved for its body.
  */
 const PERIODS_MAX = 60;
 
@@ -96,9 +96,9 @@ async function collect(
         // Usually the whole body arrives in one chunk, which needs no copy.
         buffer = chunk;
       } else if (newSize > buffer.length) {
-        // Grow the buffer only as bytes arrive. The announced length is reserved in the budget, but not
-        // allocated. Otherwise a thousand clients could each make us allocate a large buffer by sending a
-        // single byte.
+        // Grow the buffer only as bytes arrive. If we allocated the announced length at once, a client could
+        // make us allocate a large buffer by sending a single byte. (The memory budget does count the
+        // announced length from the start.)
         const capacity = Math.min(announcedBytes ?? bytesMax, Math.max(newSize, 2 * buffer.length, 4 * KIB));
         if (!reservation.growTo(capacity)) throw outOfBudget();
         const grown = Buffer.allocUnsafeSlow(capacity);

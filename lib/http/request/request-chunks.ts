@@ -8,14 +8,14 @@ import type { Clock } from '../../env/time/clock.ts';
 export interface RequestChunksOptions {
   readonly clock: Clock;
   /**
-   * The body times out if its next `progressBytesMin` bytes (or its end) take longer than this to arrive.
-   * Only time spent waiting for the client counts.
+   * The time that the client has to send the next `progressBytesMin` bytes, or to finish the body. Only time
+   * spent waiting for the client counts.
    */
   readonly idleMs: number;
   readonly progressBytesMin?: number;
 }
 
-/** A body that delivers fewer bytes than this in one idle period times out. */
+/** The client must send at least this many bytes of the body in each period of `idleMs`. */
 const PROGRESS_BYTES_MIN = 1 * KIB;
 
 /** Thrown if the client disconnects before its request is complete. No response can be sent. */

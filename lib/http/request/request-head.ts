@@ -43,8 +43,9 @@ export class RequestHead {
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
   /**
-   * Remember which guards have accepted this head, so that each check runs only once per guard. `#admittedBy`
-   * is for the token, and `#allowedBy` is for Host and Origin. A configuration reload may replace the guards.
+   * The guards that last accepted this head: `#admittedBy` for the token, and `#allowedBy` for Host and
+   * Origin. A check is skipped while its guard stays the same. After a configuration reload replaces the
+   * guard, the check runs again.
    */
   #admittedBy: AccessGuard | undefined;
   #allowedBy: WriteGuard | undefined;
@@ -74,8 +75,10 @@ export class RequestHead {
   }
 
   /**
-   * Checks the Host and Origin headers of a write. Do not use this if the request line has a full URL (`POST
-   * http://host/set/a`), because the host in that URL is not checked.
+   * Checks the Host and Origin headers of a write.
+   *
+   * The request line must have only a path. If it has a full URL, as in `POST http://host/set/a`, the host in
+   * the URL needs checking too, and this method does not do that.
    * @throws ShiplogError `foreign-host` or `foreign-origin`.
    */
   checkOrigin(guard: WriteGuard): void {
@@ -117,10 +120,12 @@ export class RequestHead {
   }
 
   /**
-   * The parts of the head that affect what a write stores: the call's own query parameters, `If-Match` and
-   * `If-None-Match`. They are formatted as a JSON array without its brackets.
+   * The parts of the head that affect what a write stores, as one string:
+   * - the query parameters that are specific to this route;
+   * - the `If-Match` and `If-None-Match` headers.
    *
-   * This text is part of the request's fingerprint (see idempotency-key.ts).
+   * The string is a JSON array without its brackets. It goes into the fingerprint that tells a retry from a
+   * different request (see idempotency-key.ts).
    */
   get terms(): string {
     const own = (name: string): string[] => (this.query.has(name) ? [`${name}=${this.query.get(name)}`] : []);

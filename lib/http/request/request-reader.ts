@@ -40,16 +40,17 @@ export const HEAD_BYTES_MAX = 8 * KIB;
 export const BODY_BYTES_MAX = 1 * MIB;
 
 /**
- * A cache of recently parsed request heads, shared by all connections. The index is the head's text without
- * the key in its path. So requests for different keys share an entry, unless their Content-Length or another
- * part of the head differs.
+ * A cache of recently parsed request heads, shared by all connections.
+ *
+ * Entries are looked up by the head's text, with two parts left out: the KEY of a path like `/get/KEY`, and
+ * the value of `Idempotency-Key`. So requests that differ only in those parts share an entry.
  */
 export type KnownHeads = Map<string, CachedHead>;
 const KNOWN_HEADS_MAX = 512;
 
 /**
- * Parses the requests of one connection. It remembers the last heads, because clients usually repeat their
- * headers.
+ * Parses the requests of one connection. Clients usually send the same headers each time, so the reader
+ * caches the request heads that it has recently parsed.
  */
 export class RequestReader {
   readonly #headBytesMax: number;
@@ -60,7 +61,10 @@ export class RequestReader {
    */
   readonly #guard: () => WriteGuard;
   readonly #known: KnownHeads;
-  /** This connection's latest head for each method and route (such as `GET /get/`), at `Start.index`. */
+  /**
+   * The head that this connection last sent for each method and route (such as `GET /get/`). The array has
+   * one slot for each entry of `STARTS`.
+   */
   readonly #remembered: (CachedHead | undefined)[] = [];
 
   constructor(
@@ -189,7 +193,7 @@ export class RequestReader {
   }
 }
 
-/** One way in which a data request can begin: a method and a route, such as `GET /get/`. */
+/** The text that a data request starts with: a method and a route, such as `GET /get/`. */
 interface Start {
   readonly index: number;
   readonly call: DataCall;
@@ -257,8 +261,8 @@ function endOf(set: Uint8Array, bytes: Buffer, index: number): number {
 
 interface CachedHead {
   /**
-   * The bytes of the head that follow the key in the path. They run to the end of the head, or up to the
-   * value of the `Idempotency-Key` header if there is one. That value differs in each request.
+   * The bytes of the head that follow the KEY of a path like `/get/KEY`. If the head has an `Idempotency-Key`
+   * header, they stop just before its value, which differs in each request.
    */
   readonly rest: Buffer;
   /** The head's bytes after the value of `Idempotency-Key`, or undefined if there is no such header. */
@@ -270,8 +274,8 @@ interface CachedHead {
 const IDEMPOTENCY_KEY = /(\r\nidempotency-key:[ \t]*)[\x21-\x7e]{1,255}(?=\r\n)/i;
 
 /**
- * Checks whether the input matches a cached head, from the end of the key in the path onwards. Returns the
- * index at which the body starts, or -1 if there is no match.
+ * Compares a request head with a cached one, starting at `keyEnd`, where the key in the path ends. If they
+ * match, returns the index at which the body starts. Otherwise returns -1.
  */
 function endOfHead(
   bytes: Buffer,
