@@ -54,11 +54,11 @@ export class AdminService implements AdminApi {
     }
     const isMatch = ({ nodeId, name }: Member): boolean =>
       nodeId !== directory.identity.nodeId && (nodeId === nodeIdOrName || name === nodeIdOrName);
-    // Search the followers too. A follower that has never confirmed a write is not a member yet, but the
-    // operator can still remove it with `forget`.
+    // Search the followers as well as the members. A follower becomes a member only after it has confirmed a
+    // write, and `forget` must work before that too.
     const matches = [...members.all, ...(generation.downstream?.followers.all ?? [])].filter(isMatch);
-    // A node that restarts with an empty data directory gets a new id but keeps its name. So a name can match
-    // two entries. Prefer the old entry, which is the one that is not receiving the log.
+    // Two entries can have the same name, because a node that loses its data comes back with a new id. The
+    // operator means the obsolete entry, so prefer the one that is not receiving the log.
     const node = matches.find(({ nodeId }) => !facts.isStreamingTo(nodeId)) ?? matches[0];
     if (node === undefined) {
       throw new ShiplogError('not-found', `no other member or follower is called ${nodeIdOrName}`);

@@ -36,8 +36,8 @@ export interface AssemblyOptions {
   readonly book: VoteBook;
   readonly live: () => LiveNodeOptions;
   /**
-   * Returns the free disk space. If space is low, it first deletes snapshots that are not in use, so that
-   * less of the log has to be deleted.
+   * Returns the free disk space in bytes. If space is low, it first deletes unused snapshots.
+   * Deleting those is better than deleting log that replicas need.
    */
   readonly freeBytes: () => Promise<number>;
 }
@@ -79,8 +79,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     'start-receiver': () => {
       if (generation.engine !== undefined) upstream.start(upstreamAddress.url!, generation.engine);
     },
-    // Stop receiving the log, but do not wait for that: fencing a node must take effect at once. In any other
-    // role change, receiving has already been stopped.
+    // Stop receiving the log, without waiting. Only fencing gets here while the log is still being received,
+    // and fencing must take effect at once.
     'stop-receiver': () => void upstream.stop(),
     'drop-followers': () => generation.dropFollowers('this node is not the primary any more'),
     bootstrap: () => replacement.begin(),
@@ -188,7 +188,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     keepsStep,
   });
 
-  // ——— what decides when the role changes ———
+  // ——— failover ———
 
   const deferredSaves = new DeferredSaves({ directory, members, role, upstream });
   const dropMember = async (nodeId: string): Promise<void> => {
@@ -207,8 +207,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     replacement,
     dropMember,
     onTick: () => deferredSaves.retry(),
-    // If this node does not know the cluster time (the clock for key expiry) yet, take it from a peer. That
-    // is safer than this machine's clock, which may have been changed while the node was down.
+    // Keys expire by the cluster time, a clock that all nodes share. If this node does not know that time
+    // yet, take it from a peer. This machine's own clock may have been changed while the node was down.
     onPeerTime: (timeMs) => {
       if (!time.isKnown) time.syncTo(timeMs);
     },

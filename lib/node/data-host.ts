@@ -15,8 +15,8 @@ import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 export interface DataHostParts {
   readonly node: NodeOptions;
   /**
-   * Forwards clients' writes to the primary. It does not add this node's access token, because a forwarded
-   * write carries its client's token.
+   * The transport for forwarding clients' writes to the primary. Each write carries its client's access
+   * token, so this transport does not add the node's own.
    */
   readonly clientTransport: Transport;
   readonly live: () => LiveNodeOptions;

@@ -13,7 +13,7 @@ import type { Engine } from '../storage/engine.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
 import { OpenGeneration, type OpenGenerationOptions } from './open-generation.ts';
 
-/** The options of `OpenGeneration` that `GenerationSlot` fills in itself. */
+/** Callers do not pass these options. `GenerationSlot` supplies them when it opens a generation. */
 type DerivedOption = 'onSecond' | 'mayCommit' | 'keepsLog' | 'isEnding' | 'onFailed' | 'onTableMoved';
 
 export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, DerivedOption> {
@@ -22,9 +22,9 @@ export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, Deriv
 }
 
 /**
- * The clock offset is saved again only when it has changed by at least this much. The offset is the
- * difference between this machine's clock and the cluster time, the shared clock for key expiry. A smaller
- * change is lost in a restart.
+ * The clock offset is saved only after it has changed by at least this much. A restart loses smaller changes.
+ *
+ * The offset is how far this machine's clock is from the cluster time, by which keys expire.
  */
 const CLOCK_SAVE_THRESHOLD_MS = 1_000;
 
@@ -67,7 +67,7 @@ export class GenerationSlot implements CurrentGeneration {
       onFailed: (error) => role.fail(error),
       onTableMoved: () => this.#saveTableFileMark(),
     }).catch((error: unknown) => {
-      // If a failure of the node aborted the replay, that failure is the cause to report.
+      // When the node fails, it aborts the log replay. Report the node's failure then, not the abort.
       throw role.failure ?? error;
     });
     await this.#saveTableFileMark();
@@ -138,8 +138,8 @@ export class GenerationSlot implements CurrentGeneration {
   }
 
   /**
-   * Records that the database was closed cleanly. A later copy of the data directory is then known to be
-   * consistent, and can start without an integrity check.
+   * Records that the database was closed cleanly. If someone then copies the data directory, the node that
+   * starts from the copy can skip its integrity check.
    */
   async saveCleanStop(): Promise<void> {
     const { node, directory, role, fullDisk } = this.#options;

@@ -35,9 +35,9 @@ export interface PeerApi {
   /** Serves `GET /wal`, the endless stream of the log. */
   serveLog(request: TransportRequest): Promise<TransportResponse>;
   /**
-   * Serves `GET` and `HEAD /snapshot`. By default, the snapshot contains every write that is readable now.
-   * @param min allows an older snapshot, as long as it reaches this position. Wait until the position is
-   * readable before calling.
+   * Serves `GET /snapshot` and `HEAD /snapshot`.
+   * @param min the oldest position that the snapshot may have. The caller must first wait until this node has
+   * reached it. Without `min`, the snapshot has every write that is readable now.
    */
   serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse>;
   /** Serves `POST /peer/writes`, the lasting connection on which a replica forwards its clients' writes. */
@@ -59,9 +59,9 @@ export interface AdminApi {
    */
   forget(nodeIdOrName: string): Promise<void>;
   /**
-   * Repairs a node so that it can follow the primary again:
-   * - A diverged node moves the operations that the primary lacks to a salvage file.
-   * - A replica with a damaged table replaces its data with a snapshot.
+   * Repairs this node so that it can follow the primary again.
+   * - If its log has diverged, the operations that the primary lacks are moved to a file for later review.
+   * - If it is a replica with a damaged table, a snapshot replaces its data.
    * @throws ShiplogError `bad-request` if the node is neither diverged nor damaged.
    */
   rejoin(): Promise<void>;

@@ -67,8 +67,8 @@ export class NodeReport {
   }
 
   /**
-   * Returns `primary` only while this node commits writes. The role in node.json is not used, because it
-   * stays `primary` after the node has been fenced.
+   * Returns `primary` only while this node commits writes. node.json can't tell that: it still says `primary`
+   * after the node has been fenced.
    */
   get role(): NodeRole {
     return commitsWrites(this.#options.role.state) ? 'primary' : 'replica';
@@ -167,8 +167,8 @@ export class NodeReport {
   }
 
   /**
-   * Refreshes the free space for `status` and the gauges, which are synchronous. If the disk hangs, the
-   * method returns after a short timeout and the previous value stays.
+   * Measures the free disk space and caches it, because `status` and the gauges cannot await it.
+   * If the disk hangs, gives up after a short timeout and keeps the previous value.
    */
   async #refreshFreeBytes(): Promise<void> {
     const { node, directory } = this.#options;
@@ -302,8 +302,8 @@ export class NodeReport {
   }
 
   /**
-   * Returns the gauges of all followers. On a primary, a member that has not connected to it yet is included
-   * too, and shown as disconnected.
+   * Returns the gauges of each follower.
+   * A primary also lists members that have not connected yet, and shows them as disconnected.
    */
   #followerGauges(): readonly FollowerGauges[] {
     const { members, directory } = this.#options;

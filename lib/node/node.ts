@@ -40,9 +40,10 @@ import { Recovery } from './recovery.ts';
 import { RestoredPrimary } from './restored-primary.ts';
 
 /**
- * How often a starting primary checks again whether another process runs with its id. It takes no writes
- * until that is ruled out. A false alarm is possible just after a restart, while replicas still report this
- * node's previous process as their primary.
+ * The pause between checks for a clone, which is another process with this node's id.
+ *
+ * A starting primary takes no writes while it suspects a clone. It checks repeatedly because the alarm may be
+ * false: just after a restart, replicas still report this node's previous process as their primary.
  */
 const CLONE_RETRY_MS = 200;
 
@@ -93,9 +94,8 @@ export class Node implements NodeApi {
       members,
       book,
       live,
-      // When disk space is low, delete unused snapshots first, to spare the log that replicas need. A replica
-      // that has just installed a snapshot needs the log from there on. Without that log, it would have to
-      // fetch another snapshot.
+      // When disk space is low, delete unused snapshots before deleting any log. A replica that has just
+      // installed a snapshot still needs the log after it, and would otherwise have to start over.
       freeBytes: () => this.#snapshots.reclaimSpace(LIMITS.diskFreeBytesMin),
     });
     const { role, generation, upstream, upstreamAddress, readGate, step, acknowledgements } = this.#cluster;
@@ -213,9 +213,9 @@ export class Node implements NodeApi {
    */
   static async start(options: NodeOptions): Promise<Node> {
     const { environment, logger, dataDirectory, isNewCluster, follow, peers } = options;
-    // If this node's data directory has vanished, refuse to found a new cluster in its place. A `LossMark`
-    // records such a loss. Check before creating a new directory, so that an operator can still move the old
-    // one back.
+    // Refuse to found a new cluster if this node once had a data directory that has vanished. A `LossMark`
+    // tells whether it did. Check this before creating a new directory, which would be in the way if an
+    // operator moves the old one back.
     const wouldFound = !isNewCluster && follow === undefined && peers.length === 0;
     if (wouldFound && !(await environment.disk.exists(dataDirectory))) {
       await new LossMark(environment.disk, dataDirectory).refuseEmptyPlace();
@@ -271,8 +271,8 @@ export class Node implements NodeApi {
     } else if (this.#firstEvent !== 'recovered-as-primary') role.apply(this.#firstEvent);
     else await this.#beginAsPrimary();
     if (isEnding(this.#state)) return;
-    // Record that the data directory belongs to this node. If it is a copy, later starts no longer treat it
-    // as one. So this step must come after the check whether the original node still runs.
+    // Mark the data directory as this node's own. After that, a copied directory no longer looks like a copy.
+    // So this must come after the check that the node it was copied from is not running.
     await fullDisk.trySave('note that this data directory is in use', () =>
       directory.own(this.#options.environment.clock.wallMs()),
     );
@@ -294,9 +294,9 @@ export class Node implements NodeApi {
       }
       if (this.#state !== 'starting') return;
       for (const peer of answers) {
-        // Normally a primary is fenced if a replica is ahead of it. Skip that if another process runs with
-        // this node's id. This node is then probably a copy of the real primary, so the real primary's
-        // replicas are bound to be ahead.
+        // Normally, a primary is fenced when it finds a replica with a longer log. Make an exception if
+        // another process uses this node's id. This node is then probably a stale copy of the real primary,
+        // and longer logs are to be expected.
         const isRival =
           peer.nodeId !== own.nodeId && (clone === undefined || judgePeer(own, peer).kind !== 'ahead');
         if (isRival && failover.judgeRival(peer)) return;
@@ -351,8 +351,8 @@ export class Node implements NodeApi {
   beginStop(): void {
     if (this.#state !== 'stopping') this.#cluster.role.apply('stop-requested');
     this.#cluster.generation.downstream?.close('the node is stopping');
-    // Tell the primary that writes at `ack=step` need not wait for this replica any more. They would
-    // otherwise be held up while the replica finishes its requests.
+    // Tell the primary to stop waiting for this replica. Otherwise, writes at `ack=step` would stall while
+    // this replica shuts down.
     void this.#cluster.upstream.leaveStep();
   }
 
@@ -373,13 +373,14 @@ export class Node implements NodeApi {
       () => this.#cluster.replacement.stop(),
       () => this.#cluster.upstream.stop(),
       () => this.#data.routing.close(),
-      // Close the log first. Closing the snapshots can take so long that the process is killed meanwhile.
+      // Close the log before the snapshots. Closing the snapshots can be slow, and the process may be killed
+      // before it is done.
       () => this.#cluster.generation.close('the node is stopping'),
       () => this.#snapshots.close(),
       () => this.#writeProbe.close(),
       () => this.#cluster.generation.saveCleanStop(),
-      // Close the files of votes and members before the directory is unlocked, because an aborted promotion
-      // may still be writing them.
+      // Close the vote file and the member file before unlocking the directory. An aborted promotion may
+      // still be writing to them.
       () => this.#book.close(),
       () => this.#members.close(),
       () => this.#directory.close(),

@@ -1,6 +1,8 @@
 /**
- * Connects one generation's storage engine to the rest of the node. A generation is a database plus the log
- * of later writes. Clients' writes go into the engine, and the engine's log goes out to the followers.
+ * Connects the storage engine to the rest of the node. Clients' writes go into the engine, and its log goes
+ * out to the followers.
+ *
+ * An engine works on one generation: a database, plus the log of the writes that came after it.
  */
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import { Downstream } from '../cluster/replication/downstream.ts';
@@ -25,11 +27,12 @@ export interface OpenGenerationOptions {
   /** Holds the writes that wait for confirmations from replicas. */
   readonly acknowledgements: Acknowledgements;
   /**
-   * Called when a waiting write may be able to finish. Either a replica has applied more of the log, or
-   * writes at `ack=step` have stopped waiting for a replica.
+   * Called when writes that wait for replicas should be checked again. That is the case when:
+   * - a replica has applied more of the log, or
+   * - a replica is no longer one that writes at `ack=step` must wait for.
    */
   readonly onConfirmed: () => void;
-  /** Exchanges states with the other members, and waits only briefly for their answers. */
+  /** Sends this node's state to the other members and asks for theirs. It waits only briefly for answers. */
   readonly askMembers: () => Promise<void>;
   /** Returns the last heartbeat that this node received from its upstream. */
   readonly lastHeartbeat: () => HeartbeatFrame | undefined;
@@ -37,13 +40,13 @@ export interface OpenGenerationOptions {
   readonly mayCommit: () => boolean;
   readonly queueBytesMax: () => number;
   /**
-   * Returns true if this node is configured for `ack=step`. Such a write waits until it is readable on every
-   * replica that holds a read lease. A read lease permits a replica to treat its data as up to date.
+   * Returns true if this node is configured for `ack=step`. At that ack level, a write waits until every
+   * up-to-date replica can serve it. A replica counts as up to date while it holds a lease from the primary.
    */
   readonly keepsStep: () => boolean;
   /**
-   * Returns the free disk space. If space is low, it first deletes unused snapshots. The caller then has to
-   * delete less of the log to make room.
+   * Returns the free disk space in bytes. If space is low, it first deletes unused snapshots.
+   * Deleting those is better than deleting log that replicas need.
    */
   readonly freeBytes: () => Promise<number>;
   readonly keepsLog: () => boolean;
@@ -149,8 +152,8 @@ export class OpenGeneration {
       heartbeat: () => this.#heartbeat(),
       visibleWriteLevel: () => this.engine.table.writeLevel,
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
-      // Read the role from node.json, not from the role state machine. During a promotion,
-      // `Downstream.beginTerm` needs `isPrimary` to be true. At that point, only node.json has been updated.
+      // Take the role from node.json, because a promotion updates that file before the role state machine.
+      // `Downstream.beginTerm` runs between the two updates, and must already see this node as primary.
       isPrimary: () => directory.identity.role === 'primary',
       onConfirmed: () => {
         acknowledgements.noteChange();
@@ -190,10 +193,10 @@ export class OpenGeneration {
         neededAfterLsn: this.#logNeeds.neededAfterLsn ?? wal.end.lsn,
       };
     }
-    // A replica relays the primary's last heartbeat, however old it is. It adds its own id to `path`, the
-    // list of nodes that the heartbeat has passed through.
-    // If no heartbeat has come from the primary, the replica sends its own position. An empty `path` marks
-    // such a heartbeat.
+    // A replica passes on the primary's last heartbeat, however old it is. It adds its own id to `path`,
+    // which lists the nodes that the heartbeat went through.
+    //
+    // A replica that has no heartbeat from the primary sends one with its own position and an empty `path`.
     const last = this.#options.lastHeartbeat();
     return last === undefined || last.path.length === 0
       ? own
@@ -201,8 +204,9 @@ export class OpenGeneration {
   }
 
   /**
-   * Returns how much log must be kept. A replica also keeps the log that the primary's followers need,
-   * because they will follow this replica if it is promoted.
+   * Returns how much log must be kept for other nodes.
+   * A replica also keeps what the primary's other replicas need. If it is promoted, they will fetch that log
+   * from it.
    */
   get #logNeeds(): LogNeeds {
     if (this.#downstream === undefined) return KEEP_ALL;

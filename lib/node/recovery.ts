@@ -1,5 +1,6 @@
 /**
- * Opens the data directory of a starting node, finishes interrupted changes, and determines the first role.
+ * Recovers a node at start-up. It opens the data directory, finishes any change that a crash interrupted, and
+ * decides which role the node starts in.
  */
 import { ShiplogError, messageOf, unreachable } from '../base/errors.ts';
 import { findNodeId, findUpstream, findUpstreamOfFirst } from '../cluster/bootstrap/peer-search.ts';
@@ -57,8 +58,8 @@ export class Recovery {
    */
   async run(): Promise<RoleEvent> {
     const begin = await this.#begin();
-    // The loss mark records that this node's data directory has vanished. It stops the node from founding a
-    // new cluster by mistake. Remove the mark only once the node has data again.
+    // Remove the `LossMark` once the node has data again. The mark records that an earlier data directory has
+    // vanished. While it exists, the node does not found a new cluster by mistake.
     if (begin !== 'recovered-without-data') {
       await this.#lossMark.clear().catch((error: unknown) =>
         this.#options.node.logger.warn('a mark that the data directory was gone can not be removed', {
@@ -115,12 +116,12 @@ export class Recovery {
   }
 
   /**
-   * Continues the start of a node without data, once its port is open.
+   * Decides whether a node without data joins a cluster or founds one. Call it once the port is open.
    *
-   * The upstream's address may lead to this node itself. That happens on the first primary if all nodes share
-   * one configuration file. Such a node may be new, or it may have lost its disk while its cluster lives on.
-   * So it founds a cluster only if:
-   * - `newCluster` is set, or
+   * The node normally joins its upstream. But if all nodes share one configuration file, the primary finds
+   * that its upstream is itself. An empty primary may be new, or it may have lost its disk while its cluster
+   * lives on. To be safe, it founds a cluster only if:
+   * - the option `newCluster` is set, or
    * - its peers report that no cluster exists.
    * @throws ShiplogError `bad-config`, `no-primary`.
    */
@@ -167,8 +168,10 @@ export class Recovery {
   }
 
   /**
-   * Checks a copied or restored directory, and describes any damage. A copy taken from a running node may mix
-   * files from different moments. No check is needed if the database is unchanged since a clean stop.
+   * Checks a copied or restored data directory. Returns a description of the damage, if there is any.
+   *
+   * Copying a running node can mix files from different moments. The check is skipped if the node was stopped
+   * cleanly and the database has not changed since.
    */
   async #findCopyDamage(): Promise<string | undefined> {
     const { node, directory } = this.#options;
@@ -193,8 +196,8 @@ export class Recovery {
   }
 
   /**
-   * Handles a data directory that was copied and is damaged: the node fetches a snapshot from its upstream
-   * instead. Throws if the node has no upstream.
+   * Replaces a damaged copy of a data directory with a snapshot from the upstream.
+   * Throws if the node has no upstream.
    */
   async #replaceCopy(plan: StartPlan, damage: string): Promise<RoleEvent> {
     const { path } = this.#options.directory;
@@ -239,14 +242,14 @@ export class Recovery {
     if (directory.identity.role === null) await directory.setIdentity({ role: 'primary' });
     await generation.open();
     const { wal } = generation.engine!;
-    // Open the first epoch if the log holds no record yet. Compare LSNs instead of looking for a log file,
-    // because a crash can leave an empty file.
+    // If the log is empty, open the first epoch. Test for that by LSN: a log file may exist and yet be empty
+    // after a crash.
     if (wal.end.lsn === directory.current!.base.lsn) await this.#openFirstEpoch();
     const currentEpochId = wal.history.current!.id;
     const term = termOf(directory.identity);
     const opened = term.lastEpochId;
-    // The data directory records the last epoch that this node began as a primary. Refuse to start if the log
-    // lacks that epoch. New writes would otherwise go into an older epoch and be lost.
+    // Refuse to start if the log has lost the last epoch that this node began as a primary (`opened`). The
+    // node would add new writes to an older epoch, and those writes would be lost.
     if (opened !== null && wal.history.find(opened) === undefined) {
       throw new ShiplogError(
         'log-damaged',
@@ -258,8 +261,8 @@ export class Recovery {
     }
     const { formerUrl } = this.#options;
     await members.add({ nodeId, name: node.name, url: node.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });
-    // Keep polling this node's former URL. If this directory is a copy, the original node may still run there
-    // under the same id.
+    // If this node's URL has changed, keep polling the old one. This data directory may be a copy, and the
+    // original node may still be running at that URL with the same id.
     if (formerUrl !== undefined) await members.keepUrl(formerUrl);
     this.#throwIfFailed();
     return wal.ended === undefined ? 'recovered-as-primary' : 'recovered-handed-over';
@@ -283,10 +286,10 @@ export class Recovery {
   async #openAsReplica(upstreamUrl: string): Promise<RoleEvent> {
     const { node, directory, book, fencing, upstreamAddress, generation, epochs, fullDisk } = this.#options;
     const { fence, configuredFollow } = directory.identity;
-    // Lift the fence (the bar from the cluster) of a diverged node in two cases:
-    // - The operator has changed `follow`.
-    // - The node was fenced only because its upstream belonged to another cluster.
-    // This is safe, because the replication handshake checks the history and the cluster again.
+    // A node whose log has diverged is fenced, which shuts it out of the cluster. Let it try again if:
+    // - the operator has changed `follow`, or
+    // - the only problem was that its upstream belonged to another cluster.
+    // This is safe, because the replication handshake checks the history and the cluster id again.
     if (
       fence?.kind === 'diverged' &&
       (fence.isForeign === true || (node.follow ?? null) !== configuredFollow)
@@ -300,19 +303,20 @@ export class Recovery {
     const begin = book.hasVotedForPeer ? 'recovered-promised' : 'recovered-as-replica';
     const { own } = book;
     if (own === undefined) return begin;
-    // This node has voted for itself, so a crash interrupted its promotion. The log shows how far it got:
-    // - The new epoch has begun: complete the promotion.
-    // - The old primary has handed over to this node, but no more: let `Failover` ask the peers and decide.
-    // - Neither has happened: abandon the promotion.
+    // A crash interrupted this node's promotion, since its vote for itself is still stored. What to do
+    // depends on the log:
+    // - If the new epoch has begun, complete the promotion.
+    // - If only the old primary's handover is there, let `Failover` ask the peers and decide.
+    // - Otherwise, abandon the promotion.
     const { wal } = generation.engine!;
     if (wal.history.current?.id === own.epoch.id) {
       await epochs.becomePrimary(own.epoch);
       return 'recovered-as-primary';
     }
     if (wal.ended?.nextEpoch.id === own.epoch.id) return begin;
-    // Abandon the promotion by withdrawing this node's vote for itself. If the disk is too full to save that,
-    // the vote still binds the node. It then serves reads but does not replicate, until `Failover` manages to
-    // withdraw the vote. `Failover` tries every second.
+    // Abandon the promotion: withdraw this node's vote for itself.
+    // If the disk is too full to save that, the vote stays in force. The node then serves reads, but does not
+    // replicate. `Failover` retries the withdrawal every second.
     return (await fullDisk.trySave('give up an interrupted promotion', () => book.withdraw(own.epoch.id)))
       ? begin
       : 'recovered-promised';
@@ -324,8 +328,8 @@ export class Recovery {
   }
 
   /**
-   * Returns the stored setting `followsPrimary`: whether this replica switches to the new primary after a
-   * failover. The setting applies only to the upstream that it was stored with, so any other URL gives false.
+   * Returns true if this replica should switch to the new primary after a failover.
+   * The choice is stored together with an upstream URL. If `upstreamUrl` is a different one, returns false.
    */
   #storedFollowsPrimary(upstreamUrl: string): boolean {
     const { identity } = this.#options.directory;

@@ -1,9 +1,11 @@
 /**
  * Decides what a primary that was restored from a backup does if the option `follow` names another node.
  *
- * Every restore creates a separate cluster. If one backup is restored on two nodes, both are primaries, and
- * neither fences the other. So this node asks what runs at the address in `follow`. What it does next depends
- * on the answer, and on whether this node already has writes or replicas:
+ * The danger is one backup restored on two nodes. Every restore creates a separate cluster, so both nodes
+ * would stay primaries. To detect that, this node contacts the address in `follow`.
+ *
+ * The table shows what this node then does. The row is what it finds there. The column is whether this node
+ * has gained writes or replicas since the restore.
  *
  *   at the address in `follow`        no writes, no replicas    writes or replicas
  *   a cluster from the same backup    becomes its replica       exits, and keeps its data
@@ -41,8 +43,10 @@ export interface RestoredPrimaryOptions {
 }
 
 /**
- * Returns true if this node is a restored primary whose option `follow` names another node. A primary counts
- * as restored during the first epoch after it was restored from a backup.
+ * Returns true if all of these hold:
+ * - This node is a primary that was restored from a backup.
+ * - It is still in its first epoch since the restore.
+ * - The option `follow` names another node.
  */
 export function isRestoredWithFollow({
   node,
@@ -53,8 +57,8 @@ export function isRestoredWithFollow({
 }): boolean {
   const { identity, current } = directory;
   if (node.follow === undefined || node.follow === node.advertiseUrl) return false;
-  // A promoted replica can look like a restored node, because its epoch may also begin right after a
-  // snapshot. `configuredFollow` tells them apart: only a former replica has it set.
+  // Rule out a promoted replica. Its epoch may begin right after a snapshot, just like a restored node's. But
+  // it has followed another node before, so it has a stored `configuredFollow`.
   if (identity.role !== 'primary' || identity.configuredFollow !== null) return false;
   if (current === undefined || current.base.lsn === 0) return false;
   return generation.engine?.history.current?.firstLsn === current.base.lsn + 1;
@@ -94,8 +98,8 @@ export class RestoredPrimary {
   }
 
   /**
-   * Starts polling the node at `follow` in the background, to detect a second node that was restored from the
-   * same backup. Does nothing unless `isRestoredWithFollow` is true.
+   * Starts polling the node at `follow`, in case it was restored from the same backup as this one.
+   * Does nothing unless this node is a restored primary and `follow` names another node.
    */
   start(): void {
     this.#polling = this.#poll().catch((error: unknown) => {
@@ -126,8 +130,8 @@ export class RestoredPrimary {
   }
 
   /**
-   * Asks the node at `follow` for its state. Returns the state only if that node is in a different cluster,
-   * and either is a primary or follows one.
+   * Returns the state of the node at `follow`, if that node shows that another cluster is running there.
+   * It must have a different cluster id, and must be a primary or be following one.
    */
   async #findOtherCluster(): Promise<PeerState | undefined> {
     const { node, generation, failover } = this.#options;
@@ -141,8 +145,8 @@ export class RestoredPrimary {
   /**
    * Returns true if the peer's cluster was restored from the same backup as this node.
    *
-   * A restore ends the backup's last epoch. So the peer's history must show that epoch ending where this
-   * node's backup ends, at the same LSN and rolling checksum.
+   * A restored cluster begins a new epoch exactly where the backup ends. So look up the backup's last epoch
+   * in the peer's history. It must end at the backup's last LSN, with the same checksum.
    */
   #hasSameBackup({ history }: PeerState): boolean {
     const backup = this.#options.directory.current!;
@@ -155,7 +159,7 @@ export class RestoredPrimary {
     return this.#options.role.state === 'primary' && isRestoredWithFollow(this.#options);
   }
 
-  /** Returns true if no replica has joined and the log holds only the record that opened the epoch. */
+  /** Returns true if, since the restore, no replica has joined and no client has written anything. */
   get #isUnused(): boolean {
     const { directory, members, generation } = this.#options;
     const { engine } = generation;
@@ -165,12 +169,12 @@ export class RestoredPrimary {
   }
 
   /**
-   * Returns how many polls in a row must find the other restored primary before this node steps down.
+   * Returns how many times in a row this node must see the other restored primary before stepping down.
    *
-   * Two nodes may name each other in `follow`, and they must not both step down. So one needs fewer polls,
-   * and steps down first:
-   * - the node without writes or replicas, if only one has none
-   * - otherwise, the node with the greater cluster id
+   * If two nodes name each other in `follow`, only one of them should step down. So they get different
+   * counts:
+   * - A node with no writes and no replicas goes before a node that has either.
+   * - In a tie, the node with the greater cluster id goes first.
    */
   #sightingsBeforeYielding(other: PeerState): number {
     const hasGreaterId = this.#options.generation.engine!.clusterId > other.clusterId!;
@@ -225,7 +229,7 @@ export class RestoredPrimary {
   }
 }
 
-/** Ignores the error that another role change is running, because the next poll tries again. */
+/** Rethrows the error, unless it only says that another role change is running. The next poll retries. */
 function unlessBusy(error: unknown): void {
   if (!isShiplogError(error, 'promotion-under-way')) throw error;
 }

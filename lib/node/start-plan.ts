@@ -9,7 +9,7 @@ export interface StartFacts {
   /** The role that is recorded in the data directory, or null before the first start. */
   readonly storedRole: NodeRole | null;
   readonly storedUpstreamUrl: string | null;
-  /** The value of the option `follow` at the time when `storedUpstreamUrl` was chosen. */
+  /** The option `follow` as it was when the node last chose its upstream. It shows if the option changed. */
   readonly storedFollow: string | null;
   readonly follow: string | undefined;
   /** Other nodes reach this node at this URL. */
@@ -21,7 +21,7 @@ export interface StartFacts {
 export type StartPlan =
   | { readonly kind: 'open-primary'; readonly isFollowIgnored: boolean }
   | { readonly kind: 'open-replica'; readonly upstreamUrl: string }
-  /** The node becomes a new replica, and uses a copy of a primary's directory as its initial data. */
+  /** The data directory is a copy of a primary's. The node starts as a new replica with that data. */
   | { readonly kind: 'open-seeded'; readonly upstreamUrl: string }
   | { readonly kind: 'join'; readonly upstreamUrl: string }
   /** The node asks its peers for the primary. `knownUrl` is the upstream that an earlier start found. */
@@ -33,11 +33,11 @@ export type StartPlan =
  * @throws ShiplogError `bad-config` if the directory is a replica's and no upstream is known.
  */
 export function planStart(facts: StartFacts): StartPlan {
-  // Ignore the option `follow` if it names this node itself. That happens on the first primary when all nodes
-  // share one configuration file.
+  // Ignore the option `follow` if it is this node's own URL. This is normal when all nodes share one
+  // configuration file: the primary then reads its own URL there.
   const follow = facts.follow === facts.advertiseUrl ? undefined : facts.follow;
-  // A copy of a primary's directory starts as a new replica if the operator has changed the option `follow`.
-  // An unchanged value may just be left over from the time when that primary was a replica.
+  // An operator can create a replica by copying a primary's directory and setting `follow`. The value must be
+  // new, though. An old value may be left over from before that primary was promoted.
   if (
     facts.hasData &&
     facts.storedRole === 'primary' &&
@@ -47,13 +47,13 @@ export function planStart(facts: StartFacts): StartPlan {
   ) {
     return { kind: 'open-seeded', upstreamUrl: follow };
   }
-  // A node with data starts as a primary unless its stored role is `replica`. That includes data with no
-  // stored role, which is left by a restore or by a crash while founding a cluster.
+  // A node with data starts as a primary, unless it was a replica before. It may have no stored role at all:
+  // that happens after a restore, or after a crash while founding a cluster.
   if (facts.hasData && facts.storedRole !== 'replica') {
     return { kind: 'open-primary', isFollowIgnored: follow !== undefined };
   }
-  // Choose the upstream. The stored one normally wins, because the option `follow` may still name a former
-  // primary. `follow` wins if the operator has changed it.
+  // Choose which node to follow. Prefer the stored URL, because the option `follow` may still name a former
+  // primary. But if the operator has changed the option since, use the new value.
   const isUnchanged = facts.storedFollow !== null && facts.storedFollow === facts.follow;
   const upstreamUrl =
     (isUnchanged ? facts.storedUpstreamUrl : undefined) ?? follow ?? facts.storedUpstreamUrl ?? undefined;
@@ -73,9 +73,9 @@ export function planStart(facts: StartFacts): StartPlan {
     };
   }
   if (upstreamUrl !== undefined) return { kind: 'join', upstreamUrl };
-  // If `follow` is set at this point, it is this node's own address. The node may be new, or it may have lost
-  // its disk, so do not found a cluster yet. Plan a join instead. `Recovery.beginWithoutData` decides whether
-  // to found a cluster once the port is open.
+  // If `follow` is set here, it names this node itself. The node may be new, or it may have lost its disk, so
+  // founding a cluster is not safe yet. Plan a join for now. Once the port is open,
+  // `Recovery.beginWithoutData` makes the real decision.
   if (facts.follow !== undefined && !facts.isNewCluster && facts.storedRole === null) {
     return { kind: 'join', upstreamUrl: facts.follow };
   }

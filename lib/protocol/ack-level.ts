@@ -1,13 +1,13 @@
 /**
- * How durable a write has to be before it is answered.
+ * How durable a write must be before the client gets its response.
  *
- *   memory   accepted by the primary: not synced yet, not readable yet
- *   local    synced by the primary
- *   step     also synced and readable on every replica that is in step (caught up, and holding a lease)
- *   <n>      synced also by n replicas
- *   all      synced also by every other member
+ *   memory   The primary has accepted it. It is not synced or readable yet.
+ *   local    The primary has synced it.
+ *   step     Like `local`, and every replica that is in step has synced it and can serve it.
+ *   <n>      Like `step`, and at least n replicas have synced it.
+ *   all      Like `step`, and all members have synced it.
  *
- * The levels <n> and `all` include `step`: they also wait for the replicas that are in step.
+ * A replica is "in step" while it is caught up and holds a lease from the primary.
  */
 export type AckLevel = 'memory' | 'local' | 'step' | 'all' | number;
 

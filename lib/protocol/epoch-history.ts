@@ -1,17 +1,18 @@
 /**
- * The epoch history records which LSNs were written in which epoch. It is never trimmed. It is stored in the
- * log (as epoch-begin records), in SQLite and in every snapshot.
+ * The epoch history records which LSNs were written in which epoch. An epoch is one term of one primary.
  *
- * Always use the history to find where two logs diverge. Relying on the highest committed LSN instead can
- * lose data or leave the logs different: see Kafka's KIP-101 and KIP-279.
+ * The history is never trimmed. The log, the SQLite database and every snapshot each store it.
+ *
+ * To find where two logs diverge, always compare their histories. Comparing only their highest committed LSNs
+ * can lose data or miss a difference (see Kafka's KIP-101 and KIP-279).
  */
 import { assert } from '../base/errors.ts';
 import { isId } from '../base/id.ts';
 import { type Position, POSITION_ZERO, epochTagOf } from './position.ts';
 
 /**
- * Identifies one term of one primary. Two concurrent promotions can pick the same number, but not the same
- * id.
+ * Identifies an epoch, which is one term of one primary.
+ * The number alone is not enough, because two concurrent promotions can pick the same number.
  */
 export interface EpochRef {
   readonly number: number;
@@ -20,13 +21,16 @@ export interface EpochRef {
 }
 
 /**
- * A peer's epoch number may exceed the latest one that this node knows by at most this much. Genuine epoch
- * numbers rise by only one per promotion attempt. Without this limit, a forged huge number could use up the
- * range of epoch numbers, and no node could ever be promoted again.
+ * How far a peer's epoch number may be above the latest one that this node knows.
+ *
+ * Real epoch numbers rise by one per promotion attempt. A forged number near the maximum would leave no
+ * higher numbers for later epochs, so no node could be promoted again.
  */
 const EPOCH_LEAP_MAX = 1_000_000;
 
-/** Returns whether epoch `number` is plausible to a node whose latest known epoch is `knownNumber`. */
+/**
+ * Returns false if an epoch number is suspiciously far above `knownNumber`, the latest that this node knows.
+ */
 export function isWithinReach(number: number, knownNumber: number): boolean {
   return number <= knownNumber + EPOCH_LEAP_MAX;
 }
@@ -43,7 +47,7 @@ export interface Epoch extends EpochRef {
 /** A point in the log that can be compared between nodes. */
 export interface LogPoint {
   readonly lsn: number;
-  /** Rolling checksum of every frame up to `lsn`. */
+  /** A rolling checksum of the whole log up to `lsn`. */
   readonly chain: number;
 }
 
@@ -73,7 +77,7 @@ export class EpochHistory {
     return this.epochs.at(-1);
   }
 
-  /** The history with one more epoch, which begins right after `parentEnd`. */
+  /** Returns a new history in which the current epoch ends at `parentEnd`, and `epoch` follows it. */
   opened(epoch: EpochRef, parentEnd: LogPoint): EpochHistory {
     const closed = this.epochs.map((each) =>
       each.lastLsn === null ? { ...each, lastLsn: parentEnd.lsn, endChain: parentEnd.chain } : each,
@@ -127,8 +131,8 @@ export class EpochHistory {
 /**
  * Returns the last LSN that two histories share, or 0 if they share no epoch.
  *
- * That LSN is in the newest epoch that both have, at the point where the shorter copy of the epoch ends. An
- * epoch that is still open ends where its log ends: at `ownEndLsn` or `otherEndLsn`.
+ * Take the newest epoch that is in both histories. It may end at a different LSN in each, and the lower one
+ * is the result. If the epoch is still open, the end of the log counts: `ownEndLsn` or `otherEndLsn`.
  */
 export function forkPoint(
   own: EpochHistory,

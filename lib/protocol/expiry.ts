@@ -4,8 +4,8 @@ import { ShiplogError, unexpectedText } from '../base/errors.ts';
 import { kindOf } from './json-document.ts';
 
 /**
- * How a write sets its key's deadline: from a time to live, or `keep` to leave it unchanged. A write that
- * gives neither removes the deadline.
+ * When a written key expires: after a time to live, or, with `keep`, at its current deadline.
+ * A write without an `Expiry` makes the key permanent.
  */
 export type Expiry = { readonly ttlMs: number } | 'keep';
 

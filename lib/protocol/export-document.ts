@@ -8,8 +8,8 @@
  *
  * The rows are sorted by the bytes of their keys. protocol/row.ts defines their fields.
  *
- * An export without its footer is incomplete. An aborted export ends with `{"type":"failed", …}` or a partial
- * line.
+ * Only the footer proves that an export is complete. An aborted export has no footer. Its last line is
+ * `{"type":"failed", …}`, or is cut off.
  */
 import { KIB } from '../base/limits.ts';
 import { type RowContent, type RowDocument, documentOf } from './row.ts';

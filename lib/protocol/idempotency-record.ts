@@ -1,7 +1,9 @@
 /**
  * An idempotency record stores the outcome of a request with an idempotency key, so that a retry gets the
- * same response. The record does not store the LSNs of the request's writes. They can be computed, because
- * the writes come right before the record in the log.
+ * same response.
+ *
+ * The request's writes come right before the record in the log. Their LSNs follow from that, and are not
+ * stored.
  *
  * The outcome is one of:
  *

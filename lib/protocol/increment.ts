@@ -14,8 +14,9 @@ export interface Increment {
   /** The TTL of the key if this increment creates it. Later increments keep the deadline. */
   readonly ttlMs?: number | undefined;
   /**
-   * The time after which the counter resets, as for a rate limit. It works like `ttlMs`, with one difference:
-   * an existing counter without a deadline restarts from 0 and gets this TTL.
+   * The counter resets this long after it starts, as for a rate limit.
+   * This differs from `ttlMs` only if the counter already exists and has no deadline. `windowMs` then resets
+   * it to 0 and gives it a deadline.
    */
   readonly windowMs?: number | undefined;
 }
@@ -74,8 +75,8 @@ export function incremented(
   const deadlineMs = present?.expiresAtMs ?? undefined;
   // Count from 0 in two cases:
   // - The key is missing.
-  // - The request has a time window, but the stored counter never expires. Such a counter would otherwise
-  //   stay at `max` forever.
+  // - The request wants a counter that resets after `windowMs`, but the stored counter has no deadline.
+  //   Without a fresh start, it would never reset, and would get stuck at `max`.
   const startsAnew = present === undefined || (windowMs !== undefined && deadlineMs === undefined);
   const before = startsAnew ? 0n : stored;
   const after = before + by;

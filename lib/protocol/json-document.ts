@@ -18,11 +18,11 @@ export interface DocumentShape {
 /**
  * Parses a JSON document that must be an object.
  *
- * A long document is first checked against `shape`, because a few megabytes of brackets could parse into
- * hundreds of megabytes of objects:
- * - A document with too many entries is refused.
- * - An array or object that is nested too deeply is emptied. The caller can then still report that the value
- *   has the wrong type.
+ * A few megabytes of brackets could parse into hundreds of megabytes of objects. To prevent that, the limits
+ * in `shape` are applied to a long document before it is parsed:
+ * - If it has too many entries, it is refused.
+ * - If an array or object lies too deep, it is replaced with `[]` or `{}`. That still lets the caller report
+ *   which field has the wrong type.
  * @param what names the document in error messages.
  * @throws ShiplogError `bad-utf8`, `bad-json`.
  */
@@ -140,20 +140,20 @@ const CLOSING_BRACKET = 0x5d;
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 /**
- * Limits the bytes outside JSON strings, such as digits and white space. A document's limit is this number
- * times its `entriesMax`. Without a limit, parsing 100 MB of digits would block the event loop.
+ * How many bytes outside strings (digits, white space and so on) a document may have per allowed entry.
+ * The total limit is this number times `entriesMax`. Without it, 100 MB of digits would block the event loop.
  */
 const LOOSE_BYTES_PER_ENTRY = 128;
 /**
- * The search for a string's closing quote checks this many bytes in a loop, and only then calls `indexOf`.
- * The loop is faster for short strings.
+ * How many bytes to scan in a loop when looking for the end of a string. `indexOf` scans the rest.
+ * For short strings, the loop is faster than `indexOf`.
  */
 const NEAR_BYTES = 64;
 
 /**
- * Applies a shape's limits to a document. Arrays and objects that are nested too deeply are emptied. This
- * does not check that the JSON is valid.
- * @returns undefined if the document has too many entries, or too many bytes outside strings.
+ * Enforces the limits in a `DocumentShape`, without checking that the JSON is valid.
+ * @returns the document, in which arrays and objects that lie too deep have been emptied. Returns undefined
+ * if it has too many entries, or too many bytes outside strings.
  */
 function withinShape(bytes: Buffer, { depthMax, entriesMax }: DocumentShape): Buffer | undefined {
   const kept: Buffer[] = [];

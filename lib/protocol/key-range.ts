@@ -9,8 +9,8 @@ export interface KeyRange {
 }
 
 /**
- * The range of one page of a listing. The page continues from `after`, the last key of the previous page. In
- * a reverse listing, it continues with smaller keys.
+ * Selects one page of a listing. `after` is the last key of the previous page. The page holds the next larger
+ * keys, or the next smaller keys if the listing is reversed.
  */
 export interface PageRange extends KeyRange {
   readonly after?: string;
@@ -26,8 +26,8 @@ export interface PageRange extends KeyRange {
 export type KeyDetail = 'key' | 'position' | 'value';
 
 /**
- * A key range as bytes. A bound need not be valid UTF-8: a prefix plus the byte 0xff sorts after every key
- * with that prefix.
+ * A key range whose bounds are bytes. They need not be valid UTF-8.
+ * For example, the keys that start with `a` have the upper bound `a` followed by the byte 0xff.
  */
 export interface KeyBounds {
   /** The inclusive lower bound. */

@@ -243,10 +243,7 @@ function encodeDataHeader(
   target.writeUInt32LE(valueBytes, offset + 4);
 }
 
-/**
- * A JavaScript loop is faster than a native call for short data. Short means at most `SHORT_BYTES_MAX` bytes,
- * or `SHORT_TEXT_MAX` characters.
- */
+/** Up to these lengths, in bytes and in characters, a JavaScript loop is faster than a native call. */
 const SHORT_BYTES_MAX = 64;
 const SHORT_TEXT_MAX = 12;
 
@@ -285,8 +282,8 @@ export class OperationFormatError extends Error {
 }
 
 /**
- * Iterates over the operations of a payload without decoding them, and exposes the offsets of the current
- * one.
+ * Steps through a buffer of encoded operations without decoding them.
+ * Its fields give the byte offsets of the current operation.
  */
 export class OperationCursor {
   #bytes: Buffer;
@@ -381,7 +378,7 @@ export class OperationCursor {
     return this.kind === KIND_ANSWER;
   }
 
-  /** True for a put or a delete, the only operations that change rows. */
+  /** True for a put or a delete. No other operation changes the stored keys. */
   get isData(): boolean {
     return this.kind === KIND_PUT || this.kind === KIND_DELETE;
   }

@@ -1,4 +1,4 @@
-/** The operations that the log records. It does not record who sent a write or when it was acknowledged. */
+/** The operations in the log. The log does not record who sent a write, or when it was acknowledged. */
 import type { EpochRef, LogPoint } from './epoch-history.ts';
 
 export interface PutOperation {
@@ -7,32 +7,32 @@ export interface PutOperation {
   readonly value: string;
   /** The key's deadline in wall-clock ms since 1970; undefined = it never expires. */
   readonly expiresAtMs?: number;
-  /** 32 hex digits that make a retried write recognisable. Reserved: no interface sets it yet. */
+  /** An id of 32 hex digits, for recognizing a retried write. It is reserved: clients cannot set it yet. */
   readonly requestId?: string;
 }
 
 export interface DeleteOperation {
   readonly kind: 'delete';
   readonly key: string;
-  /** `NO_REQUEST` if the primary deleted the key because it expired. */
+  /** If the key was deleted because it expired, this is the special id `NO_REQUEST`. */
   readonly requestId?: string;
 }
 
 /**
- * The all-zero request id, which marks a delete as caused by expiry. Older releases treat such a delete as an
- * ordinary one.
+ * A special request id of all zeros. A delete with this id means that the key has expired.
+ * Older releases see an ordinary delete.
  */
 export const NO_REQUEST = '0'.repeat(32);
 
 /**
- * An idempotency record in the log. It shares a frame with the request's writes, or stands alone if the
- * request wrote nothing.
+ * A log record that stores the outcome of a request with an idempotency key, for answering retries.
+ * It is committed in the same batch as the request's writes. If the request wrote nothing, it stands alone.
  */
 export interface IdempotencyOperation {
   readonly kind: 'answer';
   /** The request's id: 32 hex digits derived from its idempotency key. */
   readonly requestId: string;
-  /** A hash of the request in 16 hex digits. It detects a different request that reuses the key. */
+  /** A hash of the request, as 16 hex digits. It shows if a different request reuses the idempotency key. */
   readonly fingerprint: string;
   /** The request's outcome, in the format that `idempotency-record.ts` describes. */
   readonly outcome: string;
@@ -40,14 +40,14 @@ export interface IdempotencyOperation {
 
 export type EpochBeginKind = 'first' | 'switchover' | 'failover' | 'forced';
 
-/** Opens an epoch; always alone in its frame. */
+/** The first record of an epoch. It is never batched with other operations. */
 export interface EpochBeginOperation {
   readonly kind: 'epoch-begin';
   readonly begin: EpochBeginKind;
   readonly epoch: EpochRef;
   /** The epoch that this one continues, or null for the first of a cluster. */
   readonly parent: EpochRef | null;
-  /** Where the parent epoch ends: the LSN just before this record, and the log's rolling checksum there. */
+  /** The end of the previous epoch, which is the point in the log just before this record. */
   readonly parentEnd: LogPoint;
   /** How many operations the operator allowed a forced promotion to lose. Null means an unknown number. */
   readonly acceptedLoss: number | null;
@@ -59,7 +59,7 @@ export interface EpochBeginOperation {
  */
 export interface EpochEndOperation {
   readonly kind: 'epoch-end';
-  /** The id of the node that may open the next epoch, as 32 hex digits. */
+  /** The id of the node that takes over as primary, as 32 hex digits. */
   readonly targetNodeId: string;
   readonly nextEpoch: EpochRef;
 }
@@ -69,7 +69,10 @@ export type DataOperation = PutOperation | DeleteOperation;
 export type ControlOperation = EpochBeginOperation | EpochEndOperation;
 export type Operation = DataOperation | IdempotencyOperation | ControlOperation;
 
-/** Operations that were committed together: one frame in the log, atomic everywhere. */
+/**
+ * Operations that were committed together. Every node applies all of them or none.
+ * The log stores a batch as one frame.
+ */
 export interface Batch {
   readonly firstLsn: number;
   readonly lastLsn: number;

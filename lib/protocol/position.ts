@@ -1,7 +1,10 @@
 /**
- * A position names one point of one history: `<epoch number>.<first 4 hex of its id>-<lsn>`,
- * for example `1.c04d-42`. Headers, ETags, the command line and logs all carry this one form;
- * to clients it is opaque.
+ * A position identifies one point in the log, such as `1.c04d-42`. That example means:
+ * - epoch number 1
+ * - an epoch id that starts with the four hex digits c04d
+ * - LSN 42
+ *
+ * Headers, ETags, the command line and log messages all use this form. Clients treat it as opaque.
  */
 export interface Position {
   readonly epochNumber: number;

@@ -8,8 +8,10 @@ export interface PromoteOptions {
    */
   readonly force: boolean;
   /**
-   * The most operations that the promotion may lose, counted back from the highest position that any node
-   * announced. Null accepts no loss. `'unknown'` accepts any loss, even one that can't be measured.
+   * How much data the promotion may lose:
+   * - null: nothing
+   * - a number: at most this many operations, compared with the highest position that any node announced
+   * - `'unknown'`: any amount, even if it can't be measured
    */
   readonly acceptLoss: number | 'unknown' | null;
   /** If true, the node only reports the plan and changes nothing. */
@@ -19,7 +21,12 @@ export interface PromoteOptions {
 }
 
 /**
- * The kinds of promotion. In order of rising risk of data loss: `none`, `switchover`, `failover`, `forced`.
+ * The kinds of promotion, from the safest to the most likely to lose data:
+ *
+ *   none         The node is the primary already.
+ *   switchover   The primary is running, and hands over its role.
+ *   failover     The node takes over without a handover.
+ *   forced       The operator overrides a failed safety check.
  */
 export type PromotionKind = 'switchover' | 'failover' | 'forced' | 'none';
 

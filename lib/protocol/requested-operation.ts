@@ -11,8 +11,9 @@ import type { DataOperation, PutOperation } from './operation.ts';
 import type { RowContent } from './row.ts';
 
 /**
- * A put whose deadline is not known until it executes. It either has a TTL, which counts from then, or keeps
- * the key's current deadline.
+ * A put whose deadline can be computed only when the put executes. There are two cases:
+ * - It has a TTL, which starts at execution.
+ * - It keeps whatever deadline the key has at that moment.
  */
 export interface TimedPut {
   readonly kind: 'timed-put';
@@ -33,13 +34,13 @@ export type DerivedOperation = Increment | TimedPut | Touch;
 export type RequestedOperation = DataOperation | DerivedOperation;
 
 /**
- * A request with an idempotency key. A client may send the same key bare (abc) or quoted ("abc"), and the two
- * spellings give different request ids. The search for an earlier attempt must try both ids.
+ * A request whose idempotency key has two possible ids.
+ *
+ * A client may send the key bare (abc) or quoted ("abc"), and each spelling gives a different id. To
+ * recognize a retry, the node must look up both.
  */
 export interface AliasedRequest extends IdempotentRequest {
-  /**
-   * The request id for the spelling that the client did not use this time. It is looked up, but never stored.
-   */
+  /** The id of the key's other spelling: quoted if the client sent it bare, and the reverse. Never stored. */
   readonly aliasId?: string | undefined;
 }
 
@@ -59,11 +60,12 @@ export function setsDeadline(operation: RequestedOperation): boolean {
 }
 
 /**
- * Turns an increment, a timed put or a touch into the plain put that goes into the log.
+ * Computes the plain put that the log records for an operation that depends on the key's row or on the time.
+ *
+ * There are two cases without a put:
+ * - If an increment is refused, returns the reason.
+ * - If a `Touch` (a change of expiry) finds no such key, returns undefined.
  * @param present returns the key's current row.
- * @returns the put, except that:
- * - a refused increment returns the reason
- * - a touch of a missing key returns undefined
  */
 export function derive(
   wanted: DerivedOperation,
@@ -98,8 +100,8 @@ function putOf(
 export const EXPIRY_FIELDS = ['ttl', 'expires'] as const;
 
 /**
- * Builds a put with the expiry from a JSON object's `ttl` or `expires` field.
- * @param where the object's path for error messages, including a final dot.
+ * Builds a put. Its expiry comes from the `ttl` or `expires` field of a JSON object.
+ * @param where goes in front of field names in error messages. It is empty or ends with a dot.
  * @throws ShiplogError `bad-request`.
  */
 export function putIn(
@@ -130,10 +132,10 @@ export function putIn(
 }
 
 /**
- * Returns a stand-in for an operation that has not executed yet, for estimating its encoded size.
+ * Returns an operation of about the size that `wanted` will have in the log.
  *
- * The estimate is too small for a touch, which changes only a key's expiry. A touch writes the key's value
- * again, and that value is not known yet.
+ * For a `Touch`, the estimate is too small. A `Touch` changes only the expiry, but the log records the key's
+ * whole value, which is not known yet.
  */
 export function sizePlaceholderOf(wanted: RequestedOperation): DataOperation {
   if (!isDerived(wanted)) return wanted;

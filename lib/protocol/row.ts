@@ -7,7 +7,8 @@
  *   lsn           (not stored)   lsn             (not stored)
  *   expiresAtMs   expiry         expires_at_ms   "expires", as an ISO 8601 time
  *
- * In the log (storage/wal/FORMAT.md), a put's place determines its LSN. A row without an expiry is permanent.
+ * The log (storage/wal/FORMAT.md) needs no LSN per put, because its operations are numbered consecutively.
+ * A row without an expiry is permanent.
  *
  * Four other modules encode a row's fields: protocol/operation-codec (log), storage/table/row-cache (memory),
  * storage/table/table-digest (SHA-256) and storage/sqlite/schema (SQLite).

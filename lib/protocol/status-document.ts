@@ -30,7 +30,7 @@ export interface NodeStatus {
     readonly applied: string;
     readonly checkpointed: string;
   };
-  /** True if reads on this node show every write that was acknowledged at `ack=step`. */
+  /** True if this node is up to date: its reads see every write acknowledged at the ack level `step`. */
   readonly inStep: boolean;
   /** Why reads on this node may be stale, or null if there is no such doubt. */
   readonly doubt: StepDoubt | null;
@@ -41,14 +41,14 @@ export interface NodeStatus {
   readonly followers: readonly FollowerStatus[];
   /** Long work that is under way: bootstrap, snapshot, replay. */
   readonly tasks: readonly TaskStatus[];
-  /** This node's vote in an unfinished promotion, if any. The vote is saved on disk. */
+  /** The vote that this node has cast in a promotion that is not finished yet. It survives a restart. */
   readonly promise: VoteStatus | null;
   /**
-   * Why this node is fenced, or null if it is not. A fenced node takes no part in the cluster until it
-   * rejoins. A node whose log has diverged also counts as fenced.
+   * Why this node is fenced, or null if it is not. Fenced means shut out of the cluster until it rejoins.
+   * This includes a node whose log has diverged.
    */
   readonly fence: FenceStatus | null;
-  /** Whether the table's rows match what the log has written. */
+  /** Whether the table is damaged, meaning that its rows differ from what was written to the log. */
   readonly table: TableStatus & { readonly reason: string | null };
   /** The names of the salvage files. They hold writes that a failover set aside for an operator to review. */
   readonly salvage: readonly string[];
@@ -68,7 +68,7 @@ export interface DiskStatus {
 export interface TableStatus {
   /** `unchecked` means that no check has finished yet. It does not imply that the table is sound. */
   readonly verdict: 'sound' | 'damaged' | 'unchecked';
-  /** The position of the latest check. For a damaged table, that of the first check that found the damage. */
+  /** Where the table was last checked. Once damage is found, this stays at the position of that check. */
   readonly position: string | null;
 }
 
@@ -80,18 +80,18 @@ export interface VoteStatus {
 
 export interface FenceStatus {
   /**
-   * The reason for the fence:
+   * Why the node is fenced:
    *
-   *   superseded   a later epoch exists
-   *   conflict     another epoch has the same number as this node's
-   *   lost-data    a peer has operations of this node's own epoch that this node lacks
-   *   diverged     the logs differ, and an operator must decide what happens
+   *   superseded   another node has become primary in a later epoch
+   *   conflict     two different epochs have the same number, and one is this node's
+   *   lost-data    this node has lost operations from its own epoch, and a peer still has them
+   *   diverged     this node's log differs from its upstream's, and an operator must decide what to do
    */
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
   /**
-   * True if this node was fenced because its upstream belongs to another cluster. Such a node keeps all its
-   * operations, and moves none to a salvage file.
+   * True if this node was fenced because it tried to follow a node of another cluster. None of its data is
+   * removed or set aside.
    */
   readonly isForeign?: boolean;
 }
@@ -111,7 +111,10 @@ export interface MemberStatus {
   readonly nodeId: string;
   readonly name: string;
   readonly url: string;
-  /** True once every replica knows this member. Only then do its confirmations count for ack levels. */
+  /**
+   * True once every replica knows that this node is a member. Until then, a write that waits for replicas
+   * does not count this one.
+   */
   readonly isSettled?: boolean;
 }
 

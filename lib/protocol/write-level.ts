@@ -1,12 +1,15 @@
 /**
- * The kinds of writes that older releases don't know or would misread. Each kind has a write level, which
- * works like a version number: a node at level 3 supports every kind up to level 3. Nodes announce their
- * level to their peers. The SQLite table uses the same numbers as its format version (storage/sqlite/schema).
+ * The kinds of writes that older releases don't know or would misread.
+ *
+ * Each kind has a write level, which works like a version number. A node at level 3 supports every kind up to
+ * level 3. Each node tells its peers its level.
+ *
+ * Write levels also serve as the format versions of the SQLite table (storage/sqlite/schema).
  */
 export const WRITE_KINDS = {
   /** Puts with a deadline. A node at level 1 would accept such a put, but keep the key forever. */
   expiry: { level: 2, what: 'keys that expire' },
-  /** The idempotency records of requests with idempotency keys. */
+  /** Log records that store a request's outcome, so that a retry gets the same response. */
   answers: { level: 3, what: 'idempotency keys' },
 } as const satisfies Readonly<Record<string, { readonly level: number; readonly what: string }>>;
 
@@ -19,7 +22,10 @@ export type WriteKind = keyof typeof WRITE_KINDS;
 export const FIRST_WRITE_LEVEL = 1;
 export const OWN_WRITE_LEVEL: number = Math.max(...Object.values(WRITE_KINDS).map(({ level }) => level));
 
-/** Lists, for a message, the kinds of writes that level `needed` supports and level `known` does not. */
+/**
+ * Names the features that a node at level `known` lacks, compared with level `needed`.
+ * For example, levels 1 and 2 give "keys that expire".
+ */
 export function writesBetween(known: number, needed: number): string {
   return Object.values(WRITE_KINDS)
     .filter(({ level }) => level > known && level <= needed)

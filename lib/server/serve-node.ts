@@ -120,8 +120,8 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
   }
   if (isStoppedAtStart) {
     await nodeLogger.close();
-    // Exit without waiting for the start-up to finish. That is safe at any point, because recovery only
-    // replays the log.
+    // Exit in the middle of the start-up. This is safe: recovery only replays the log, and the next start can
+    // do that again.
     context.exitNow('ok');
   }
 

@@ -98,7 +98,7 @@ function fromPath(raw: string, authority: string | undefined): RequestTarget {
 function routeOf(path: string): string {
   if (path.startsWith(PEER_ROUTE)) return PEER_ROUTE;
   if (path.startsWith(CONSOLE_ROUTE)) return CONSOLE_ROUTE;
-  // If the path has unusual characters, return a dummy route that matches nothing. Given such a path, Koa
-  // would fall back to the legacy `url.parse`.
+  // Replace a path that has unusual characters with `/%`, which matches no route. Koa would parse the
+  // original path with the legacy `url.parse`.
   return /^[\w./~-]*$/.test(path) ? path : '/%';
 }

@@ -11,7 +11,7 @@ import { Query } from './query.ts';
 export interface WatchParameters extends WatchRequest {
   readonly freshness: Freshness;
   /**
-   * The response ends after this many changes, or at the end of the atomic batch that reaches this number.
+   * The response ends after this many changes. It may hold more, because an atomic batch is never split.
    * Infinity means no limit.
    */
   readonly limit: number;

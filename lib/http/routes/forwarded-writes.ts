@@ -20,7 +20,7 @@ import type { RouteOptions } from '../http-context.ts';
 import { RequestHead } from '../request/request-head.ts';
 import { parseRequestTarget } from '../request/request-target.ts';
 
-/** A node has one instance of this class, so its limits apply to the writes from all replicas together. */
+/** Executes forwarded writes. All replicas share one instance, and therefore share its limits. */
 export class ForwardedWrites {
   readonly options: RouteOptions;
   #inFlightCount = 0;
@@ -116,7 +116,7 @@ class Replica implements Requester {
     return !this.#sender.isAwaited;
   }
 
-  /** Never reports that the replica is gone. Callers find out by checking `isGone` after each wait. */
+  /** Does nothing: this class sends no disconnect events. Callers check `isGone` after each wait instead. */
   onGone(): () => void {
     return () => {};
   }

@@ -1,8 +1,9 @@
 /**
- * `POST /import` stores any number of JSON lines. The response streams progress while the body is read.
+ * `POST /import` stores keys from a body with any number of JSON lines.
  *
- * The response's last line gives the outcome. For example, `"lines":500` means that exactly the first 500
- * lines were stored. `GET /import?id=…` reports the outcome again.
+ * The response reports progress during the upload, and its last line gives the outcome. For example,
+ * `"lines":500` means that the first 500 lines were stored, and no others. A client that misses the outcome
+ * can get it from `GET /import?id=…`.
  */
 import type { Router } from '@koa/router';
 

@@ -43,8 +43,8 @@ export function stampedRequestOf(
 ): WaitingRequest {
   const request = requestOf(ctx, parameters);
   const { res } = ctx;
-  // Wrap `writeHead` to add the header at the last moment. node:http has no event for that moment, but it
-  // sends every response head through this method.
+  // Add the header just before the response head is sent. node:http has no event for that, so wrap
+  // `writeHead`, which every response calls.
   const writeHead = res.writeHead.bind(res);
   res.writeHead = ((...given: Parameters<typeof writeHead>) => {
     const stamp = stepStamp(request, node.step);

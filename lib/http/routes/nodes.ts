@@ -19,14 +19,14 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
     const freshness = request.head.reading;
     await untilShown(request, node, freshness);
     verifyStep(request, node);
-    // A client that sends `read=step` must see every acknowledged write. So require this node's current
-    // position. The client's own `min` could be satisfied by an older snapshot file.
+    // Choose the oldest position that the snapshot may have. With `read=step`, the client must see every
+    // acknowledged write, so only this node's current position will do.
     const min = freshness.isSure ? node.reads.visiblePosition() : freshness.min;
     await transportRoute(options, (request) => node.peers.serveSnapshot(request, min))(ctx);
   });
   const routes: Readonly<Record<string, NodeRoute>> = {
     'POST /peer/confirm': transportRoute(options, (request) => node.peers.servePeer(request), 'endless'),
-    // The connection's certificate is checked again for each forwarded write.
+    // Each forwarded write triggers a new check that the replica's TLS certificate allows it.
     'POST /peer/writes': (ctx) =>
       transportRoute(
         options,

@@ -1,9 +1,11 @@
 /**
- * Adapts Koa to `TransportRequest` and `TransportResponse`, the types with which a node serves other nodes.
+ * Connects Koa to the handlers that serve other nodes. The handlers take a `TransportRequest` and return a
+ * `TransportResponse`.
  *
- * A request body must be small and arrive in time. This module sets no size or time limit on:
- * - the request bodies in which a replica streams confirmations or forwarded writes
- * - responses, whose senders detect a stalled connection themselves, for example with heartbeats
+ * Request bodies have a size limit and a time limit. The exceptions are a replica's streams of confirmations
+ * and of forwarded writes.
+ *
+ * Responses have no limits here. Each sender must detect a stalled connection, for example with heartbeats.
  */
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
@@ -18,9 +20,9 @@ import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 /**
  * How a request body reaches the handler:
  *
- *   whole     It is read completely, within its limits, before the handler is called.
- *   endless   It is streamed to the handler.
- *   writes    Like `endless`, for forwarded writes. A shutdown ends it before the other streams.
+ *   whole     The body is read completely before the handler is called. Size and time limits apply.
+ *   endless   The body is streamed to the handler.
+ *   writes    The body is a stream of forwarded writes. At shutdown, these streams are ended first.
  */
 export type RequestBodyKind = 'whole' | 'endless' | 'writes';
 
@@ -120,7 +122,8 @@ async function send(ctx: HttpContext, response: TransportResponse): Promise<void
   // Send the response head now. A replication stream may have no body bytes to send for a while.
   res.flushHeaders();
   const writer = new ResponseWriter(res);
-  // An abort must close the connection even while `write` is waiting for a client that reads nothing.
+  // Close the connection as soon as the handler aborts. The loop below might not notice, because it may be
+  // stuck writing to a client that has stopped reading.
   response.abort?.addEventListener('abort', () => res.destroy(), { once: true });
   for await (const chunk of response.body) {
     if (chunk.length > 0 && !(await writer.write(chunk))) return;

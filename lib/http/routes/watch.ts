@@ -17,8 +17,8 @@ import { type WatchParameters, watchParametersOf } from '../request/watch-parame
 import { stampedRequestOf } from './koa-request.ts';
 
 /**
- * The size of each watching client's own output buffer. A chunk of output that is larger counts against a
- * memory budget that all watching clients share.
+ * Each watching client may buffer a chunk of up to this size for free. Larger chunks count against a memory
+ * budget that all watching clients share.
  */
 const OWN_BYTES = 16 * KIB;
 
@@ -56,8 +56,8 @@ class WatchAnswer {
   readonly #writer: ResponseWriter;
   #changeCount = 0;
   /**
-   * The time at which a long poll's `wait` timeout began. It begins with the first line of the response, and
-   * begins again with each change that is sent.
+   * When the response last sent a change, or its first line if there has been no change yet.
+   * A long poll's `wait` timeout counts from this time.
    */
   #activeMs: number | undefined;
   #isOver = false;
@@ -112,8 +112,8 @@ class WatchAnswer {
   }
 
   /**
-   * Formats events, and decides whether a long poll is over. A poll may end only at an event that carries a
-   * position, because the client needs a position to start its next poll.
+   * Formats events for the response. It also sets `#isOver` when a long poll should end.
+   * The last event of a poll must have a position, because the client starts its next poll from there.
    */
   #textOf(events: readonly WatchEvent[]): string {
     const { asked, format, node, clock } = this.#options;

@@ -1,9 +1,11 @@
 /**
  * Reports a file's content whenever it changes.
  *
- * The reloader reads the file after each event from the file watcher (chokidar). Events can be lost, so it
- * also reads the file after ten seconds without one. An editor may save a file in several steps, so the
- * reloader repeats the read until two in a row agree.
+ * The reloader reads the file whenever the file watcher (chokidar) signals a change. The watcher can miss
+ * changes, so the file is also read after ten quiet seconds.
+ *
+ * An editor may save a file in several steps. So the reloader reads until it gets the same content twice in a
+ * row.
  */
 import { basename, dirname, resolve } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
@@ -36,7 +38,7 @@ export class FileReloader {
   #hintedMeanwhile = false;
   #timer: Timer | undefined;
 
-  /** Watches the file's directory rather than the file, because a rename replaces the file's inode. */
+  /** Watches the file's directory. A watch on the file itself would be lost if a rename replaced the file. */
   constructor(options: FileReloaderOptions) {
     this.#options = options;
     const directory = dirname(resolve(options.file));

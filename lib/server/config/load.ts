@@ -120,7 +120,7 @@ function readFile(path: string, text: string): Layer {
 function readEnvironment(variables: readonly (readonly [name: string, value: string | undefined])[]): Layer {
   const optionOf = new Map<string, OptionName>(OPTION_NAMES.map((name) => [variableOf(name), name]));
   const unknown = variables.map(([variable]) => variable).filter((variable) => !optionOf.has(variable));
-  // An empty variable counts as unset, because service managers unset variables that way.
+  // Treat an empty variable as unset. Service managers often clear a variable by setting it to "".
   const values = Object.fromEntries(
     variables.flatMap(([variable, value]) =>
       optionOf.has(variable) && value !== '' ? [[optionOf.get(variable), value]] : [],
@@ -132,8 +132,8 @@ function readEnvironment(variables: readonly (readonly [name: string, value: str
 
 /**
  * Validates the values from one source, such as the file or the flags.
- * @param where returns how error messages refer to an option.
- * @param prefix is put before an unknown name in error messages, such as `--` for a flag.
+ * @param where returns an option's name as the user writes it in this source, for error messages.
+ * @param prefix goes in front of unknown names in error messages. For flags it is `--`.
  */
 function readLayer(
   source: ConfigSource,

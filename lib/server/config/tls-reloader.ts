@@ -38,8 +38,8 @@ export class TlsReloader {
   #lastError = '';
   #errorTimer: Timer | undefined;
   /**
-   * The last stable content of each file. When one file changes, the others are taken from here instead of
-   * being read again: they may be half rewritten, or be pipes, which can be read only once.
+   * The latest content of each file. When one file changes, the reloader uses these copies of the others.
+   * Reading them again is unsafe: a file may be half written, and a pipe can be read only once.
    */
   readonly #readings = new Map<string, Reading>();
   #timer: Timer | undefined;

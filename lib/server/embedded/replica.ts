@@ -11,15 +11,15 @@ interface OwnNode extends Pick<Replica, 'url' | 'failed' | 'close'> {
 }
 
 /**
- * A client that reads single keys directly from the replica in this process. All other calls use HTTP. So
- * does a read while the replica lacks a write that this client has already seen.
+ * A client with a replica in the same process. It reads single keys directly from that replica, and uses HTTP
+ * for all other calls.
+ *
+ * If the replica is behind a write that this client has already seen, reads use HTTP too.
  */
 export class Replica extends Client implements AsyncDisposable {
   /** The URL at which this replica listens. */
   readonly url: string;
-  /**
-   * Resolves with the error if the replica fails. This client then sends its calls to the replica's upstream.
-   */
+  /** Resolves with the error if the embedded replica fails. Later calls go to the node that it followed. */
   readonly failed: Promise<Error>;
   /** Stops the replica cleanly and keeps its data. */
   readonly close: () => Promise<void>;

@@ -1,9 +1,9 @@
 /**
- * Handles the signals that a node may receive. By default, most of them would end it without a log message.
+ * Handles the signals that a node may receive. Without a handler, most would kill the process silently.
  *
  *   SIGINT SIGTERM SIGQUIT SIGPWR   stop cleanly
  *   SIGHUP                          reload the configuration, or stop if the terminal was closed
- *   SIGUSR1 SIGUSR2                 ignore: log rotation sends them, and USR1 would open the debugger
+ *   SIGUSR1 SIGUSR2                 ignore (log rotation sends them; by default, SIGUSR1 opens the debugger)
  *   others                          stop with a failure, so that a service manager restarts the node
  */
 import type { EventEmitter } from 'node:events';

@@ -1,11 +1,12 @@
 /**
  * Reports the service's state to systemd (Type=notify). Does nothing without NOTIFY_SOCKET.
  *
- * The messages go over a Unix datagram socket. Node.js can't create such a socket, but it can write to an
- * inherited one. So this process inherits a connected socket, from `bin/shiplog` or from systemd (OpenFile=).
+ * systemd expects the messages on a Unix datagram socket, which Node.js can't create. So `bin/shiplog` or
+ * systemd (OpenFile=) opens the socket, and this process inherits it.
  *
- * This way, each message comes from the main process, as NotifyAccess=main requires. The connection also
- * survives an upgrade of systemd.
+ * An inherited socket has two advantages:
+ * - The messages come from the main process, as NotifyAccess=main requires.
+ * - The connection survives an upgrade of systemd.
  */
 import { write } from 'node:fs';
 import { messageOf } from '../../base/errors.ts';
