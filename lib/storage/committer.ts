@@ -78,8 +78,8 @@ export class Committer {
     assert(!this.#isCommitting, 'commits must not overlap');
     this.#isCommitting = true;
     try {
-      // Wait for the store to catch up, unless the group begins or ends an epoch (it has a control record). A
-      // promotion writes such records, and must succeed even when a full disk blocks the store.
+      // Wait for the store to catch up. Skip the wait for control records, which begin or end an epoch. A
+      // promotion writes such records, and it must succeed even when a full disk blocks the store.
       if (sources.every(({ control }) => control === undefined)) await this.#waitForCapacity(sources);
       const batches = await this.#append(sources);
       table.show(batches);

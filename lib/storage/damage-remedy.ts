@@ -1,8 +1,10 @@
 import { COMMANDS } from '../base/installation.ts';
 
 /**
- * The advice in every message about damaged data. Promoting a replica must come first. A primary that is just
- * wiped and restarted would create a second cluster, and accept writes there.
+ * The advice that every message about damaged data includes.
+ *
+ * It says to promote a replica first, and that order matters. If a primary were just wiped and restarted, it
+ * would create a second cluster and accept writes there.
  */
 export const DAMAGE_REMEDY =
   `where this is the primary, promote a replica first (${COMMANDS.promote} URL); ` +

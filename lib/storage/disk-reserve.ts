@@ -1,7 +1,9 @@
 /**
- * Reserves the last free space of the disk for deletes. Deletes free a full disk, but each first needs space
- * in the log and in SQLite's WAL. A primary therefore refuses all other writes once only the reserve is left.
- * A replica refuses nothing, because it must apply what the primary commits.
+ * Reserves the last free space of the disk for deletes.
+ *
+ * A delete frees space in the end, but first it needs space in the log and in SQLite's WAL. So once only the
+ * reserve is left, a primary refuses all writes except deletes. A replica refuses nothing, because it must
+ * apply what the primary commits.
  */
 import { ShiplogError } from '../base/errors.ts';
 import { MIB } from '../base/limits.ts';
@@ -33,8 +35,10 @@ export class DiskReserve {
 
   /**
    * Checks whether the disk is so full that only deletes may be written.
-   * - With plenty of free space, returns undefined at once.
-   * - Otherwise measures the space. If it is too low, resolves to the error for refusing other writes.
+   * @returns undefined at once if there is plenty of space. Otherwise it measures the space, and returns a
+   * promise of:
+   * - the error with which to refuse other writes, if the space is too low
+   * - undefined, if the space is enough
    */
   refusal(): Promise<ShiplogError | undefined> | undefined {
     return this.#leftOf(this.#options.store.freeBytes) >= DELETES_BYTES ? undefined : this.#measure();
@@ -42,10 +46,10 @@ export class DiskReserve {
 
   async #measure(): Promise<ShiplogError | undefined> {
     const { store, freeBytes, onRefused } = this.#options;
-    // A small table needs a smaller reserve: its own size is enough to delete all its rows.
+    // Never reserve more than the table's size. That much space is enough to delete every row.
     const keptBytes = Math.min(DELETES_BYTES, store.sizeBytes());
-    // Set aside the space by which the next checkpoint will extend the database file. If that checkpoint
-    // failed, neither the log nor SQLite's WAL could shrink.
+    // The next checkpoint will extend the database file, so do not count that space as free. The checkpoint
+    // must not fail: without it, neither the log nor SQLite's WAL can shrink.
     const growthBytes = store.growthBytes();
     if (this.#leftOf((await freeBytes()) - growthBytes) >= keptBytes) return undefined;
     onRefused();

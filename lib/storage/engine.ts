@@ -54,8 +54,8 @@ export interface EngineOptions {
   readonly time: ClusterTime;
   readonly logNeeds: () => LogNeeds;
   /**
-   * Returns the free disk space. When space is low, old log segments may be deleted even if a replica still
-   * needs them.
+   * Returns the free disk space. The engine uses it to decide which old log segments to keep: when space is
+   * low, it may delete segments that a replica still needs.
    */
   readonly freeBytes: () => Promise<number>;
   /**
@@ -72,14 +72,14 @@ export interface EngineOptions {
   readonly onFailed: (error: unknown) => void;
   /** Called after each transaction of the store. */
   readonly onApplied: () => void;
-  /** Called after a vacuum has replaced the database file. */
+  /** Called after a vacuum has put a rebuilt database file in place of the old one. */
   readonly onTableMoved: () => Promise<void>;
 }
 
 const RETENTION_INTERVAL_MS = 60_000;
 /**
- * While replaying the log, the engine pauses if this many bytes are waiting for the store. A running node can
- * build up the same backlog: almost `unappliedBytesMax`, plus one more write group.
+ * The log replay pauses when this many bytes are waiting for the store. This equals the largest backlog of a
+ * running node, which can accept one more write group when it is just below `unappliedBytesMax`.
  */
 const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.batchBytesMax + LIMITS.framePayloadBytesMax;
 
@@ -239,8 +239,8 @@ export class Engine implements HotReads {
   }
 
   /**
-   * Waits until the table can take another replayed batch. On a full disk this keeps retrying, because no
-   * client is connected yet that could receive the error.
+   * Waits until the table has room for the next batch of the log replay. On a full disk it keeps retrying
+   * instead of throwing: the node is still starting, so there is no client to receive the error.
    */
   #waitToReplay(): Promise<void> {
     return retryWhileDiskFull({

@@ -9,13 +9,14 @@ export interface CachedRows {
   /** This buffer holds the cached keys and values as UTF-8. */
   readonly bytes: Buffer;
   /**
-   * Returns the cache offset ("place") of the row whose key is `source[start, end)`, or undefined on a cache
-   * miss.
+   * Looks up the key in `source`, from `start` up to but excluding `end`.
+   * @returns the row's place in the cache, or undefined on a cache miss.
    */
   find(source: Uint8Array, start: number, end: number): number | undefined;
   /**
-   * Loads the rows of `count` keys into the processor's cache, to speed up `find`. Key `i` is
-   * `keys[ends[i], ends[i + 1])`.
+   * Loads the rows of `count` keys into the processor's cache, to speed up `find`.
+   * @param keys the keys' bytes, back to back.
+   * @param ends the boundaries between the keys: key `i` starts at `ends[i]` and ends before `ends[i + 1]`.
    */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void;
   /** Returns true if the cache entry records that the key does not exist. */

@@ -60,9 +60,9 @@ export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvid
       { disk, comparesValues: false },
       { ...generation, clusterId, base },
     );
-    // A database file that was copied from a running node may mix old and new pages. Detecting that takes
-    // every log record after the file's own LSN. If some of those records are gone, the file can't be
-    // trusted, so report it as damaged.
+    // Check that the log reaches back to the LSN stored in the database file. A file that was copied from a
+    // running node may mix old and new pages, and only the log records after that LSN can reveal this. If
+    // some of them are gone, the file can't be trusted, so report it as damaged.
     const fileLsn = lsnOfFileAlone(generation.databasePath);
     if (findings.length === 0 && fileLsn !== undefined && fileLsn < log.start.lsn) {
       return `store.sqlite is of LSN ${fileLsn}, the log begins after LSN ${log.start.lsn}`;

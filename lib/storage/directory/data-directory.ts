@@ -35,25 +35,26 @@ export interface Identity {
   /** The URL of the node that this replica last followed (its upstream). */
   readonly upstreamUrl: string | null;
   /**
-   * The `follow` setting as it was when `upstreamUrl` was stored. A start uses it to detect that the operator
-   * has changed the setting. Only a changed setting overrides `upstreamUrl`.
+   * The value that the `follow` setting had when `upstreamUrl` was stored. If the setting differs at the next
+   * start, the operator has changed it. Only then does the setting override `upstreamUrl`.
    */
   readonly configuredFollow: string | null;
   /**
-   * Whether the node that this replica followed was the primary.
-   * - True: this replica is a cluster member. It follows that node only while that node is the primary.
+   * Whether this replica's upstream (the node that it follows) was the primary.
+   * - True: this replica is a cluster member. After a failover, it switches to the new primary.
    * - False: this replica was told to follow another replica.
    */
   readonly followsPrimary: boolean;
   /**
-   * The id of the last epoch in which this node was the primary. A later primary may lack some writes of that
-   * epoch. This node is allowed to move those writes out of its data, into a salvage file, and then to
-   * rejoin.
+   * The id of the last epoch in which this node was the primary.
+   *
+   * A later primary may lack some writes of that epoch. If so, this node may set those writes aside in a
+   * salvage file, and rejoin the cluster without them.
    */
   readonly reignEpochId: string | null;
   /**
-   * The id of the first epoch in this node's latest run as the primary. A run can span several epochs. It
-   * ends when the node follows another one.
+   * The id of the epoch in which this node's latest term as the primary began. A term can span several
+   * epochs, and ends when this node starts to follow another node.
    */
   readonly reignBeganIn?: string | undefined;
   /**
@@ -62,32 +63,30 @@ export interface Identity {
    */
   readonly fence: Fence | null;
   /**
-   * The epoch id of a promotion that this node had voted for when it installed its current snapshot. Absent
-   * if there was no such vote, or if the vote was for this node itself.
+   * Set if this node installed its current snapshot after voting to promote another node to primary. The
+   * value is the id of the epoch that it voted for.
    *
-   * The snapshot may hold writes that the promoted node lacks. This field allows the node to move those
-   * writes to a salvage file and rejoin the cluster.
+   * The snapshot may hold writes that the promoted node lacks. This field permits this node to set those
+   * writes aside in a salvage file, and to rejoin the cluster.
    */
   readonly installedUnder?: string | undefined;
   /**
-   * Detects that this directory is a copy. It is a fingerprint of the lock file, and a copied lock file no
-   * longer matches it. Older releases did not write this field.
+   * A fingerprint of the lock file. A copy of the lock file has a different fingerprint, so a mismatch shows
+   * that this directory is a copy. Older releases did not write this field.
    */
   readonly lockMark?: string | undefined;
-  /**
-   * If this directory is a copy of a primary's directory, the wall-clock time at which this node adopted it.
-   */
+  /** The wall-clock time at which this node adopted a copy of a primary's directory. Absent otherwise. */
   readonly copiedMs?: number | undefined;
   /**
-   * How far this machine's clock is ahead of the cluster's shared time, by which keys expire. It is absent if
-   * no correction was ever needed.
+   * How far this machine's clock is ahead of cluster time (the shared clock by which keys expire). Absent if
+   * the two have never differed enough to need a correction.
    */
   readonly clockAheadMs?: number | undefined;
   /** The fingerprint of the database file, recorded at a clean stop (see `StoreProvider.markOf`). */
   readonly closedTable?: string | undefined;
   /**
-   * A fingerprint of the database file that changes when the file is copied. If the actual file has a
-   * different one, it was restored from a backup. A node.json of an older release lacks this field.
+   * A fingerprint of the database file. A copy of the file has a different fingerprint, so a mismatch shows
+   * that the file was restored from a backup. Older releases did not write this field.
    */
   readonly tableFile?: string | undefined;
 }
@@ -110,13 +109,13 @@ export interface Fence {
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
   /**
-   * True if this node was fenced because a log is damaged. Its epoch history matches that of the node it
-   * followed, but the checksums of their logs differ. Reconnecting would not help.
+   * True if this node was fenced because a log is damaged: its own, or that of the node it followed. The two
+   * nodes have the same epoch history, yet their log checksums differ. Reconnecting would not help.
    */
   readonly isDamage?: boolean;
   /**
-   * True if this node was fenced for following a node of a different cluster. That does not mean that
-   * anything is wrong in this node's own cluster.
+   * True if this node was fenced because it followed a node of a different cluster. Its own cluster may be
+   * perfectly healthy.
    */
   readonly isForeign?: boolean;
 }
@@ -144,8 +143,8 @@ export interface Current {
 export class DataDirectory {
   readonly path: string;
   /**
-   * The database file's fingerprint from the last clean stop, if there was one. `open` erases the value from
-   * node.json, so this field preserves it.
+   * The database file's fingerprint from the last clean stop, if there was one. It is kept here because
+   * `open` erases it from node.json.
    */
   readonly closedTable: string | undefined;
   readonly #disk: Disk;
@@ -205,9 +204,10 @@ export class DataDirectory {
         lockMark: stored?.lockMark ?? lock.fileMark,
       };
       const directory = new DataDirectory(disk, options.logger, path, lock, identity, current);
-      // The node is running again, so erase the record of its clean stop (`closedTable`). A copied directory
-      // still needs that record, so its node.json is rewritten unchanged. Either write also tests early that
-      // the directory is writable.
+      // Erase the record of the last clean stop (`closedTable`), because the node is running again. Keep the
+      // record if the directory is a copy, which still needs it.
+      //
+      // Write node.json in both cases, to find out early whether the directory is writable.
       if (identity.role !== null) {
         await directory
           .setIdentity(directory.isCopy ? {} : { closedTable: undefined })
@@ -287,7 +287,10 @@ export class DataDirectory {
     );
   }
 
-  /** Creates an empty generation with an unused name, after removing the remains of interrupted attempts. */
+  /**
+   * Creates an empty generation with an unused name. First removes any generations that interrupted attempts
+   * have left behind.
+   */
   async newGeneration(): Promise<Generation> {
     // Log the removals only at debug level: a joining node that can not get a snapshot calls this every
     // second.
@@ -359,8 +362,8 @@ export class DataDirectory {
     if (!(await this.#lock.isInPlace())) return this.path;
     const current = this.#current;
     if (current === undefined || (await this.#disk.exists(current.generation.walDirectory))) return undefined;
-    // The log directory is missing. Report that only if its generation is still the current one. Otherwise
-    // the node has just switched generations, and has deleted the old one on purpose.
+    // The log directory is missing. That is no loss if the node switched to a new generation during the
+    // check, because the node then deletes the old generation itself.
     return this.#current === current ? current.generation.directory : undefined;
   }
 
@@ -412,7 +415,10 @@ export async function readCurrent(disk: Disk, path: string): Promise<Current | u
   return parseCurrent(path, await readDurableJson(disk, path, CURRENT_FILE));
 }
 
-/** Matches the names that a data directory may hold, including `lost+found` and dot files. */
+/**
+ * Matches the file names that are expected in a data directory: Shiplog's own files, `lost+found`, and names
+ * that start with a dot.
+ */
 const OWN_NAME =
   /^(\..*|lost\+found|lock|snapshots|salvage|gen-\d{6}|(node\.json|CURRENT|members\.json|promises\.json)(\.tmp)?)$/;
 
@@ -429,11 +435,12 @@ async function refuseForeignContent(disk: Disk, path: string): Promise<void> {
 /**
  * Refuses a directory that has lost its CURRENT file or its node.json. Starting would be dangerous:
  * - Without CURRENT, the node would create a new cluster and wipe the data.
- * - Without node.json, it would take a possibly outdated role from the configuration.
+ * - Without node.json, the node would take its role from the configuration, which may be outdated.
  *
- * There are two exceptions:
- * - The directory has no stored role and no log segment. Its first start or restore was interrupted.
- * - A replica lacks CURRENT. It can fetch its data again.
+ * A missing file is accepted in two cases:
+ * - The directory has no stored role and no log segment. This means that its first start or its restore was
+ *   interrupted.
+ * - The node is a replica, and only CURRENT is missing. A replica can fetch its data again.
  */
 async function refuseLostFile(
   disk: Disk,
@@ -477,8 +484,8 @@ const STORED_IDENTITY = v.object({
   tableFile: OPTIONAL_TEXT,
   reignEpochId: TEXT_OR_NULL,
   reignBeganIn: OPTIONAL_TEXT,
-  // Accept any value as the fence (the record that this node was taken out of service). Discarding a
-  // malformed one would put the node back into service.
+  // A stored fence keeps this node out of service. Accept even a malformed one, because discarding it would
+  // put the node back into service.
   fence: v.nullish(
     v.custom<Fence>(() => true),
     null,

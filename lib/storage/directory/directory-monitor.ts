@@ -53,8 +53,10 @@ export class DirectoryMonitor {
   }
 
   /**
-   * Checks whether `failure` was caused by the loss of the data directory. The log or SQLite may hit a
-   * missing file before the periodic check does. A loss is recorded for the next start (see `LossMark`).
+   * Checks whether `failure` was caused by the loss of the data directory. This is needed because the log or
+   * SQLite may fail on a missing file before the periodic check notices the loss.
+   *
+   * If the directory is gone, leaves a marker for the next start (see `LossMark`).
    * @returns an error that describes the loss, or `failure` if the directory is in place.
    */
   async reasonFor(failure: Error): Promise<Error> {

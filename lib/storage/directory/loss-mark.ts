@@ -30,7 +30,8 @@ export class LossMark {
   }
 
   /**
-   * Refuses to start without data if an earlier run left a marker saying that its data directory vanished.
+   * Throws if an earlier run left a marker file, which means that the data directory vanished. Call it when
+   * the node has no data and is about to create a new cluster.
    * @throws ShiplogError `data-directory-invalid`.
    */
   async refuseEmptyPlace(): Promise<void> {

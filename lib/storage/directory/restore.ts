@@ -52,8 +52,8 @@ export async function restoreDirectory(
     // Write CURRENT first and the role second, so that the node can start after a crash in between. With data
     // but no role, it starts as a primary. With a role but no data, it would refuse to start.
     await directory.setCurrent({ generation, clusterId, base: { lsn, chain }, history, kept: [] });
-    // Store `closedTable` as a clean stop would. If someone copies the directory before its first start, this
-    // proves that no node was writing to the database at the time.
+    // Record the database file's fingerprint (`closedTable`), as a clean stop would. Someone may copy the
+    // directory before its first start. The fingerprint then proves that no node was writing during the copy.
     await directory.setIdentity({ role: 'primary', closedTable: markOfClosedTable(generation.databasePath) });
     return { clusterId, lsn };
   } finally {

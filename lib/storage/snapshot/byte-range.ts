@@ -6,8 +6,10 @@ export type RequestedRange =
   | { readonly kind: 'unsatisfiable' };
 
 /**
- * Parses a Range header. A malformed header, another unit or several ranges select the whole file, as the RFC
- * allows.
+ * Parses a Range header. As the RFC allows, the result is the whole file if the header:
+ * - is malformed,
+ * - uses a unit other than bytes, or
+ * - lists several ranges.
  */
 export function parseByteRange(header: string | undefined, sizeBytes: number): RequestedRange {
   const match = /^\s*bytes\s*=\s*(\d{0,15})\s*-\s*(\d{0,15})\s*$/i.exec(header ?? '');

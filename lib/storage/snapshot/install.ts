@@ -26,9 +26,9 @@ export class SnapshotVerifier {
   readonly #thread = new StoreThread('install');
 
   /**
-   * Checks every page of a snapshot file.
-   * @param expected what the sender announced. Pass it only after verifying the download's SHA-256. The file
-   * is then known to be fresh from VACUUM, so the slow comparison of index and rows is skipped.
+   * Checks every page of a snapshot file, and that its key index matches its rows.
+   * @param expected what the sender announced. Passing it skips the slow check of the key index, so verify
+   * the download's SHA-256 first. The hash shows that the file is as the sender's VACUUM wrote it.
    * @returns the log position and epoch history stored in the file.
    * @throws ShiplogError `data-directory-invalid` if the file is not a Shiplog database, is damaged, or
    * differs from `expected`.

@@ -34,8 +34,8 @@ const ATTEMPTS_WITHOUT_PROGRESS_MAX = 10;
 const BACKOFF_MS = 100;
 const BACKOFF_MS_MAX = 5_000;
 /**
- * The download starts a background sync each time it has stored this many bytes. The same amount can arrive
- * while that sync runs, so at most 64 MiB are unsynced.
+ * The download starts a background sync each time it has stored this many bytes. It goes on during the sync,
+ * but only until the next sync is due. So at most twice this amount is ever unsynced.
  */
 const SYNC_BYTES = 32 * MIB;
 
@@ -47,8 +47,8 @@ export interface SnapshotDownloadOptions {
   readonly logger: Logger;
   readonly baseUrl: string;
   /**
-   * A log position that the snapshot must include. Omit it if any recent snapshot will do, because the caller
-   * fetches the later operations from the log.
+   * A log position that the snapshot must include. Without it, any recent snapshot will do. That suits a
+   * caller that fetches the later operations from the log.
    */
   readonly min?: string;
   /** Extra headers for every request, with lower-case names. */
@@ -63,8 +63,9 @@ export interface SnapshotDownloadOptions {
    */
   readonly onBegin?: (description: SnapshotDescription) => void | Promise<void>;
   /**
-   * Reports whether the download is stalled. `reason` says why the last attempt made no progress. It is
-   * undefined when the peer responds normally.
+   * Reports whether the download is stalled.
+   * - If it is, `reason` says why the last attempt made no progress.
+   * - If the peer responds normally, `reason` is undefined.
    */
   readonly onStalled?: (reason: string | undefined, refusal?: ShiplogError) => void;
   /** The download fails after this many consecutive attempts that receive no bytes. */
@@ -254,8 +255,8 @@ export class SnapshotDownload {
     const body = await this.#awaitPeer(readBody(response.body, LIMITS.controlPayloadBytesMax), signal);
     if (response.status === 202) return { kind: 'wait' };
     const error = errorFromProblem(response.status, body);
-    // Retry temporary server errors, including a proxy's 502 without a problem document. Do not retry
-    // `disk-full`.
+    // Retry temporary server errors, except `disk-full`. A 5xx response that is not a Shiplog error, such as
+    // a proxy's 502, has the code `peer-protocol` and counts as temporary.
     const isTransient =
       response.status >= 500 && (error.code === 'peer-protocol' || ERROR_KINDS[error.code].retryable);
     if (isTransient && error.code !== 'disk-full') {

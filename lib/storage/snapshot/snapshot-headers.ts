@@ -1,6 +1,6 @@
 /**
- * Writes and parses the response headers of `GET /snapshot`, which describe the file. Users of `curl` need
- * only the position; nodes need the rest.
+ * Writes and parses the response headers of `GET /snapshot`, which describe the file. A person who downloads
+ * a backup needs only the log position. The other headers are for nodes that install the snapshot.
  */
 import { type LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';

@@ -27,16 +27,19 @@ import {
   unchangedHeaders,
 } from './snapshot-headers.ts';
 
-/** The usual limit on snapshot files. It allows a new file while a slow client still fetches an old one. */
+/**
+ * Normally at most this many snapshot files exist (for exceptions, see `FILES_MAX`). With two, a new file can
+ * be made while a slow client still downloads an old one.
+ */
 const FILES_KEPT = 2;
 /**
- * The limit on snapshot files when none of the existing ones can be removed or reused. That happens when all
- * of them are being downloaded, and a new request needs newer data.
+ * The limit on snapshot files when `FILES_KEPT` is not enough. An extra file is needed if all existing files
+ * are being downloaded, and a new request needs newer data than they hold.
  */
 const FILES_MAX = 3;
 /**
- * A request from a joining node may create a fourth snapshot file. Requests from backup clients stop at three
- * files (`FILES_MAX`), so their downloads can not block a join.
+ * The limit on snapshot files when the request comes from a joining node. It is one higher than the limit for
+ * backup clients (`FILES_MAX`), so that backup downloads can't block a join.
  */
 const FILES_MAX_FOR_NODES = 4;
 /** A file up to this age is reused for a request that needs no particular position. */
@@ -191,7 +194,7 @@ export class SnapshotService {
         return await this.#exporting!.file;
       }
       const file = await this.#exporting.file;
-      // An export that another request started may lack `throughLsn`. If it does, loop and export again.
+      // If another request started this export, the file may end before `throughLsn`. Then export again.
       if (throughLsn === undefined || file.snapshot.lsn >= throughLsn) return file;
     }
   }
@@ -266,10 +269,11 @@ export class SnapshotService {
   }
 
   /**
-   * Makes room for an export by removing unused snapshot files, until fewer than `FILES_KEPT` remain.
+   * Makes room for an export. Removes unused snapshot files until fewer than `FILES_KEPT` remain.
    *
-   * If too many files are in use, the newest one may serve instead of an export. That requires that
-   * `throughLsn` is undefined, and that the log still has all operations after that file.
+   * If too many files are in use, the export is skipped in favor of the newest file, provided that:
+   * - the request needs no particular LSN (`throughLsn` is undefined), and
+   * - the log still has all operations that came after that file.
    * @returns the file to serve instead, or undefined if the export may go ahead.
    * @throws ShiplogError `overloaded` if no further file is allowed.
    */
@@ -364,7 +368,8 @@ export class SnapshotService {
     // Honor a Range header only if the request names this file's ETag. Otherwise the client might append the
     // end of this snapshot to the start of an older one.
     //
-    // For example, `curl -C -` resumes without an ETag. It gets the whole file, and reports an error.
+    // For example, `curl -C -` tries to resume without an ETag. The server responds with the whole file, so
+    // curl reports an error instead of mixing two files.
     const isNamed = headers['if-range'] === file.etag || (headers['if-match'] ?? '').includes(file.etag);
     const range = parseByteRange(isNamed ? headers['range'] : undefined, snapshot.sizeBytes);
     if (range.kind === 'unsatisfiable') return unsatisfiable(snapshot.sizeBytes);
@@ -444,10 +449,11 @@ function prefersUndigested({ headers }: TransportRequest): boolean {
 }
 
 /**
- * Returns true if a recent snapshot is good enough for the request, even without the latest writes. Two kinds
- * of clients accept that:
+ * Returns true if this request may be served a recent snapshot that lacks the latest writes. That is the case
+ * for two kinds of clients:
  * - A joining node. It fetches the missing writes from the log.
- * - A client that polls with `Prefer: wait`. It would never get a file if each poll needed the latest write.
+ * - A client that polls with `Prefer: wait`. If each poll required the latest write, the client would never
+ *   get a file.
  */
 export function takesRecentFile(request: TransportRequest): boolean {
   return prefersUndigested(request) || preferredWaitS(request) !== undefined;

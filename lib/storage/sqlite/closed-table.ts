@@ -1,12 +1,16 @@
 /**
- * Detects whether a database file is unchanged since a node closed it. A complete copy counts as unchanged.
+ * Detects whether a database file is unchanged since a node closed it. A clean stop records the file's size
+ * and modification time for this purpose.
  *
- * The danger is a copy made while the node was still writing. It mixes old and new pages, yet may look sound.
- * To tell the two apart, a clean stop records the file's final size and modification time.
+ * A complete copy of the closed file counts as unchanged. A copy made while the node was still writing does
+ * not. Such a copy may look sound, but it can mix old and new pages.
  */
 import { statSync } from 'node:fs';
 
-/** Copy tools preserve the modification time, but some round it down to one of these units. */
+/**
+ * The precisions of modification times. A copy tool that preserves a file's modification time may round it
+ * down to one of these units.
+ */
 const TIME_UNITS_NS = [1n, 100n, 1_000n, 1_000_000n, 1_000_000_000n] as const;
 
 /** Returns the file's size and modification time. Undefined if it is missing or its WAL is not empty. */

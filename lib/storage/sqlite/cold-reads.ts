@@ -13,7 +13,10 @@ export interface ColdReadsOptions {
   readonly readInThread: (keys: readonly string[]) => Promise<number>;
 }
 
-/** Prefetching begins when the average read takes longer than `COLD_MS`, and ends below `WARM_MS`. */
+/**
+ * Prefetching starts when the average read time exceeds `COLD_MS`. It stops when the average falls below
+ * `WARM_MS`.
+ */
 const COLD_MS = 0.06;
 const WARM_MS = 0.025;
 /**

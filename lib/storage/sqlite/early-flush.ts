@@ -2,15 +2,15 @@
  * Syncs SQLite's files repeatedly during a long transaction or checkpoint. Otherwise one sync at the end
  * would write hundreds of megabytes, and delay the syncs of Shiplog's log.
  *
- * Durability does not depend on these early syncs, so their errors are ignored. SQLite still learns of a
- * failed write, because Linux reports it to every descriptor of the file.
+ * Errors of these early syncs are ignored, since durability rests on SQLite's own syncs. This hides nothing
+ * from SQLite: Linux reports a failed write to every descriptor of the file.
  */
 import { type FileHandle, open } from 'node:fs/promises';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 
 /**
- * Background syncing starts once a transaction or checkpoint has run this long. Shorter work writes so little
- * that syncing it all at the end does not hold up the log.
+ * Background syncing starts once a transaction or checkpoint has run this long. A shorter one writes little,
+ * so a single sync at its end does not delay Shiplog's log.
  */
 const BEGIN_AFTER_MS = 100;
 const PAUSE_MS = 20;
@@ -19,10 +19,11 @@ export class EarlyFlush {
   readonly #path: string;
   readonly #clock: Clock;
   /**
-   * The descriptor for syncing the database file. It must stay open until `close`, because closing any
-   * descriptor of that file drops SQLite's POSIX locks.
+   * A descriptor of the database file, used for syncing. It must stay open until `close`: closing any
+   * descriptor of a file drops SQLite's POSIX locks on that file.
    *
-   * No descriptor is kept for SQLite's WAL. That file has no locks, and it may be replaced between syncs.
+   * SQLite's WAL is different. It has no locks and may be replaced between syncs, so its descriptor is not
+   * kept.
    */
   #databaseFile: Promise<FileHandle | undefined> | undefined;
   #workCount = 0;

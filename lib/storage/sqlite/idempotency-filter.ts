@@ -1,6 +1,8 @@
 /**
- * A bitmap that shows, without a query, that a request id has no idempotency record. That saves most queries,
- * because nearly every request is new. Ids are hashes, so their first three bytes serve as the bit's index.
+ * A bitmap of the request ids that may have an idempotency record. If an id's bit is 0, it has no record, and
+ * no query is needed. That is the usual case, since nearly every request is new.
+ *
+ * An id is already a hash, so its first three bytes serve as the index of its bit.
  */
 import type { Database, Statement } from 'better-sqlite3';
 
@@ -9,8 +11,8 @@ const BITS = 2 ** (8 * ID_BYTES);
 /** The filter loads at most this many request ids in one query, which then takes only a few milliseconds. */
 const ROWS_PER_READ = 8_192;
 /**
- * The filter is rebuilt after this many new request ids. It never clears the bits of removed records, so it
- * would otherwise fill up and rule out nothing.
+ * The filter is rebuilt after this many new request ids. Removing a record does not clear its bit. Without
+ * rebuilds, nearly all bits would end up set, and the filter would be useless.
  */
 const NEW_IDS_MAX = BITS / 8;
 

@@ -25,7 +25,7 @@ export interface LoggedRecord {
   readonly outcome: string;
 }
 
-/** Yields the idempotency records of a payload one by one, so that they never fill the heap together. */
+/** Yields the idempotency records of a payload. It decodes one at a time, to keep memory use low. */
 export function* loggedRecordsIn(payload: Buffer, firstLsn: number): Generator<LoggedRecord, void> {
   const operation = new OperationCursor(payload);
   for (let lsn = firstLsn; operation.next(); lsn += 1) {
@@ -111,7 +111,8 @@ export class IdempotencyTable {
     this.#count = database.prepare<[], number>('SELECT count(*) FROM answers').pluck().get()!;
     this.#statements = {
       replace: database.prepare(insertOf('REPLACE', 1)),
-      // OR IGNORE is for speed. The statement can't fail halfway, so SQLite keeps no journal for undoing it.
+      // OR IGNORE is for speed. With it, a conflict can't abort the statement halfway. SQLite therefore does
+      // not keep a journal for undoing the statement.
       insertMany: database.prepare(insertOf('IGNORE', ROWS_PER_STATEMENT)),
       oldest: database.prepare<[], number>('SELECT wall_ms FROM answers ORDER BY lsn LIMIT 1').pluck(),
       removeOld: database.prepare(`${first} AND wall_ms < ?`),

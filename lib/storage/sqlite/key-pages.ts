@@ -39,10 +39,11 @@ export function countKeys(
 /**
  * Builds the WHERE clause for a key range.
  *
- * The bounds are bytes, and may be invalid UTF-8. They are cast to text so that SQLite can use the key index.
+ * The range's bounds are bytes, and may be invalid UTF-8. They are cast to text so that SQLite can use the
+ * key index.
  *
- * Expired keys are excluded by a subquery on the expiry index. That is cheaper than reading the expiry time
- * from every listed row, because few keys are expired.
+ * A subquery finds the expired keys in the expiry index, and excludes them. Usually few keys are expired, so
+ * this is cheaper than reading the expiry time of every listed row.
  */
 function conditionOf({ nowMs, throughLsn }: ListedRange): string {
   return (
@@ -87,7 +88,7 @@ class PageBuilder {
         `key${isReverse ? ' DESC' : ''} LIMIT ?`,
     );
     if (delimiter === undefined && detail !== 'value') {
-      // In this case the page holds at most `limit` rows and has no other bound. So fetch the rows in one
+      // Without a delimiter or values, only `limit` decides where the page ends. So fetch all its rows in one
       // call, which is faster than iterating. Ask for one extra row to learn whether more follow.
       const rows = statement.pluck(detail === 'key').all(...parametersOf(this.#request), limit + 1);
       this.isLast = rows.length <= limit;
@@ -111,8 +112,10 @@ class PageBuilder {
   }
 
   /**
-   * Returns true if the next entry does not fit on the page. Call it only after reading that entry. A page is
-   * then never reported as full when no entry is left for another page.
+   * Returns true if the next entry does not fit on the page.
+   *
+   * Call it only after reading that entry. A full page then always has an entry after it, so the caller is
+   * never sent on to an empty page.
    */
   #isFull(value: string | undefined): boolean {
     const { limit, bytesMax } = this.#request;
@@ -120,7 +123,7 @@ class PageBuilder {
     return this.entries.length >= limit || (this.#bytes > bytesMax && this.entries.length > 0);
   }
 
-  /** Adds one entry that stands for all keys starting with `folded`, and continues past those keys. */
+  /** Adds a single entry for all keys that start with the prefix `folded`, and skips those keys. */
   #jumpOver(folded: string): void {
     this.entries.push({ key: folded, isFolded: true });
     const { low, high } = this.#bounds;

@@ -3,14 +3,19 @@ import { hashOfKey, isSameKey } from '../table/key-hash.ts';
 import { sortRanges } from './sort-ranges.ts';
 
 /**
- * Finds the last put or delete of each key in a transaction's payload. The writer skips the earlier ones,
- * which the last one overwrites anyway. Keys are compared as bytes, because a `Map` of strings would take a
- * fifth of the transaction's time.
+ * Finds the last put or delete of each key in a transaction's payload. The writer can skip the key's earlier
+ * operations, since they would be overwritten anyway.
+ *
+ * Keys are compared as bytes. A `Map` of strings would take a fifth of the transaction's time.
  */
 export class LastWrites {
   /** The number of distinct keys. A key's index in `offsets` and `indexes` is called its "place". */
   count = 0;
-  /** For each distinct key, the byte offset and the index of its last operation in the payload. */
+  /**
+   * Both arrays have one entry per distinct key, which describes the key's last operation:
+   * - `offsets`: the byte at which the operation starts in the payload
+   * - `indexes`: the operation's number within the payload
+   */
   readonly offsets: Uint32Array;
   readonly indexes: Uint32Array;
   readonly #bytes: Buffer;

@@ -29,8 +29,8 @@ export class PointReader {
   #selectRecord: Statement<[Buffer], IdempotencyRecord> | undefined;
   #idempotencyFilter: IdempotencyFilter | undefined;
   /**
-   * True if the idempotency filter has already loaded request ids during this read transaction. Only one load
-   * per transaction is allowed, because each blocks the event loop for a few milliseconds.
+   * True if `IdempotencyFilter` has loaded request ids from the table during this read transaction. It may do
+   * so only once per transaction, because a load blocks the event loop for a few milliseconds.
    */
   #hasFilterRead = false;
   readonly #hasIdempotencyRecords: Statement<[], number>;
@@ -101,11 +101,11 @@ export class PointReader {
   }
 
   /**
-   * Opens one read transaction for all reads in this turn of the event loop. A separate transaction for each
-   * read would double its cost.
+   * Opens a read transaction that all reads in this turn of the event loop share. With a transaction of its
+   * own, each read would cost twice as much.
    *
-   * The transaction ends with the turn, so it blocks checkpoints only briefly. `noteApplied` ends it sooner,
-   * so that later reads see the newly applied writes.
+   * The transaction ends with the turn, so it blocks checkpoints only briefly. It ends sooner if the writer
+   * applies new writes (`noteApplied`), so that the next read sees them.
    */
   #beginReads(): void {
     if (this.#database.inTransaction) return;
@@ -119,8 +119,9 @@ export class PointReader {
     try {
       this.#commit.run();
     } catch (error) {
-      // If an earlier read hit a damaged page, COMMIT ends the transaction but throws that read's error
-      // again. It has been reported already, so rethrow only if the transaction is still open.
+      // If an earlier read hit a damaged page, COMMIT throws that read's error again, but still ends the
+      // transaction. Ignore such an error: it has been reported already. If the transaction is still open,
+      // COMMIT itself has failed.
       if (this.#database.inTransaction) throw error;
     }
   }

@@ -2,12 +2,12 @@
  * Remembers which row id each key probably has. Such a hint lets a read skip SQLite's key index, which saves
  * about half of the read's time. A wrong hint is harmless: the reader notices, and uses the index.
  *
- * A key's hash selects a bucket of four slots. Each slot holds one hint:
+ * A key's hash selects a bucket of four slots. Each slot holds one hint, which consists of:
+ * - an 8-bit tag, which tells the keys in the bucket apart
+ * - the 24-bit row id
  *
- *   8 bits that tell the bucket's keys apart (the tag) │ 24 bits of row id
- *
- * Two threads add hints: the writer thread while it scans the table, and the main thread after it has used
- * the index. They need no lock, because a hint is a single 32-bit number.
+ * The writer thread adds hints while it scans the table. The main thread adds one after looking a key up in
+ * the index. The threads need no lock, because a hint is a single 32-bit number.
  */
 import { mixText, scatter } from '../../base/text-hash.ts';
 

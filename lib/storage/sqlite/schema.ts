@@ -141,8 +141,8 @@ export function assertSchema(database: Database, path: string): void {
           : 'it was never completely written'),
     );
   }
-  // List the schema objects, except the two indexes that SQLite creates by itself. Those have no SQL to
-  // compare. No other object can hide behind their names, because SQLite reserves them.
+  // List the schema objects. Leave out the two indexes that SQLite creates by itself, which have no SQL text
+  // to compare. Excluding them by name is safe: SQLite lets no other object take these names.
   const found = database
     .prepare<[], { name: string; sql: string | null }>(
       "SELECT name, sql FROM sqlite_schema WHERE name NOT IN ('sqlite_autoindex_kv_1', " +

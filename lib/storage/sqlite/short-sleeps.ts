@@ -1,7 +1,8 @@
 /**
- * Makes the store's writer thread sleep briefly after every few hundred rows. Linux lets a running thread
- * finish its time slice of up to 4 ms, whatever its priority. Without the sleeps, a read or a sync that wakes
- * up on the same core would wait that long.
+ * Makes the store's writer thread sleep briefly after every few hundred rows, so that other threads can run.
+ *
+ * A low priority is not enough, because Linux lets a running thread finish its time slice of up to 4 ms.
+ * Without the sleeps, a thread on the same core could wait that long to serve a read or to finish a sync.
  */
 const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 const SLEEP_MS = 0.005;

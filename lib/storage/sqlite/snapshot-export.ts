@@ -27,8 +27,10 @@ export function copyDatabase(database: Database, path: string): void {
     // Do not sync the copy. It need not survive a crash, because the next start removes leftover copies.
     database.pragma('synchronous = OFF');
     keepFewPages(database);
-    // Enable auto-vacuum for the copy, so that it will shrink after deletes. If the source has auto-vacuum,
-    // the copy inherits it. The pragma would then count as a write, which this read-only connection forbids.
+    // Enable auto-vacuum for the copy, so that it will shrink after deletes.
+    //
+    // Skip the pragma if the source has auto-vacuum already, since the copy inherits it. On such a source the
+    // pragma counts as a write, and would fail on this read-only connection.
     if (!givesSpaceBack(database)) database.pragma('auto_vacuum = FULL');
     // VACUUM INTO reads in a single transaction, so the copy shows the table at exactly one log position.
     database.prepare('VACUUM INTO ?').run(path);
@@ -58,7 +60,10 @@ export function removeCopy(path: string): void {
   for (const suffix of ['', '-journal']) rmSync(path + suffix, { force: true });
 }
 
-/** Reads the position from the copy itself, because the live database may have advanced (litefs#167). */
+/**
+ * Reads a snapshot's log position from the snapshot file. The live database may be further ahead by now.
+ * (LiteFS issue 167 shows the risk.)
+ */
 function describe(path: string): Omit<ExportResult, 'sizeBytes'> {
   const copy = openReader(path);
   try {

@@ -4,7 +4,7 @@
  *
  * Each checkpoint reports a log position that survives a crash:
  *
- *  1. Read the applied position. This must come first, or it might include commits that step 2 misses.
+ *  1. Read the applied position. If read later, it might include commits that step 2 has not copied.
  *  2. Run `PRAGMA wal_checkpoint(PASSIVE)`. It syncs the WAL and copies its frames. It returns `log`, the
  *     number of frames when it began, and `checkpointed`, the number that are now copied.
  *  3. Report the position if the result is not busy and `checkpointed = log`. A long reader, such as an
@@ -16,11 +16,11 @@
  * - The WAL can't be checkpointed and restarted between steps 1 and 2, as there is only one checkpointer.
  *
  * Why the WAL does not grow forever:
- * - It can restart only when all frames are copied, and under constant writes this thread never catches up.
- *   So at `WAL_BYTES_MAX`, the writer thread copies the last frames itself (`SqliteWriter.emptyWal`). It does
- *   the same when writes pause.
- * - A long reader prevents even that. But commits wait once Shiplog's own log is too far ahead of the last
- *   checkpoint.
+ * - SQLite can restart the WAL only when all frames are copied. Under constant writes, this thread never gets
+ *   that far. So the writer thread copies the last frames itself (`SqliteWriter.emptyWal`), when the WAL
+ *   reaches `WAL_BYTES_MAX` or writes pause.
+ * - A long reader keeps the writer thread from emptying the WAL too. The WAL then grows until Shiplog's own
+ *   log is too far ahead of the last checkpoint. From then on, commits wait.
  */
 import type { Database } from 'better-sqlite3';
 import { assert } from '../../base/errors.ts';

@@ -1,15 +1,18 @@
 /**
  * Finds the error code for a failed SQLite call, and recognises an exhausted disk quota.
  *
- * SQLite reports FULL only for ENOSPC. An exhausted quota (EDQUOT) looks like a broken disk, and
- * better-sqlite3 hides the system's error. Writing a small probe file beside the database distinguishes the
- * two.
+ * SQLite reports `SQLITE_FULL` only for a full disk (ENOSPC). For an exhausted quota (EDQUOT) it reports the
+ * same errors as for a broken disk, and better-sqlite3 hides the system's error code. So this module writes a
+ * small test file beside the database, to see whether space is the problem.
  */
 import { closeSync, fsyncSync, openSync, rmSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { isOutOfSpace, systemCodeOf } from '../../env/system-error.ts';
 
-/** SQLite reports these codes if it can't create, write or truncate a file, whatever the reason. */
+/**
+ * The SQLite error codes for a file that can't be created, written or truncated. They do not say why, so the
+ * cause may be a lack of space.
+ */
 const CODES_WITHOUT_REASON: readonly unknown[] = [
   'SQLITE_IOERR_WRITE',
   'SQLITE_IOERR_TRUNCATE',
@@ -17,14 +20,15 @@ const CODES_WITHOUT_REASON: readonly unknown[] = [
 ];
 
 /**
- * The bytes for a test write, which shows whether the disk or the quota is exhausted. The test writes more
- * than the single page that SQLite failed to write, so it can't succeed where that page did not fit.
+ * The data for a test write, which shows whether the disk or the quota is exhausted. It is larger than a
+ * SQLite page. So if SQLite had no space for a page, the test write fails too.
  */
 const PROBE = Buffer.alloc(64 * 1024);
 
 /**
+ * Returns the code of an error from SQLite. An exhausted disk quota is reported as `SQLITE_FULL`, like a full
+ * disk.
  * @param path the file that SQLite was writing.
- * @returns the error's code; `SQLITE_FULL` also for an exhausted quota.
  */
 export function sqliteCodeOf(error: unknown, path: string): string {
   const code: unknown = systemCodeOf(error as NodeJS.ErrnoException);

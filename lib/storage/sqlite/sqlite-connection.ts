@@ -23,8 +23,8 @@ const SQLITE_VERSION_MIN = '3.51.3';
 const MAPPED_BYTES_MAX = 128 * 1024 * 1024;
 
 /**
- * The size of SQLite's page cache for a connection that reads every page only once. Unlike the usual 16 MB,
- * it fits into the processor's cache.
+ * The size of SQLite's page cache for a connection that reads every page only once. A cache this small fits
+ * into the processor's cache, which makes it faster than the usual 16 MB.
  */
 const PASSING_CACHE_KIB = 1_000;
 
@@ -40,8 +40,10 @@ export function openReader(path: string): Database {
 }
 
 /**
- * Opens a connection for single-row reads. For speed, the start of the file is memory-mapped, so a disk error
- * there kills the process. That is acceptable, because clients can retry on another node.
+ * Opens a connection for single-row reads.
+ *
+ * For speed, the start of the file is memory-mapped. A disk error on a mapped page kills the process. That is
+ * acceptable, because clients can retry on another node.
  */
 export function openPointReader(path: string): Database {
   const database = openReader(path);
@@ -50,16 +52,16 @@ export function openPointReader(path: string): Database {
 }
 
 /**
- * Maps the start of the file into memory, so that a miss in SQLite's cache costs no system call and no copy.
- * The price is that a disk error on a mapped page kills the process instead of failing the call.
+ * Memory-maps the start of the file. SQLite can then read those pages without a system call or a copy. The
+ * drawback: a disk error on a mapped page kills the process, instead of only failing the read.
  */
 export function mapBeginning(database: Database): void {
   database.pragma(`mmap_size = ${MAPPED_BYTES_MAX}`);
 }
 
 /**
- * Shrinks the page cache of a connection that copies or checks all pages once. The copy or check then takes a
- * fifth less time (see `PASSING_CACHE_KIB`).
+ * Gives the connection a small page cache (see `PASSING_CACHE_KIB`). Use it for copying or checking the whole
+ * file, which then takes a fifth less time.
  */
 export function keepFewPages(database: Database): void {
   database.pragma(`cache_size = -${PASSING_CACHE_KIB}`);

@@ -100,8 +100,8 @@ export interface SqliteStoreOptions {
 const WAL_KEPT_BELOW_BYTES = 256 * MIB;
 
 /**
- * Under load, SQLite's WAL file is reused as it is up to this size. A larger file is truncated. The file only
- * gets that large while a long reader, such as an export, blocks checkpoints.
+ * Under load, SQLite's emptied WAL file is truncated only if it has reached this size. It grows that large
+ * only while a long reader, such as an export, blocks checkpoints.
  */
 const WAL_REUSED_BYTES_MAX = 1024 * MIB;
 
@@ -296,8 +296,8 @@ export class SqliteStore implements Store {
     while (this.#exchange !== undefined) await this.#exchange;
     this.#isCheckpointing = true;
     try {
-      // Run the first checkpoint in the writer thread. It happens during the node's start, when the writer is
-      // idle, and this saves starting the checkpointer thread.
+      // The first checkpoint happens while the node starts, when the writer thread is idle. Run it in that
+      // thread, so that the checkpointer thread need not be started yet.
       if (!this.#isCheckpointed) {
         this.#isCheckpointed = true;
         return await this.#writer.call('emptyWalOrSync', undefined);
@@ -311,8 +311,8 @@ export class SqliteStore implements Store {
       const { point, walBytes } = await checkpointer.call('checkpoint', undefined);
       const isQuiet = point?.lsn === this.#applied.lsn;
       if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
-      // Empty SQLite's WAL, because it is large or writes have paused. This blocks the writer thread only
-      // briefly, since the checkpoint above has copied almost all pages.
+      // SQLite's WAL is large or writes have paused, so empty the WAL. The checkpoint above has copied almost
+      // all pages, so this blocks the writer thread only briefly.
       return (await this.#emptyWal(walBytes)) ?? point;
     } catch (error) {
       throw storeError(error, `can't checkpoint ${this.#path}`);
@@ -322,9 +322,10 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Empties SQLite's WAL. Under load the file usually keeps its size, because the next transaction would only
-   * grow it again. Shrinking and regrowing a large file keeps the file system busy, and delays the log's
-   * syncs.
+   * Empties SQLite's WAL.
+   *
+   * Under load, the WAL file is usually not truncated, since the next transaction would only grow it again.
+   * Shrinking and regrowing a large file keeps the file system busy, which delays syncs of Shiplog's log.
    */
   async #emptyWal(walBytes: number): Promise<LogPoint | undefined> {
     if (this.#isApplying && walBytes < WAL_REUSED_BYTES_MAX) {

@@ -41,15 +41,16 @@ import {
 import { TableVacuum } from './table-vacuum.ts';
 
 /**
- * A page of rows for the main thread ends at this many rows, or once its keys and values reach
- * `PAGE_LENGTH_MAX` characters. The last row may go beyond that length.
+ * Rows are sent to the main thread in pages of at most this many. A page also ends after the row that brings
+ * its keys and values to `PAGE_LENGTH_MAX` characters or more.
  */
 const PAGE_ROWS_MAX = 1_000;
 const PAGE_LENGTH_MAX = 1024 * 1024;
 
 /**
- * Background workers raise their niceness by this much. When a worker shares a core with the main thread, the
- * worker gets about a tenth of the CPU time. On an idle core it runs at full speed.
+ * How much a background worker raises its Unix nice value, which lowers its priority. On a core that it
+ * shares with the main thread, the worker then gets about a tenth of the time. On an idle core it runs at
+ * full speed.
  */
 const NICENESS = 10;
 
@@ -126,8 +127,8 @@ class SqliteWorker {
         'SELECT sum(length(kv.value)) FROM json_each(?) AS wanted CROSS JOIN kv ON kv.key = wanted.value',
       )
       .get(JSON.stringify(keys));
-    // Report 0 ms if the process read nothing from the disk. The rows were in memory then, and a long
-    // duration would only mean that this thread was preempted.
+    // If the process read nothing from the disk, the rows were in memory already, so report 0 ms. The
+    // measured time would mislead: it can be long just because this thread had to wait for a CPU.
     return process.resourceUsage().fsRead === blocksReadBefore ? 0 : performance.now() - startedMs;
   }
 
@@ -271,8 +272,10 @@ port.on('message', (message: StoreCallMessage | typeof CLOSE_MESSAGE) => {
 });
 
 /**
- * Lowers this worker thread's priority, so that the main thread can answer clients first. A slower writer
- * thread does not delay reads: writes that SQLite has not applied yet are served from memory.
+ * Lowers this worker thread's priority, so that the main thread can answer clients first.
+ *
+ * Reads do not suffer if this slows the writer thread down. Until SQLite has applied a write, reads get it
+ * from memory.
  */
 function lowerPriority(): void {
   // Only Linux sets the priority per thread. On other systems the call would slow down the whole process.
@@ -301,10 +304,10 @@ function freeBytesAfterCheckpoint(database: Database): number {
   const tableBytes =
     (database.pragma('page_count', { simple: true }) as number) *
     (database.pragma('page_size', { simple: true }) as number);
-  // Subtract the space by which the next checkpoint will extend the database file.
+  // Subtract the bytes that the next checkpoint will add to the database file.
   //
-  // Measure this growth before the free space, in case a checkpoint runs in between. At worst the growth is
-  // then subtracted twice, which is safe. In the other order it could be missed.
+  // Measure this growth first and the free space second, because a checkpoint may run in between. In this
+  // order, the growth is at worst subtracted twice, which is safe. In the other order it could be missed.
   const growthBytes = bytesLacking(database.name, tableBytes);
   return freeBytesBeside(database.name) - growthBytes;
 }

@@ -40,8 +40,8 @@ const PAGE_CACHE_KIB = 48 * 1024;
 const UNSORTED_ROWS_MAX = 250_000;
 
 /**
- * A full table scan reads at most this many rows, or about `SLICE_LENGTH_MAX` characters, at a time. It then
- * delays the next transaction by only a few milliseconds.
+ * A full table scan runs in slices, so that it never delays a transaction by more than a few milliseconds. A
+ * slice ends after this many rows, or after about `SLICE_LENGTH_MAX` characters.
  */
 const SLICE_ROWS_MAX = 4096;
 const SLICE_LENGTH_MAX = 1024 * 1024;
@@ -53,7 +53,10 @@ const PAGES_PER_STEP = 512;
 
 export interface SqliteWriterOptions {
   readonly idempotencyBounds: IdempotencyBounds;
-  /** The checksum of all rows, if it is known already (see `RollingDigest`). A vacuum passes it on. */
+  /**
+   * The checksum of all rows, if known (see `RollingDigest`). After a vacuum, the writer of the new file gets
+   * it from the writer of the old one.
+   */
   readonly digestSum?: number | undefined;
 }
 
@@ -105,8 +108,8 @@ export class SqliteWriter {
    * @returns the checksum of all rows afterwards, or null if it is not known yet.
    */
   apply(request: ApplyRequest): string | null {
-    // A full disk has kept the file from shrinking. Try to turn automatic shrinking back on, so that this
-    // transaction releases the unused pages.
+    // Automatic shrinking of the file was turned off when the disk was full. Try to turn it back on, so that
+    // this transaction releases the unused pages.
     if (this.#owesSpace) {
       this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
     }
@@ -127,16 +130,16 @@ export class SqliteWriter {
   /**
    * Shrinks the database file in small steps, for use on a full disk.
    *
-   * SQLite shrinks a file by moving its last pages into free ones. Each moved page is first written to the
-   * WAL, which takes disk space. Small steps keep the WAL small, because each step reuses the same space.
+   * Shrinking needs disk space itself: SQLite moves the file's last pages into free ones, and each moved page
+   * goes through the WAL. Small steps need little space, because the WAL is emptied after each one.
    */
   #giveSpaceBackInSteps(): void {
     while (this.#database.pragma('freelist_count', { simple: true }) !== 0) {
       const isShorter = this.#hadSpaceTo(() =>
         this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_STEP})`),
       );
-      // Try a checkpoint, so that the next step can reuse the WAL's space. An earlier failure need not
-      // repeat: the table has shrunk, so the checkpoint has fewer pages to write.
+      // Try a checkpoint, so that the next step can reuse the WAL's space. It may succeed even if the last
+      // one ran out of space: the table has shrunk since, so there are fewer pages to write.
       const isEmptied = this.#hadSpaceTo(() => this.emptyWal({ keepsSize: true }));
       // There is no space to make progress. The next transaction will try again to shrink the file.
       if (!isShorter && !isEmptied) return;
@@ -202,8 +205,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Copies all of SQLite's WAL into the database file, and truncates the WAL unless `keepsSize` is set.
-   * Nothing can be committed meanwhile, because this runs in the writer thread.
+   * Copies all of SQLite's WAL into the database file. Then truncates the WAL, unless `keepsSize` is set.
+   * This occupies the writer thread, so no transaction can commit meanwhile.
    * @returns the log position of the database file, or undefined if a reader blocked the copying.
    */
   emptyWal({ keepsSize }: EmptyWalRequest = { keepsSize: false }): LogPoint | undefined {
@@ -221,11 +224,11 @@ export class SqliteWriter {
   }
 
   /**
-   * Works like `emptyWal`, but returns the applied position even if the disk is full. Used at the node's
-   * start.
+   * Empties SQLite's WAL like `emptyWal`, but does not fail on a full disk. Used at the node's start.
    *
-   * The position is durable even if the checkpoint runs out of space, because SQLite syncs its WAL first. The
-   * caller can then delete old log segments, which may be what filled the disk.
+   * On a full disk it still returns the applied position. That position is durable, because SQLite syncs its
+   * WAL before the checkpoint can run out of space. So the caller may delete old log segments, which may be
+   * what filled the disk.
    */
   emptyWalOrSync(): LogPoint | undefined {
     try {
@@ -269,8 +272,8 @@ export class SqliteWriter {
     // This placeholder row id marks keys that are not in the table yet. It sorts after all existing rows.
     const noRow = lastRowId + 1;
     const rowIds = this.#rowIdsOf(keys, noRow);
-    // New rows need ids beyond the position of the running table scan (`checkRows`), or the scan would miss
-    // them. `lastRowId` alone is not enough: the scan may have passed rows that have since been deleted.
+    // Give new rows ids that the running table scan (`checkRows`) has not reached, or it would miss them. The
+    // scan can be beyond `lastRowId`, if the last rows were deleted after it had read them.
     let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
     let rows: RowValues[number][] = [];
     let hasDeadline = false;
@@ -341,14 +344,15 @@ function valueOf(bytes: Buffer, { valueStart, end }: OperationCursor): string | 
 /** Returns the indexes of `rowIds` sorted by row id, so that rows on the same page are written together. */
 function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
   const count = rowIds.length;
-  // Plain numbers sort three times as fast as a comparison function does. So the code below packs each row id
-  // and its array index into one number. Fall back to a comparison function if they would not fit.
+  // Sorting plain numbers is three times as fast as sorting with a comparison function. So the code below
+  // packs each row id and its array index into one number. Use a comparison function only if the packed
+  // numbers would be too large.
   if ((idMax + 1) * count > Number.MAX_SAFE_INTEGER) {
     return Float64Array.from(rowIds.keys()).sort((one, other) => rowIds[one]! - rowIds[other]!);
   }
   const order = rowIds.map((rowId, place) => rowId * count + place).sort();
-  // Recover each `place` as the remainder of its packed number. `%` needs a correction for negative row ids.
-  // Shiplog never creates those, but another program may have.
+  // Unpack each array index: it is the packed number modulo `count`. For a negative row id, `%` can give a
+  // negative result, so correct that. Shiplog never creates such ids, but another program may have.
   return order.map((both) => (both < 0 ? (both % count) + count : both) % count);
 }
 

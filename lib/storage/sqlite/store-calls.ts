@@ -15,18 +15,19 @@ export interface StoreCalls {
   /** Applies one transaction. Only the writer thread takes this call. */
   readonly apply: { readonly request: ApplyRequest; readonly result: ApplyResult };
   /**
-   * Reads the next rows of a full table scan, in the writer thread. Returns a result at the end of the table.
+   * Continues the writer thread's scan of the whole table by a few rows. Returns undefined until the scan is
+   * complete, and then the scan's result.
    */
   readonly checkRows: { readonly request: undefined; readonly result: RowsCheck | undefined };
   /** Finishes a checkpoint and empties the WAL, in the writer thread. */
   readonly emptyWal: { readonly request: EmptyWalRequest; readonly result: LogPoint | undefined };
-  /** Works like `emptyWal`, but on a full disk only syncs the WAL. */
+  /** Empties SQLite's WAL, like `emptyWal`. If the disk is too full for that, syncs the WAL instead. */
   readonly emptyWalOrSync: { readonly request: undefined; readonly result: LogPoint | undefined };
   /** Starts or continues a vacuum in the writer thread. Returns whether more rows remain. */
   readonly vacuum: { readonly request: undefined; readonly result: boolean };
   /**
-   * Replaces the database file with the vacuumed one, in the writer thread. Returns false if a reader blocked
-   * it.
+   * Replaces the database file with the vacuumed one, in the writer thread. Returns false if a reader
+   * prevented the replacement.
    */
   readonly finishVacuum: { readonly request: undefined; readonly result: boolean };
   /** Runs a passive checkpoint. Only the checkpointer thread takes this call. */
@@ -57,7 +58,7 @@ export interface StoreCalls {
    */
   readonly prefetch: { readonly request: { readonly keys: readonly string[] }; readonly result: number };
   readonly countRows: { readonly request: undefined; readonly result: number };
-  /** Checks a database file that is not a store yet. This call needs no `open`. */
+  /** Checks a database file before it is used, such as a downloaded snapshot. Works without `open`. */
   readonly verifyFile: {
     readonly request: { readonly path: string; readonly check: FileCheck };
     readonly result: AppliedRecord;
@@ -100,8 +101,8 @@ export interface ApplyRequest {
   readonly after: LogPoint;
   readonly end: LogPoint;
   /**
-   * All operations from LSN `after.lsn + 1` on, as operation-codec.ts encodes them. The main thread leaves
-   * these bytes unchanged until the reply.
+   * The transaction's operations, encoded by operation-codec.ts. The main thread must not change these bytes
+   * until the writer thread has replied.
    */
   readonly payload: Uint8Array;
   /** The timestamp of the last operation, by the primary's clock. */
@@ -112,8 +113,8 @@ export interface ApplyRequest {
 
 export interface EmptyWalRequest {
   /**
-   * If true, SQLite's WAL file is restarted but not truncated. Its space stays allocated for the next
-   * transaction, or for deletes on a nearly full disk.
+   * If true, the WAL file keeps its size, and SQLite overwrites it from the beginning. The next transaction
+   * then needs no new disk space, which lets deletes succeed on a nearly full disk.
    */
   readonly keepsSize: boolean;
 }
@@ -126,7 +127,10 @@ export interface ApplyResult {
 }
 
 export interface CheckpointResult {
-  /** The position that the checkpoint covers, or undefined if it did not reach the end of the WAL. */
+  /**
+   * The log position up to which the store is now durable. Undefined if the checkpoint could not copy all of
+   * SQLite's WAL.
+   */
   readonly point: LogPoint | undefined;
   readonly walBytes: number;
 }
@@ -137,8 +141,8 @@ export interface ExportResult extends AppliedRecord {
 
 export interface DigestRequest {
   /**
-   * A counter in shared memory. The digest runs while it equals `round`. The main thread increments it to
-   * cancel the digest.
+   * A counter in shared memory, through which the main thread cancels the digest. The digest stops as soon as
+   * the counter differs from this request's `round`.
    */
   readonly currentRound: Int32Array;
   readonly round: number;

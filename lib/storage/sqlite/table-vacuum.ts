@@ -29,8 +29,8 @@ import { SqliteWriter } from './sqlite-writer.ts';
 import type { ApplyRequest } from './store-calls.ts';
 
 /**
- * One vacuum step copies at most this many rows, or about `STEP_LENGTH_MAX` characters. It then delays the
- * next transaction by only a few milliseconds.
+ * A vacuum runs in steps, so that it never delays a transaction by more than a few milliseconds. A step ends
+ * after this many rows, or after about `STEP_LENGTH_MAX` characters.
  */
 const STEP_ROWS_MAX = 1024;
 const STEP_LENGTH_MAX = 1024 * 1024;
@@ -41,7 +41,7 @@ export class TableVacuum {
   readonly #new: Database;
   readonly #insert: Statement<[...ReturnType<typeof columnsOf>]>;
   readonly #writer: SqliteWriter;
-  /** The LSN at which the vacuum started. Rows written later reach the new file through `apply`. */
+  /** The LSN at which the vacuum started. Later writes need no copying: they are applied to both files. */
   readonly #beganLsn: number;
   #scannedRowId = 0;
   readonly #recordsAfter: Statement<[number, number, number], [lsn: number, ...unknown[]]> | undefined;
@@ -81,7 +81,10 @@ export class TableVacuum {
     this.#writer = new SqliteWriter(this.#new, hints, { idempotencyBounds });
   }
 
-  /** Repeats a transaction of the old file in the new one. A failure is kept for the next `step` to throw. */
+  /**
+   * Applies a transaction to the new file, after it was applied to the old one. If that fails, the next
+   * `step` or `seal` throws the error.
+   */
   apply(request: ApplyRequest): void {
     if (this.#failure !== undefined) return;
     try {
@@ -117,13 +120,16 @@ export class TableVacuum {
     return records.length === STEP_ROWS_MAX;
   }
 
-  /** Closes and syncs the new file. Both files are equal now, and nothing more may be applied. */
+  /**
+   * Closes and syncs the new file, which now has the same content as the old one. Do not call `apply`
+   * afterwards.
+   */
   seal(): void {
     if (this.#failure !== undefined) throw this.#failure;
     this.#new.close();
     sync(vacuumPath(this.#path));
-    // Sync the old file's emptied WAL too. Otherwise a power cut could bring its frames back, and SQLite
-    // would apply them to the new database file.
+    // The old file's WAL has been emptied. Sync it, or a power cut could bring its content back. SQLite would
+    // then apply that content to the new database file.
     sync(`${this.#path}-wal`);
   }
 

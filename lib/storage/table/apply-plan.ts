@@ -1,16 +1,19 @@
 /**
- * Decides how many logged operations may wait for SQLite (the backlog), and how large transactions are.
+ * Decides how large SQLite's transactions are, and how many logged operations may wait for them (the
+ * backlog).
  *
- * A large table gets larger transactions. In a small transaction, each random key dirties a different page.
- * In a large one, several keys share each page write. The duration of a transaction is limited too, because
- * key listings, expiry and a clean stop wait for it.
+ * A large table gets larger transactions. Its keys are spread over many pages, so a small transaction would
+ * write a whole page for each key. In a large transaction, several keys share a page.
+ *
+ * A transaction must not take too long, though. Key listings, expiry and a clean stop all wait for it.
  */
 import { LIMITS, MIB } from '../../base/limits.ts';
 
 export interface ApplyPlan {
   /**
-   * A higher factor makes transactions larger and rarer. A transaction starts when this many buffers of
-   * operations are full, or when this many times the usual delay has passed.
+   * A higher factor makes transactions larger and rarer. A transaction starts when either is true:
+   * - `gatherFactor` buffers of operations are full.
+   * - The usual delay, multiplied by `gatherFactor`, has passed.
    */
   readonly gatherFactor: 1 | 2 | 4;
   /** One SQLite transaction applies at most this many buffers of operations (see `BUFFER_BYTES`). */
@@ -28,8 +31,8 @@ const TRANSACTION_BUFFERS_MAX = 8;
 const TRANSACTION_MS_MAX = 6_000;
 const TARGET_BYTES_MIN = 32 * MIB;
 /**
- * The target size of the backlog, measured in transactions. Under constant heavy load, the write throttle
- * keeps the backlog near this size.
+ * The backlog is the operations that SQLite has not applied yet. Under constant heavy load, the write
+ * throttle aims for a backlog that would fill this many transactions.
  */
 const TRANSACTIONS_PER_TARGET = 2.5;
 const MARGIN_BYTES = LIMITS.unappliedBytesMax - 4 * TARGET_BYTES_MIN;
@@ -47,17 +50,17 @@ export function planApplying(tableBytes: number, bytesPerMs: number): ApplyPlan 
     gatherFactor: factorOf(Math.min(sizeFactor, buffersMax)),
     buffersMax,
     backlogTargetBytes: clamp(TRANSACTIONS_PER_TARGET * transactionBytes, TARGET_BYTES_MIN, targetBytesMax),
-    // Unlike the target above, this limit ignores the measured speed. Otherwise one slow transaction could
-    // push the limit below the current backlog, which would stall all commits.
+    // Unlike `backlogTargetBytes`, this limit does not depend on the store's measured speed. If it did, one
+    // slow transaction could push the limit below the current backlog, and all commits would stall.
     backlogBytesMax: targetBytesMax + MARGIN_BYTES,
   };
 }
 
 /**
- * Rounds a ratio down to 1, 2 or 4.
+ * Rounds a ratio down to 1, 2 or 4. The result is the factor by which a node enlarges its transactions.
  *
- * The result scales a node's transaction size. Powers of two make differently sized transactions line up, so
- * two nodes sometimes end a transaction at the same LSN. There they can compare their tables.
+ * Two nodes can compare their tables only when both have ended a transaction at the same LSN. With powers of
+ * two, that still happens from time to time if the nodes use different factors.
  */
 function factorOf(ratio: number): ApplyPlan['gatherFactor'] {
   return ratio < 2 ? 1 : ratio < 4 ? 2 : 4;

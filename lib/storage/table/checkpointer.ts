@@ -19,7 +19,7 @@ export interface CheckpointerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** The LSN of the last checkpoint when the checkpointer is created. The store is durable up to this LSN. */
+  /** The LSN up to which the store is already durable when the checkpointer is created. */
   readonly checkpointedLsn: number;
   /** Bytes of log that no checkpoint has covered yet. */
   readonly uncheckpointedBytes: () => number;
@@ -59,7 +59,8 @@ export class Checkpointer implements Backlog {
   /** Wakes the commits that wait in `waitForCapacity`, so that they check the log's size again. */
   readonly #progress = new Broadcast();
   /**
-   * The latest `disk-full` error from a checkpoint. `waitForCapacity` throws it if it occurs during the wait.
+   * The latest `disk-full` error from a checkpoint. `waitForCapacity` throws it only if that checkpoint
+   * failed while the caller was waiting.
    */
   #lastRefusal: ShiplogError | undefined;
 
@@ -74,8 +75,10 @@ export class Checkpointer implements Backlog {
   /** Starts a checkpoint if one is due. Call it after every transaction of the store. */
   noteApplied(): void {
     const { store, operations, uncheckpointedBytes } = this.#options;
-    // A checkpoint is due after many operations, or after a few large ones. Start it when the log is halfway
-    // to its size limit, so that it can finish before writes have to wait.
+    // A checkpoint is due in two cases:
+    // - Enough operations have been applied since the last one.
+    // - The log is halfway to its size limit. Starting this early lets the checkpoint finish before writes
+    //   have to wait.
     if (
       store.applied.lsn - this.#checkpointedLsn >= operations ||
       uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2
@@ -139,8 +142,8 @@ export class Checkpointer implements Backlog {
       this.#checkpointedLsn = point.lsn;
       this.#options.onCheckpointed(point);
     }
-    // Wake the waiting commits only if they have a chance to proceed. A commit that still can't proceed
-    // requests another checkpoint at once, which would cause a busy loop.
+    // Wake the waiting commits only if they have a chance to proceed. Waking them in vain would cause a busy
+    // loop, since each would request another checkpoint at once.
     if (isFurther || this.#hasCapacity()) this.#progress.fire();
     this.#schedule(point === undefined ? RETRY_MS : this.#options.intervalMs);
   }
@@ -155,12 +158,12 @@ export class Checkpointer implements Backlog {
       const point = await store.checkpoint();
       this.#diskFullWarning.end();
       // If a reader blocked the checkpoint, let the log grow beyond its normal limit, so that writes
-      // continue. Allow that only while the disk has space to spare. The reader may be copying the table, and
-      // needs space for its copy.
+      // continue. Do not allow that when disk space is low: the reader may be copying the table, and the log
+      // must leave room for the copy.
       this.#isHeldUp = point === undefined && (await freeBytes()) >= LIMITS.diskFreeBytesMin;
-      // Cancel any running table digests (checksums of the whole table) before the log reaches its limit. A
-      // digest blocks checkpoints while it reads, which could stall writes for minutes. It can be requested
-      // again later.
+      // A table digest (a checksum of the whole table) blocks checkpoints while it reads. If the log reached
+      // its limit meanwhile, writes could stall for minutes. So cancel the running digests when the log is
+      // halfway there. They can be requested again later.
       if (point === undefined && uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2) {
         store.endDigests();
       }
@@ -171,8 +174,8 @@ export class Checkpointer implements Backlog {
       // Stop letting the log grow beyond its normal limit. It would use up space that the next checkpoint
       // needs.
       this.#isHeldUp = false;
-      // On a full disk, commits should fail at once instead of being slowed down. The write throttle goes by
-      // how long checkpoints take, so report a duration of 0 to turn it off.
+      // Turn the write throttle off: on a full disk, commits should fail at once instead of being slowed
+      // down. The throttle depends on how long checkpoints take, so a duration of 0 turns it off.
       this.#stepTimer.finish(0);
       this.#lastRefusal = new ShiplogError(
         'disk-full',

@@ -20,15 +20,17 @@ export interface ClusterTimeOptions {
 /** The primary corrects cluster time towards its own wall clock by at most this share of the elapsed time. */
 const PRIMARY_SHARE = 0.01;
 /**
- * How much a replica slows its clock down while it is ahead of the primary's: 0.05 is 5 %. This must exceed
- * `PRIMARY_SHARE`, because the primary may be slowing its own clock at the same time.
+ * A replica's clock runs this much slower (0.05 is 5 %) while it is ahead of the primary's clock.
+ *
+ * The primary may be slowing its own clock too, by up to `PRIMARY_SHARE`. This value must be larger, or the
+ * gap would not close.
  */
 const REPLICA_SHARE = 0.05;
 /**
- * If a replica's clock is at least this far ahead of a heartbeat, the clock is set back at once.
+ * If a replica's clock is at least this far ahead of the time in a heartbeat, the clock is set back at once.
  *
- * A late heartbeat can't explain such a gap, because a replication stream times out sooner. So the clock must
- * be wrong. For example, this node may have been a primary that was cut off from the cluster.
+ * No heartbeat arrives this late: the replication stream would have timed out first. So the replica's clock
+ * must be wrong. That can happen to a former primary that was cut off from the cluster.
  */
 const LATE_MS_MAX = 15_000;
 
@@ -38,7 +40,10 @@ export class ClusterTime {
   #ms: number;
   /** The monotonic time at which `#ms` was last updated. */
   #atMs: number;
-  /** How far this replica still is ahead of the time in the primary's last heartbeat. */
+  /**
+   * The lead of this replica's clock over the primary's. Each heartbeat sets it, and it shrinks while the
+   * replica slows its clock down.
+   */
   #aheadMs = 0;
   /** False until this node has received a primary's time or has become the primary. */
   #isKnown = false;
@@ -80,8 +85,8 @@ export class ClusterTime {
     if (!isOwnGuess && isWaking && primaryMs < this.#ms) return;
     this.#isKnown = true;
     this.#aheadMs = Math.max(0, this.#ms - primaryMs);
-    // If this node is less than `LATE_MS_MAX` ahead, the heartbeat may just be late. Do not set the clock
-    // back: `#advance` will slow it down until the gap has closed.
+    // This node's clock is ahead of the heartbeat. If the gap is below `LATE_MS_MAX`, the heartbeat may just
+    // be late, so do not set the clock back. `#advance` slows the clock down until the gap has closed.
     if (!isOwnGuess && this.#aheadMs > 0 && this.#aheadMs < LATE_MS_MAX) return;
     this.#ms = primaryMs;
     this.#aheadMs = 0;

@@ -3,11 +3,13 @@
  * in one transaction, and then the whole buffer is cleared.
  *
  * - `bytes` holds the payloads of the batches, back to back, in log format.
- * - `slots` is a hash index that finds the last operation for a key or a request id. A slot has three
- *   numbers: the hash, the operation's offset + 1 (0 if the slot is free), and its LSN relative to the first.
+ * - `slots` is a hash index that finds the last operation for a key or a request id. Each slot holds:
+ *   - the hash
+ *   - (the operation's offset in `bytes`) + 1, or 0 if the slot is free
+ *   - the operation's LSN, counted from the first LSN in the buffer
  *
  * A `Map` of rows would be simpler, but costly for the garbage collector. It would create 50,000 objects a
- * second, each living just long enough to be copied into the old generation.
+ * second, each living just long enough to be copied into V8's old generation.
  */
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import { KIB } from '../../base/limits.ts';
@@ -23,8 +25,8 @@ const LSN = 2;
 const SLOTS_AT_FIRST = 1024;
 const BYTES_AT_FIRST = 64 * KIB;
 /**
- * The size of a bitmap that rules out most unknown request ids before the hash index is searched. The bitmap
- * is small enough to stay in the processor's cache; the index is not.
+ * The size of the bitmap of pending request ids. A lookup checks the bitmap first, and for most unknown ids
+ * it can then skip the hash index. That is faster, because only the bitmap fits into the processor's cache.
  */
 const ID_BITMAP_BYTES = 32 * KIB;
 
@@ -39,7 +41,10 @@ export class PendingRows {
   #length = 0;
   #slots = new Uint32Array(SLOTS_AT_FIRST * SLOT_WORDS);
   #usedSlots = 0;
-  /** Has a bit set for each request id with a pending idempotency record. Allocated with the first record. */
+  /**
+   * A bitmap that marks the request ids of the pending idempotency records. It is allocated when the first
+   * record is added.
+   */
   #idBitmap: Uint8Array | undefined;
   #batches: PendingBatch[] = [];
   /** How many of `#batches` the store has applied. */
@@ -194,8 +199,8 @@ export class PendingRows {
 
   /**
    * Looks a key up in the hash index.
-   * - If the key is there, returns its slot, and points the cursor `#found` at its last operation.
-   * - If not, returns the free slot in which to insert it.
+   * - If the key is there, returns its slot. As a side effect, `#found` points at the key's last operation.
+   * - If not, returns the free slot where the key belongs.
    * @param isRequestId true to look for an idempotency record instead of a row.
    */
   #slotOf(source: Uint8Array, start: number, end: number, hash: number, isRequestId: boolean): number {
@@ -238,8 +243,8 @@ export class PendingRows {
 }
 
 /**
- * Returns the index of a request id's byte in `#idBitmap`. Ids are hashes already, so their first two bytes
- * can be used directly.
+ * Maps a request id to a byte of the id bitmap (see `ID_BITMAP_BYTES`). An id is already a hash, so its first
+ * two bytes need no further hashing.
  */
 function idByteOf(bytes: Buffer, idStart: number): number {
   return ((bytes[idStart]! << 8) | bytes[idStart + 1]!) & (ID_BITMAP_BYTES - 1);
