@@ -70,10 +70,11 @@ export interface IncrementOptions extends WriteOptions {
   /** The key's time to live, such as `1m`. It applies only if this call creates the key. */
   readonly ttl?: string | undefined;
   /**
-   * The time window of a rate limit, such as `1m`.
+   * Makes the key a rate limit counter that expires after this time, such as `1m`.
    *
-   * - A new key expires after this time, as with `ttl`.
-   * - An existing key without an expiry restarts from 0, and also expires after this time.
+   * - If the key is new, this works like `ttl`.
+   * - If the key exists but has no expiry, its count is reset to 0 before the increment, and it gets this
+   *   expiry.
    */
   readonly window?: string | undefined;
 }

@@ -290,9 +290,10 @@ function fitsUrl(key: string): boolean {
 }
 
 /**
- * Returns whether `fetch` can send `text` unchanged in a URL or a text body. It silently alters non-strings
- * and strings with lone surrogates. The client sends those as JSON instead, so that the node sees the invalid
- * input and reports it.
+ * Returns whether `fetch` can send `text` unchanged in a URL or a text body.
+ *
+ * `fetch` silently alters non-strings, and strings with lone surrogates. The client sends such invalid input
+ * as JSON instead, so that the node sees it unchanged and reports the error.
  */
 function isText(text: unknown): boolean {
   return typeof text === 'string' && text.isWellFormed();

@@ -13,8 +13,8 @@ interface Waiting<Item, Result> {
  */
 const ITEMS_MAX = 1_000;
 /**
- * One request carries at most this many characters of keys and values. Even at three UTF-8 bytes per
- * character, that stays within a node's size limit for a batch.
+ * One request carries at most this many characters of keys and values. A character takes up to three bytes in
+ * UTF-8, and even then the request stays within a node's size limit for a batch.
  */
 const LENGTH_MAX = 1 << 20;
 

@@ -16,13 +16,14 @@ export interface LockOptions extends CallOptions, Pick<WriteOptions, 'ack'> {
 
 export interface Lock extends AsyncDisposable {
   /**
-   * Aborts when the lock is released or is about to be lost. It always aborts before another client can get
-   * the lock.
+   * Tells the holder to stop using the lock. This signal aborts when the lock is released or is about to
+   * expire, and always before another client can acquire the lock.
    */
   readonly signal: AbortSignal;
   /**
-   * The log position at which the lock was acquired, for use as a fencing token. Each new holder gets a later
-   * position, so a resource can refuse earlier holders with `comparePositions`.
+   * The log position at which the lock was acquired. Use it as a fencing token: each new holder gets a later
+   * position. A resource that the lock protects can compare the tokens with `comparePositions`, and refuse
+   * requests from earlier holders.
    */
   readonly position: string;
   release(): Promise<void>;
@@ -44,7 +45,7 @@ interface LockClient {
  */
 const SAFE_TTL_SHARE = 0.95;
 
-/** Acquires the lock and starts to renew it. `waitSignal` aborts only the wait for the lock. */
+/** Acquires the lock, and keeps renewing it. Once the lock is acquired, `waitSignal` has no effect. */
 export async function takeLock(
   db: LockClient,
   key: string,
@@ -52,7 +53,10 @@ export async function takeLock(
   waitSignal: AbortSignal,
 ): Promise<Lock> {
   const ttlMs = msOf(ttl);
-  /** Writes the lock's key. Returns the write's position, and how many ms the key is certain to remain. */
+  /**
+   * Writes the lock's key. Returns the write's position, and for how many more milliseconds the lock is
+   * safely held.
+   */
   const write = async (
     ifPosition: string | null,
     signal: AbortSignal,
@@ -66,9 +70,11 @@ export async function takeLock(
     for (;;) {
       const taken = await write(null, waitSignal).catch(unlessRefused);
       if (taken !== undefined && taken[1] > 0) return taken;
-      // Someone else holds the lock. Read its key, then watch from the position of that read until the key is
-      // deleted. Do both on a separate client. On the shared `db`, other calls could advance the position
-      // past the deletion before the watch starts, and the watch would miss it.
+      // Someone else holds the lock, so wait until its key is deleted: read the key, then watch for changes
+      // after that read.
+      //
+      // Use a separate client, which tracks its own log position. Other calls on the shared `db` could move
+      // its position past the deletion before the watch starts. The watch would then miss the deletion.
       const own = db.at(db.position);
       if ((await own.get(key, { signal: waitSignal })) === undefined) continue;
       for await (const { deleted } of own.watch({ key, after: own.position, signal: waitSignal })) {
@@ -85,8 +91,8 @@ export async function takeLock(
   const renew = async (leftMs: number): Promise<never> => {
     for (;;) {
       await sleep(leftMs / 3, holding.signal);
-      // Renew the lock. `release` lets this write finish instead of aborting it, because it needs the write's
-      // position: it deletes the key only if the key is still at that position.
+      // Renew the lock. `release` does not abort this write, but waits for it. `release` deletes the key only
+      // if the key is unchanged since the last renewal, so it needs this write's position.
       [ifPosition, leftMs] = await write(ifPosition, lease.signal);
       lease.set(leftMs);
     }

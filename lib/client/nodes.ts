@@ -1,7 +1,11 @@
 /**
- * Chooses a node for each request, and retries on the others. Reads stay with one node until it fails. Writes
- * go to the primary once the client has found it; until then, any node forwards them. All attempts of a write
- * carry the same idempotency key, so the write happens at most once.
+ * Chooses a node for each request, and retries on the other nodes.
+ *
+ * - Reads stay with one node until that node fails.
+ * - Writes go to the primary. Until the client has found the primary, they go to any node, which forwards
+ *   them.
+ *
+ * Every attempt of a write carries the same idempotency key, so the write happens at most once.
  */
 import { CodedError } from '../base/coded-error.ts';
 import { textOf } from './body.ts';
@@ -136,7 +140,10 @@ export class Nodes {
     }
   }
 
-  /** Switches reads, or writes, from `url` to the next node, unless another call has already switched. */
+  /**
+   * Stops using the node at `url`, and moves on to the next node. This affects writes if `isWrite` is true,
+   * and reads otherwise. It does nothing if another call has already moved on.
+   */
   leave(url = this.#reader, isWrite = false): void {
     const next = this.#urls[(this.#urls.indexOf(url) + 1) % this.#urls.length]!;
     if (!isWrite && this.#reader === url) this.#reader = next;

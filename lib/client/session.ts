@@ -103,8 +103,8 @@ export class Session {
   }
 
   /**
-   * Rethrows an error. If it is a PositionLost, the session first forgets the lost position. A session that
-   * kept it would ask for it in every later read, and all of them would fail.
+   * Rethrows an error. If the error says that a failover discarded a position (PositionLost), the session
+   * first forgets that position. Otherwise every later read would ask for it again, and fail.
    */
   readonly #fail = (error: unknown): never => {
     const lost = error instanceof PositionLost && error.extra['position'];

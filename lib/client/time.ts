@@ -31,10 +31,14 @@ export class Deadline {
     this.set(ms);
   }
 
-  /** Restarts the timer. Without `ms`, stops the timer, so that only the outer signal can still abort. */
+  /**
+   * Restarts the timer with a delay of `ms`. If `ms` is omitted, this stops the timer. The outer signal can
+   * abort the deadline either way.
+   */
   set(ms?: number): void {
-    // Call `unref` before `clearTimeout`, as an optimization. Node.js then keeps its internal list of timers
-    // with this duration, instead of rebuilding it for the next call. That saves 5% of the time of a `get`.
+    // Calling `unref` before `clearTimeout` makes a `get` 5% faster. Node.js has one internal list for all
+    // timers of the same duration. With `unref`, it keeps that list instead of rebuilding it for each new
+    // timer.
     (this.#timer as { unref?: () => void } | undefined)?.unref?.();
     clearTimeout(this.#timer);
     if (ms !== undefined) {

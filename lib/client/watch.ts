@@ -12,18 +12,21 @@ export interface WatchOptions extends CallOptions {
   readonly prefix?: string | readonly string[] | undefined;
   readonly key?: string | readonly string[] | undefined;
   /**
-   * The watch resumes after this position. By default it starts at the moment when it first connects to a
-   * node, which happens only once you begin to iterate.
+   * The watch yields the changes after this position.
+   *
+   * By default it yields the changes made after it first connects to a node. It connects only when you begin
+   * to iterate.
    */
   readonly after?: string | undefined;
   /** If true and `after` is not given, the watch first yields all current keys. */
   readonly initial?: boolean | undefined;
   readonly values?: boolean | undefined;
   /**
-   * Reports the watch's log position: once at the start, and then regularly while no watched key changes.
+   * Is called with the watch's log position: once at the start, and then regularly while no watched key
+   * changes.
    *
-   * If you plan to resume the watch later, save these positions as well as those of the changes. On quiet
-   * keys, the last change can become so old that the log no longer reaches back to it.
+   * To resume the watch later, save the latest position, whether it came from here or from a change. If the
+   * watched keys rarely change, the position of the last change may be too old to resume from.
    */
   readonly onPosition?: ((position: string) => unknown) | undefined;
 }
@@ -38,8 +41,8 @@ type Line = Partial<Change> & { readonly step?: string; readonly status?: number
 const SILENT_MS = 11_000;
 const RETRY_MS = 100;
 /**
- * The watch gives up after this many internal server errors (500) without any progress. Each error makes it
- * switch nodes, so by then it has tried every node.
+ * The watch gives up after this many internal server errors (500) without any progress. It switches to the
+ * next node after each error. The limit is high enough for every node to be tried.
  */
 const FAILURES_MAX = 16;
 
@@ -76,8 +79,9 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
         signal?.throwIfAborted();
         yield change;
       }
-      // Switch to another node if this one may be cut off from the cluster. Two signs must come together: the
-      // node warns that it may be out of date (the field `step`), and the line is a heartbeat, not a change.
+      // Switch to another node if this one may be cut off from the cluster. A node sets the field `step` to
+      // warn that it may be out of date. Act on that warning only in a heartbeat: a node that still delivers
+      // changes is not cut off.
       if (step !== undefined && line.key === undefined && !isFirst) break;
       isFirst = false;
     }

@@ -34,8 +34,8 @@ export class DeferredSaves {
     const savingIdentity = directory.isIdentitySaved
       ? undefined
       : directory.setIdentity({}).catch(failUnlessDiskFull);
-    // Once the member list is saved, tell the primary. The primary waits for that before it counts a new
-    // member towards the ack level of a write.
+    // Save the member list, and then tell the primary. The primary counts a new member's confirmations only
+    // after the replicas have saved a list that includes the member.
     const savingMembers = members.isSaved
       ? undefined
       : members.save().then(() => upstream.confirm(), failUnlessDiskFull);

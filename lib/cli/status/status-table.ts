@@ -96,10 +96,10 @@ function remarksOf(url: string, status: StatusDocument): string[] {
 }
 
 /**
- * Warns that some new members do not count toward write acknowledgements yet.
+ * Warns if some new members do not count toward write acknowledgements yet. It needs the primary's status.
  *
- * A member counts only once every replica knows of it. One disconnected replica therefore holds up all new
- * members. Only the primary's status has this information.
+ * A new member counts only once every replica knows of it. So while one replica is disconnected, no new
+ * member can start to count.
  */
 function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDocument): string[] {
   const others = members.filter((member) => member.nodeId !== nodeId);
@@ -141,11 +141,11 @@ function remarksOnAddresses({ members }: StatusDocument): string[] {
 }
 
 /**
- * Warns of nodes that follow a replica instead of the primary, typically because their configuration still
- * names a former primary.
+ * Warns of nodes that follow a replica instead of the primary. Typically their configuration still names a
+ * former primary.
  *
- * Such a node is not a member and can't be promoted. Without the warning, the operator would find that out
- * only when trying to promote it.
+ * A node that follows a replica is not a member, so it can't be promoted. The operator should learn that
+ * before a failover is needed.
  */
 function remarksOnOutsiders(answers: readonly NodeAnswer[]): string[] {
   const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
@@ -242,8 +242,8 @@ function lagOf({ upstream, inStep }: StatusDocument): string {
 /**
  * Formats how many of a node's followers are connected, such as `1 of 2`.
  *
- * For a replica with none connected, the result is `-`. A former primary still lists its old followers, and
- * `0 of 2` would look like a fault.
+ * A replica without connected followers gets `-`. It may be a former primary that still lists its old
+ * followers, and `0 of 2` would look like a fault.
  */
 function followersOf({ role, followers }: StatusDocument): string {
   const connected = followers.filter((follower) => follower.connected).length;

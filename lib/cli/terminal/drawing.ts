@@ -1,6 +1,6 @@
 /**
- * Loads the libraries for progress bars and tables on first use, to speed up start-up. Most commands draw
- * nothing, and these libraries would be a quarter of the code that they load.
+ * Loads the libraries for progress bars and tables only when they are first used, so that commands start
+ * faster. Most commands draw nothing. For them, these libraries would be a quarter of all the code loaded.
  */
 import { createRequire } from 'node:module';
 import type { Writable } from 'node:stream';

@@ -89,8 +89,8 @@ export class Terminal {
   }
 
   /**
-   * Truncates a line to the terminal's width. Characters from U+1100 on are counted as two columns, because
-   * many of them are double-width.
+   * Truncates a line to the terminal's width. The width of the text is an estimate: every character at or
+   * above U+1100 counts as two columns, because many of those are double-width.
    */
   fitted(line: string): string {
     if (!this.isInteractive) return line;

@@ -7,8 +7,8 @@ export type Cluster = string | readonly string[] | Client;
 
 export interface AdapterOptions extends ConnectOptions {
   /**
-   * The adapter puts this prefix before all its keys. Each adapter has a default prefix, so that its `clear`
-   * does not delete other keys in the cluster.
+   * The adapter puts this prefix before all its keys. By default each adapter has its own prefix. This keeps
+   * the adapter's `clear` from deleting unrelated keys in the cluster.
    */
   readonly prefix?: string;
 }

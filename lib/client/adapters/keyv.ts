@@ -6,8 +6,8 @@ export class KeyvShiplog {
   /** Keyv assigns the namespace to this field. */
   namespace: string | undefined = undefined;
   /**
-   * The dialect claims to be `etcd`, because Keyv 5 offers `iterator()` only for stores with a dialect that
-   * it knows. Keyv uses the dialect for nothing else.
+   * This store pretends to be etcd. Keyv 5 offers `iterator()` only if it knows the store's `dialect`, and it
+   * uses that field for nothing else.
    */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly client: Client;

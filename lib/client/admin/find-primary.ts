@@ -12,11 +12,12 @@ export interface FoundPrimary {
 }
 
 /**
- * Finds the primary. It first asks the node behind `client`, and then that node's members and upstream.
+ * Finds the primary. It asks the node that `client` connects to, and then all members and the upstream that
+ * this node lists.
  *
- * If several nodes claim to be the primary, the one with the latest epoch wins. An isolated former primary
- * may not know that it was replaced.
- * @throws the client's error if the first node does not respond. Other nodes that fail are ignored.
+ * An isolated former primary may not know that it was replaced. So if several nodes claim to be the primary,
+ * the one with the latest epoch is chosen.
+ * @throws the client's error if the first node does not respond. Failures of the other nodes are ignored.
  */
 export async function findPrimary(
   client: ShiplogClient,

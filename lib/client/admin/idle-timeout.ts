@@ -2,8 +2,8 @@ import type { Clock } from '../../env/time/clock.ts';
 import { IdleTimer } from '../../env/time/idle-timer.ts';
 
 /**
- * An `IdleTimer` with a signal: it aborts a request that makes no progress for too long, whatever its total
- * duration.
+ * An `IdleTimer` with an abort signal. The signal aborts when a request has made no progress for too long.
+ * The request's total duration is not limited.
  */
 export class IdleTimeout extends IdleTimer {
   readonly signal: AbortSignal;

@@ -24,7 +24,10 @@ export interface ImportUploadOptions {
 }
 
 export interface ImportAccount {
-  /** The cluster has stored this many lines from the start of the input, counting the skipped ones. */
+  /**
+   * How many lines are done, counted from the start of the input. This includes both the lines that the
+   * cluster has stored and those that the import skipped.
+   */
   readonly lines: number;
   /** The position of the last stored line, or null if the node has reported none. */
   readonly position: string | null;
@@ -34,8 +37,8 @@ export interface ImportAccount {
    */
   readonly isExact: boolean;
   /**
-   * Lines up to this line number may have been stored. The node tried to commit them all, but only the first
-   * `lines` of them were confirmed.
+   * The number of the last line that the node tried to commit. The lines after the confirmed ones, up to this
+   * one, may or may not have been stored.
    */
   readonly uncertainThroughLine?: number;
   /** The number of the line that caused the failure. */
@@ -81,11 +84,11 @@ export class ImportUpload {
   }
 
   /**
-   * Runs the import. How it reports a failure depends on when the failure happens:
+   * Runs the import.
    *
-   * - Before the first line is sent, it throws the node's ShiplogError, a TransportError or the input's
-   *   error.
-   * - After that, it returns the error in its result.
+   * - If it fails after the upload has begun, the error is returned in the result.
+   * - If it fails before any input is sent, the error is thrown. It is then the node's ShiplogError, a
+   *   TransportError, or an error from reading the input.
    */
   async run(): Promise<ImportEnd> {
     await this.#findPrimary();
@@ -192,8 +195,8 @@ export class ImportUpload {
     });
     if (response.status !== 200) {
       const error = await refusalIn(response);
-      // A 502 or 504 in a foreign format comes from a proxy, and does not say how many lines were stored.
-      // Throwing makes the caller ask the node for that number.
+      // A 502 or 504 whose body is not in a node's format comes from a proxy. It does not say how many lines
+      // were stored. Throw, so that the caller asks the node for that number.
       if (isShiplogError(error, 'peer-protocol') && (response.status === 502 || response.status === 504)) {
         throw error;
       }

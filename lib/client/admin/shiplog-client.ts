@@ -56,8 +56,8 @@ export interface DigestDocument {
 }
 
 /**
- * The default timeout of a request. It is longer than a node's own limit for forwarding and confirming a
- * write, so that the caller gets the node's more precise error instead of a client timeout.
+ * The default timeout of a request. A node has its own time limit for a write, and this timeout is longer. So
+ * when a write is slow, the caller gets the node's precise error instead of a plain client timeout.
  */
 const TIMEOUT_MS = 15_000;
 /** The timeout for a digest is long, because the node reads its whole table. */
@@ -73,8 +73,11 @@ const PROMOTION_IDLE_MS = 60_000;
  */
 const REJOIN_TIMEOUT_MS = 5 * 60_000;
 /**
- * The timeout for listing one page of keys and for counting keys. A range delete also fails after this long
- * without a progress line.
+ * The timeout for requests on a range of keys. It limits:
+ *
+ * - listing one page of keys
+ * - counting keys
+ * - the wait for each progress report while a range is deleted
  */
 const KEYS_TIMEOUT_MS = 60_000;
 /**
@@ -200,8 +203,9 @@ export class ShiplogClient {
 
   /**
    * Adds to the integer that a key holds.
-   * @throws the same errors as `set`; `not-a-number`, `out-of-range` or `limit-reached`, which leave the key
-   * unchanged.
+   * @throws one of these:
+   * - the same errors as `set`
+   * - `not-a-number`, `out-of-range` or `limit-reached`. After these three, the key is unchanged.
    */
   async incr(key: string, options: IncrementOptions = {}): Promise<Counted> {
     return this.#run(calls.incr(key, options));
@@ -223,8 +227,10 @@ export class ShiplogClient {
   }
 
   /**
-   * Returns a hash of the node's table. The node waits until it has reached `atLsn`, and hashes the table
-   * between two batches. That can be at a later LSN, so the result says which LSN was used.
+   * Returns a hash of the node's table, taken once the node has reached `atLsn`.
+   *
+   * The node hashes only between two batches, so it may be past `atLsn` by then. The result gives the actual
+   * LSN.
    * @throws ShiplogError `timeout` if the node does not reach `atLsn` in time.
    */
   async digest(atLsn: number): Promise<DigestDocument> {

@@ -18,8 +18,8 @@ export interface StatusDocument {
     readonly applied: string;
   };
   /**
-   * True if reads on this node show every write that was acknowledged at `ack=step`. If they might not, the
-   * next field, `doubt`, gives the reason. Nodes up to version 0.7 report neither field.
+   * True if reads on this node are sure to show every write that was acknowledged at `ack=step`. If it is
+   * false, `doubt` gives the reason. Nodes up to version 0.7 report neither field.
    */
   readonly inStep?: boolean;
   readonly doubt?: 'behind' | 'alone' | null;
@@ -32,8 +32,10 @@ export interface StatusDocument {
     readonly lastError: string | null;
   } | null;
   /**
-   * The cluster's members. `isSettled` is true once every replica knows of the member; from then on, its
-   * confirmations count towards the ack level of a write. Nodes of version 0.1 omit `isSettled`.
+   * The cluster's members.
+   *
+   * A member is "settled" once every replica knows of it. Only a settled member counts towards the ack level
+   * of a write. Nodes of version 0.1 omit `isSettled`.
    */
   readonly members: readonly {
     readonly nodeId: string;
@@ -58,8 +60,9 @@ export interface StatusDocument {
     readonly targetUrl: string;
   } | null;
   /**
-   * Why the node is fenced (taken out of service), or null if it is not. `isForeign` means that the node was
-   * told to follow a node of another cluster.
+   * Says why the node is fenced (taken out of service). It is null if the node is not fenced.
+   *
+   * `isForeign` is true if the cause is that the node's upstream belongs to another cluster.
    */
   readonly fence: { readonly kind: string; readonly reason: string; readonly isForeign?: boolean } | null;
   readonly table: {

@@ -1,9 +1,9 @@
 /**
  * Compares the tables of several nodes while writes continue.
  *
- * All nodes must hash their tables at the same LSN. A node cannot hash an earlier state of its table, so the
- * first attempt uses the LSN of the most advanced node. If new writes carry a node past that LSN first, the
- * next attempt aims further ahead.
+ * All nodes must hash their tables at the same LSN, and a node cannot go back to an earlier LSN. So the first
+ * attempt picks the LSN of the most advanced node. If a node has already passed that LSN when it is asked,
+ * the next attempt picks an LSN further in the future.
  */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { parsePosition } from '../../protocol/position.ts';

@@ -81,7 +81,10 @@ export class KeyList {
     this.#list.scrollTop = 0;
   }
 
-  /** Opens a folder or page and moves the focus into it, because the focused button may have been removed. */
+  /**
+   * Opens a folder or page. That may remove the button that had the focus, so this then focuses the first
+   * entry of the new list.
+   */
   async #enter(prefix: string, pageEnds?: readonly string[]): Promise<void> {
     await this.#goTo(prefix, pageEnds);
     (this.#list.querySelector('button') ?? this.#input).focus();

@@ -28,7 +28,7 @@ export function memberRows(status: NodeStatus): readonly MemberRow[] {
   }));
 }
 
-/** Returns the largest replication lag that this node knows of. */
+/** Returns the lag of a primary's slowest follower, or a replica's own lag. */
 export function lagMsOf({ role, followers, upstream }: NodeStatus): number | null {
   return role === 'primary' ? Math.max(0, ...followers.map(({ lagMs }) => lagMs)) : (upstream?.lagMs ?? null);
 }

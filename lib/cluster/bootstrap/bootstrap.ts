@@ -1,5 +1,6 @@
 /**
- * Builds a new generation for a replica from a snapshot and from the log that follows it:
+ * Downloads a new table and log (a "generation") for a replica. The table comes from a snapshot, and the log
+ * from the replication stream:
  *
  *   snapshot ══▶ generation/store.sqlite
  *   stream   ══▶ generation/wal, from the snapshot's position on, while the snapshot downloads
@@ -26,7 +27,7 @@ export interface BootstrapOptions {
   readonly directory: DataDirectory;
   /** Returns the upstream's URL. Each attempt calls it again, because the primary may change. */
   readonly upstreamUrl: () => string;
-  /** Describes the node's existing data, if any. Only a snapshot that contains this data may replace it. */
+  /** Describes the node's existing data, if any. A snapshot that lacks this data is refused. */
   readonly own: OwnData | undefined;
   readonly onHeartbeat: (heartbeat: HeartbeatFrame) => void;
 }
@@ -37,10 +38,12 @@ export interface OwnData {
   readonly history: EpochHistory;
   readonly end: LogPoint;
   /**
-   * The snapshot must contain this node's log up to this LSN. Null means the whole log.
+   * The snapshot must contain this node's log up to this LSN. Null means that it must contain the whole log.
    *
-   * Any later operations have been saved for the operator, in a salvage file. If only the table is damaged,
-   * there are none: this LSN is then the end of the log. In both cases the old data stays on disk.
+   * If the log has operations after this LSN, they have been saved in a salvage file for the operator. If
+   * only the table is damaged, this LSN is the end of the log.
+   *
+   * Whenever this is not null, the old data stays on disk after the snapshot is installed.
    */
   readonly salvagedAfterLsn: number | null;
 }
@@ -76,8 +79,9 @@ export class Bootstrap {
   }
 
   /**
-   * Retries until a new generation is complete. Resolves with undefined if `stop` is called first.
-   * @throws ShiplogError `other-cluster` or `history-diverged`, which a retry would not resolve.
+   * Downloads a new table and log (a "generation"), and retries until that succeeds. Resolves with undefined
+   * if `stop` is called first.
+   * @throws ShiplogError `other-cluster` or `history-diverged`. Retrying would not fix these.
    */
   run(): Promise<Current | undefined> {
     const running = this.#tryUntilDone();
@@ -121,8 +125,8 @@ export class Bootstrap {
     const { own } = this.#options;
     this.#download = new SnapshotDownload({
       baseUrl: upstreamUrl,
-      // Ask for a snapshot that includes all of this node's valid operations, which end at
-      // `salvagedAfterLsn`. An older snapshot would lose some of them.
+      // Ask for a snapshot that reaches at least `salvagedAfterLsn`. This node must keep its operations up to
+      // that LSN, and an older snapshot would lack some of them.
       ...(own?.salvagedAfterLsn != null && {
         min: formatPosition(own.history.positionOf(own.salvagedAfterLsn)),
       }),
@@ -216,12 +220,12 @@ export class Bootstrap {
   }
 
   /**
-   * Rejects a snapshot that is merely out of date, with the retryable error `not-ready`. Such a snapshot is
-   * from this node's own history, but lacks operations that both this node and the upstream have. The
-   * upstream served it from a cache, and a later one will be recent enough.
+   * Throws the retryable error `not-ready` if the snapshot is merely out of date. That means it comes from
+   * this node's own history, but lacks operations that both this node and the upstream have. This happens
+   * when the upstream serves a cached snapshot. A later snapshot will be recent enough.
    *
-   * The check runs only if `salvagedAfterLsn` says how much of the log the upstream has. Without that, an old
-   * snapshot may mean that the upstream has lost data, which a retry would not fix.
+   * The check is skipped if this node does not know how much of its log the upstream has (`salvagedAfterLsn`
+   * is null). An old snapshot could then mean that the upstream has lost data, and a retry would not help.
    */
   #refuseOlder({ lsn }: { readonly lsn: number }, last: EpochRef | undefined, upstreamUrl: string): void {
     const { own } = this.#options;
@@ -256,7 +260,8 @@ interface StoredStreamOptions extends Omit<BootstrapOptions, 'upstreamUrl'> {
 }
 
 /**
- * Stores the log that follows a snapshot while the snapshot downloads. The log is not applied to a table yet.
+ * Receives the log records that are newer than a snapshot, in parallel with the snapshot's download. It only
+ * stores them. They are applied to the table later.
  */
 class StoredStream {
   readonly #wal: Wal;
@@ -290,8 +295,9 @@ class StoredStream {
       directory: generation.walDirectory,
       clusterId: description.clusterId,
       base,
-      // The full epoch history is in the snapshot, which has not arrived yet. Start the log with only the
-      // snapshot's last epoch. That is enough to validate the frames that follow the snapshot.
+      // Give the new log an epoch history with one entry: the snapshot's last epoch. That is enough to
+      // validate the frames that follow the snapshot. The full history is inside the snapshot, which has not
+      // arrived yet.
       applied: {
         ...base,
         history: new EpochHistory([
@@ -327,8 +333,9 @@ class StoredStream {
       advertiseUrl: node.advertiseUrl,
       onMembers: () => {},
       onHeartbeat: options.onHeartbeat,
-      // If the upstream refuses to send the log after its own snapshot, report a retryable error. The refusal
-      // means that the upstream has changed since the snapshot, not that this node's data is wrong.
+      // The upstream may refuse to send the log that follows its snapshot. That only means that the upstream
+      // has changed since it made the snapshot. This node's data is not at fault, so report a retryable
+      // error.
       onRefused: (error) =>
         onFailed(
           new ShiplogError('not-ready', `${upstreamUrl} refused to continue its snapshot: ${error.message}`, {

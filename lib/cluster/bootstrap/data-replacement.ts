@@ -1,7 +1,12 @@
 /**
- * Replaces a node's data with a snapshot from its upstream. A node needs this if it has no data, if the
- * upstream has deleted the log that it needs, if its log has forked from the primary's, or if its data is
- * damaged. Operations that the primary lacks are first written to a salvage file.
+ * Replaces a node's data with a snapshot from its upstream. This is needed in any of these cases:
+ *
+ * - The node has no data.
+ * - The upstream has deleted log records that the node still needs.
+ * - The node's log has forked from the primary's.
+ * - The node's data is damaged.
+ *
+ * If the node has operations that the primary lacks, they are first saved in a salvage file.
  */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
@@ -46,7 +51,7 @@ export class DataReplacement {
     this.#options = options;
   }
 
-  /** Describes the node's old data while a replacement is running. */
+  /** Describes the data that is being replaced. It is undefined if no replacement is running. */
   get own(): OwnData | undefined {
     return this.#own;
   }
@@ -112,10 +117,10 @@ export class DataReplacement {
   }
 
   /**
-   * Replaces this node's data with a snapshot from `url`. Use it when both nodes have the same epochs, but
-   * their logs differ after `forkLsn`.
+   * Replaces this node's data with a snapshot from the node at `url`. Use it when that node has the same
+   * epochs as this one, but a different log after `forkLsn`.
    *
-   * This node's operations after `forkLsn` are first saved for the operator, in a salvage file.
+   * This node's operations after `forkLsn` are first saved in a salvage file for the operator.
    */
   async replaceDamaged(
     url: string,
@@ -131,8 +136,9 @@ export class DataReplacement {
       { generation: directory.current!.generation.name, url },
     );
     if (forkLsn < end.lsn) await this.#writeSalvage(forkLsn, undefined);
-    // From now on, tell other nodes that this log ends at `forkLsn`. Otherwise the primary would see
-    // operations in its own epoch that it does not have, and would wrongly conclude that it has lost data.
+    // From now on, tell other nodes that this node's log ends at `forkLsn`. If the primary saw the real end,
+    // it could find that this node has more of the current epoch than the primary does. The primary would
+    // then wrongly conclude that it has lost data.
     this.#own = { ...ownDataOf(engine, forkLsn), end: { lsn: forkLsn, chain: end.chain } };
     try {
       await beforeReseed();
@@ -152,8 +158,9 @@ export class DataReplacement {
   }
 
   /**
-   * Replaces a replica's damaged table with a snapshot, and keeps the old generation on disk. No salvage file
-   * is needed, because the primary has all operations of this replica's log.
+   * Replaces a replica's damaged table with a snapshot. The old table and log stay on disk.
+   *
+   * No operations need to be saved in a salvage file: the primary has everything in this replica's log.
    */
   async replaceTable(): Promise<void> {
     const { node, directory, role, generation, upstream } = this.#options;
@@ -167,8 +174,8 @@ export class DataReplacement {
       );
     }
     await upstream.stop();
-    // Give up if this node's state changed while replication was stopping. There is no need to restart
-    // replication here: the node does that whenever it returns to the state `following`.
+    // Give up if this node's state changed during the await. Replication can stay stopped: the node restarts
+    // it on every return to the state `following`.
     if (role.state !== 'following') {
       throw new ShiplogError('bad-request', `this node is ${role.state} by now`);
     }
@@ -217,21 +224,23 @@ export class DataReplacement {
     if (this.#isCancelled) return;
     await fencing.saveFence(null);
     await this.#open();
-    // Remove the votes for promotions that the new data shows to be finished. If the disk is full, do not
-    // wait for space: the new data can already serve reads, and the votes can be removed later.
+    // Remove the votes that are no longer needed: the new data may show that a promotion has finished.
+    //
+    // If the disk is full, do not wait for space. The node can already serve reads, and the votes can be
+    // removed later.
     await fullDisk.trySave('note what became of a promise', async () => {
       await fulfilVotes(book, generation.engine);
       if (book.hasVotedForPeer) await directory.setIdentity({ installedUnder: book.latest!.epoch.id });
     });
-    // If this node voted for another node during the download, let it rejoin without an operator.
+    // If this node voted for another node during the download, allow it to rejoin without an operator.
     //
-    // Its vote reported the end of its old data, so the new primary may lack operations that came with the
-    // snapshot. To rejoin, this node moves those to a salvage file. That is safe, because this node's copy of
-    // them never counted towards acknowledging a write.
+    // When it voted, it reported where its old log ended. The snapshot may contain later operations, which
+    // the new primary may lack. Rejoining moves those operations to a salvage file. That is safe: this node
+    // never confirmed them, so no acknowledged write depends on its copy.
     fencing.setRejoinAllowed(book.hasVotedForPeer);
     if (this.#isCancelled) return;
-    // A node that has voted for another node's promotion does not start to follow its upstream. Its vote is a
-    // promise to confirm no more operations of the old primary.
+    // If this node has voted to promote another node, keep replication paused. By voting, it promised not to
+    // confirm any more of the old primary's writes.
     role.apply(book.hasVotedForPeer ? 'snapshot-installed-promised' : 'snapshot-installed');
   }
 
@@ -265,8 +274,8 @@ export class DataReplacement {
   }
 
   /**
-   * Puts the node in the state `failed`. It ignores one error: that a shutdown interrupted the opening of the
-   * data. The next start simply opens the data again.
+   * Puts the node in the state `failed`, unless the error only says that the node is shutting down. A
+   * shutdown can interrupt the opening of the data. That is harmless: the next start opens the data again.
    */
   #failUnlessStopping(error: unknown): void {
     const { role } = this.#options;
@@ -280,8 +289,8 @@ export class DataReplacement {
 }
 
 /**
- * Describes what is known of a copied data directory that was too damaged to open: which cluster it belongs
- * to, and where its log starts.
+ * Describes a copied data directory that is too damaged to open. All that is known is its cluster and the
+ * start of its log.
  */
 function unopenedData(current: Current | undefined): OwnData | undefined {
   return (

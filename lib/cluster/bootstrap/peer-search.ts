@@ -19,14 +19,14 @@ const PEER_STATUS = v.object({
 });
 
 /**
- * Returns the URL of a node to follow, after asking the peers and the node at `knownUrl`. It prefers:
+ * Asks the peers and the node at `knownUrl`, and returns the URL of a node to follow. In order of preference:
  *
- * 1. the primary, if it is among the nodes asked or is followed by one of them
+ * 1. the primary, if it was asked or if one of the asked nodes follows it
  * 2. any other member of a cluster
  * 3. `knownUrl`
  *
- * @throws ShiplogError `no-primary` if there is none. This node must not found a new cluster instead: it may
- * have data on a disk that is just not mounted.
+ * @throws ShiplogError `no-primary` if there is no node to follow. The caller must not found a new cluster
+ * instead, because this node's data may be on a disk that is just not mounted.
  */
 export async function findUpstream(
   peers: readonly string[],
@@ -45,11 +45,13 @@ export async function findUpstream(
 }
 
 /**
- * Decides whether this node joins a cluster or founds one. It is for a node that has no data and is
+ * Decides whether this node joins a cluster or founds one. Use it for a node that has no data and is
  * configured as the first primary.
- * @returns the URL of a node to follow, or undefined if this node may found the cluster. It may do so only if
- * every peer reports that it has never belonged to one.
- * @throws ShiplogError `no-primary` if neither is possible yet, for example because a peer does not answer.
+ *
+ * The node may found a cluster only if every peer reports that it has never belonged to one.
+ * @returns the URL of a node to follow, or undefined if this node may found the cluster.
+ * @throws ShiplogError `no-primary` if it can neither join nor found a cluster yet, for example because a
+ * peer does not answer.
  */
 export async function findUpstreamOfFirst(
   peers: readonly string[],
@@ -142,8 +144,8 @@ async function askPeer(url: string, env: SearchEnvironment): Promise<PeerAnswer>
       url,
       nodeId: nodeId ?? undefined,
       isMember,
-      // A new peer has no cluster id and lists no members. Check both: a member that is replacing its data
-      // with a snapshot has no cluster id either.
+      // A missing cluster id does not prove that the peer is new. A member also reports none while it
+      // replaces its data with a snapshot. So require an empty member list too.
       isNew: !isMember && members?.length === 0,
       isPrimary,
       upstreamUrl: isPrimary ? null : (upstream?.url ?? null),

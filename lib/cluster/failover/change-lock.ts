@@ -4,8 +4,9 @@ import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
 
 export interface RoleChange {
   /**
-   * The kind of change. A `search` for the primary runs about once a second and is usually brief, so other
-   * changes may wait for it.
+   * The kind of change. `search` is the search for the primary, which runs about once a second.
+   *
+   * A search is usually brief. So a change that finds the lock held by a search can wait instead of failing.
    */
   readonly kind: 'search' | 'promotion' | 'other';
   /** The text that completes the message "the node is busy …". No logic depends on it. */
@@ -13,8 +14,10 @@ export interface RoleChange {
 }
 
 /**
- * How long a role change waits for the periodic search for the primary to release the lock. A request for
- * this node's vote may have to wait too, so keep this shorter than that request's timeout.
+ * How long a role change waits for the lock while the periodic search for the primary holds it.
+ *
+ * Voting for another node is such a role change. Keep this shorter than the timeout of a vote request, so
+ * that the requesting node still gets an answer.
  */
 const WAIT_TIMEOUT_MS = 5_000;
 

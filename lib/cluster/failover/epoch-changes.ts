@@ -82,24 +82,25 @@ export class EpochChanges {
   }
 
   /**
-   * With `ack=step`, waits until the replicas have made the writes up to `lsn` visible to readers.
+   * Waits until readers on the replicas can see the writes up to `lsn`. Writes at `ack=step` need this before
+   * they are acknowledged. It returns at once if the node is not configured for that ack level.
    *
-   * Call it before the handover. Afterwards the replicas send their confirmations to the new primary, so this
-   * node could no longer acknowledge those writes.
+   * Call it before the handover. After the handover, the replicas report to the new primary, so this node
+   * could no longer acknowledge those writes.
    */
   async #untilVisibleInStep(lsn: number): Promise<void> {
     const { acknowledgements, keepsStep } = this.#options;
     if (!keepsStep()) return;
-    // If the replicas do not confirm in time, hand over anyway. The writes that still wait are answered after
-    // the primary has changed.
+    // Ignore a timeout: a slow replica must not block the handover. Writes that are still waiting for that
+    // replica get their response after the primary has changed.
     await acknowledgements
       .reached(lsn, 'step', 2 * LEASE_MS, () => new ShiplogError('ack-timeout', 'a replica in step is late'))
       .catch(() => {});
   }
 
   /**
-   * Waits until the log's last record is the old primary's handover, naming `epochId` as the next epoch.
-   * Rejects if the signal aborts first.
+   * Waits until the old primary's handover has arrived in this node's log. The handover is an epoch-end
+   * record that names `epochId` as the next epoch. Rejects if the signal aborts first.
    */
   async untilEnded(epochId: string, signal: AbortSignal): Promise<void> {
     const { wal } = this.#options.generation.engine!;
@@ -193,8 +194,8 @@ export class EpochChanges {
   /**
    * Saves to disk that this node is the primary. Call it only after the epoch-begin record is durable.
    *
-   * A crash between the two steps is safe. On restart, the node finds the vote that it cast for its own
-   * promotion, and calls this method again.
+   * It is safe to crash after writing that record and before this call. On restart, the node finds the vote
+   * for its own promotion, and calls this method then.
    */
   async becomePrimary(epoch: EpochRef): Promise<void> {
     const { node, directory, members, book, generation, upstreamAddress, fencing } = this.#options;

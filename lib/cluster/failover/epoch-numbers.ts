@@ -1,6 +1,7 @@
 /**
- * Chooses the number of a new epoch. The number must be higher than that of every earlier epoch. That
- * includes epochs that were only planned, because some node may have opened them unnoticed.
+ * Chooses the number of a new epoch, which must be higher than that of every earlier epoch.
+ *
+ * An epoch that was only planned counts as earlier too: some node may have opened it unnoticed.
  */
 import { isWithinReach } from '../../protocol/epoch-history.ts';
 import type { NodeFacts } from './node-facts.ts';

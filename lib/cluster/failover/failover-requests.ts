@@ -117,8 +117,8 @@ export class FailoverRequests {
     }
     if (state === 'starting' || state === 'stopping' || state === 'failed') refuse(`is ${state}`);
     const highest = highestEpochNumber(this.#facts, this.#book);
-    // Refuse the vote if this node already knows an epoch with that number or a higher one. The requesting
-    // node can retry with a higher number.
+    // Refuse the vote unless the proposed epoch number is higher than every one that this node knows. The
+    // requesting node can retry with a higher number.
     if (vote.epoch.number <= highest) {
       refuse(
         `has promised itself to epoch ${highest} already, asked for ${vote.epoch.number}: try again`,

@@ -1,12 +1,14 @@
 /**
  * Monitors the other nodes, and coordinates this node's part in a change of primary.
  *
- * About once a second, this node polls members for their states; one such poll is a "round". A primary polls
- * the members that do not stream from it. A node without a live replication stream polls all members.
+ * About once a second, this node polls members for their states. One poll is called a "round".
  *
- * A primary is fenced (stops acknowledging writes) as soon as a peer's epoch history requires it; see
- * `judgePeer`. On any other node, `PrimarySearch` acts on the states. `FailoverRequests` answers the peers'
- * requests, and `ChangeLock` lets only one change of role run at a time.
+ * - A primary polls the members that do not stream from it. It is fenced (stops acknowledging writes) as soon
+ *   as a peer's epoch history shows that it must not be the primary. See `judgePeer`.
+ * - Any other node polls all members if it has no live replication stream. `PrimarySearch` acts on the
+ *   answers.
+ *
+ * `FailoverRequests` answers the peers' requests. `ChangeLock` lets only one change of role run at a time.
  */
 import { ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -37,8 +39,8 @@ const HANDED_OVER_INTERVAL_MS = 200;
 /** How long `askBriefly` waits for the members' answers. It is short because it delays clients' writes. */
 const BRIEFLY_MS = 300;
 /**
- * Between two polls, this node remembers at most this many peer states. Dropping a member's state is
- * harmless, because that member is still polled.
+ * This node keeps at most this many of the states that peers send it between two polls. If a member's state
+ * is evicted, no harm is done: the member is still polled.
  */
 const REPORTED_MAX = 32;
 
@@ -174,10 +176,11 @@ export class Failover {
   }
 
   async #runRound(): Promise<void> {
-    // Note which votes this node holds now. The coming poll may release only these.
+    // Note which votes this node holds before the poll. Only these may be released as a result of the poll.
     //
-    // A vote is released when the node being promoted answers without listing that promotion. For a vote cast
-    // during the poll, the answer may simply predate the promotion. It would look like a withdrawal.
+    // This node releases a vote when the candidate's answer no longer lists the promotion. If the vote was
+    // cast during the poll, the answer may be older than the promotion. The promotion would then wrongly seem
+    // to be withdrawn.
     const before: BeforePoll = {
       voteIds: this.#book.votes.map(({ epoch }) => epoch.id),
       endedId: this.#facts.ended?.nextEpoch.id,
@@ -213,7 +216,7 @@ export class Failover {
       const known = members.all.find(({ nodeId }) => nodeId === peer.nodeId);
       if (known === undefined || known.url === peer.url) continue;
       await members.add(peer).catch((error: unknown) => {
-        // Ignore a full disk: the new URL stays in memory, and is saved once the disk has free space.
+        // Ignore a full disk. The member's new URL stays in memory, and is saved once there is free space.
         if (!isDiskFull(error)) throw error;
       });
     }
@@ -255,11 +258,11 @@ export class Failover {
   }
 
   /**
-   * Returns the nodes of this cluster that sent their state recently but are not in this node's member list.
-   * They may have joined while this node was away, so a promotion must ask them.
+   * Returns the nodes that may have joined the cluster while this node was away. A promotion must ask them
+   * too. They have sent their state recently, but are not in this node's member list.
    *
-   * Nodes whose knowledge of the primary's log is older than this node's are left out. They are not new
-   * members but removed ones, with a stale member list.
+   * A removed node with a stale member list can send its state too. To leave such nodes out, this skips every
+   * node whose latest known log position is older than the one this node knows.
    */
   get strangers(): readonly PeerState[] {
     const sinceMs = this.#parts.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
@@ -278,8 +281,8 @@ export class Failover {
     else {
       this.#recordState(peer);
       this.#judgeAsPrimary([peer]);
-      // Start a poll at once if this state came from a primary. Do not do so for other peers: a poll sends
-      // this node's state too, so two nodes would trigger each other's polls without end.
+      // Poll at once, but only if the sender is a primary. Each poll sends this node's state to its peers. If
+      // every received state triggered a poll, two nodes would poll each other without end.
       if (peer.state === 'primary') {
         this.#stopAsking();
         this.wake();
@@ -288,8 +291,10 @@ export class Failover {
   }
 
   /**
-   * Fences this node if a peer's state requires it. This does not wait for the change lock, because no write
-   * may be acknowledged once the evidence has arrived.
+   * Fences this node if a peer's state shows that this node must not be the primary.
+   *
+   * It does not wait for a running role change to finish. From the moment such a state arrives, this node
+   * must not acknowledge another write.
    */
   #judgeAsPrimary(peers: readonly PeerState[]): void {
     for (const peer of peers) {
@@ -300,9 +305,11 @@ export class Failover {
   }
 
   /**
-   * Handles a peer that reports this node's own id, and schedules a check of which of the two must step down.
-   * This happens if two nodes start from copies of one data directory. If they cannot reach each other at
-   * startup, both can become the primary.
+   * Handles a peer that has the same id as this node. If both are primaries, this schedules a check of which
+   * one must step down.
+   *
+   * Two nodes have the same id if they start from copies of one data directory. Both can become the primary
+   * if they cannot reach each other at startup.
    */
   #noteOwnId(answer: PeerState): void {
     const { state } = this.#facts;

@@ -36,14 +36,16 @@ export class Fencing {
   }
 
   /**
-   * Fences the node synchronously: it acknowledges no further write and disconnects its followers. All code
-   * that revokes the primary's role calls this method. The caller needs no lock, but must not call it on a
-   * node that is stopping or has failed.
+   * Fences the node: it stops acknowledging writes and disconnects its followers. This takes effect before
+   * the method returns. All code that revokes the primary's role calls this method.
+   *
+   * The caller needs no lock. Do not call it on a node that is stopping or has failed.
    */
   fence(kind: FenceKind, reason: string): void {
     const { logger, role, generation } = this.#options;
     if (role.state === 'fenced') return;
-    // A superseded primary rejoins by itself. The other kinds need an operator, so they are logged as errors.
+    // If another primary has replaced this node, it rejoins by itself, so a warning is enough. Any other kind
+    // of fence needs an operator, and is logged as an error.
     if (kind === 'superseded') {
       logger.warn(
         'this node is fenced: it acknowledges nothing more, ' +
@@ -70,7 +72,9 @@ export class Fencing {
     return this.#options.generation.untilIdle();
   }
 
-  /** Stops replication and leaves the data unchanged until an operator decides. */
+  /**
+   * Puts the node in the state `diverged`: it stops replicating, keeps its data, and waits for an operator.
+   */
   async diverge(cause: string, code?: ErrorCode): Promise<void> {
     const { logger, role, upstream, upstreamAddress } = this.#options;
     // Replace the text of an `other-cluster` error. The upstream wrote that text and calls itself "this node"
@@ -104,13 +108,13 @@ export class Fencing {
   }
 
   /**
-   * Returns true if this node may give up all operations that the primary lacks, in order to rejoin. That
-   * covers even operations that it received as a replica. They are moved to a salvage file.
+   * Returns true if this node may drop all operations that the primary lacks, so that it can rejoin. This
+   * includes operations that it received as a replica. The dropped operations are saved in a salvage file.
    *
-   * This is allowed in two cases:
+   * It may do so in two cases:
    *
    * - An operator ran `rejoin`.
-   * - This node's copy of those operations never counted towards acknowledging a write.
+   * - No acknowledged write depends on this node's copy of those operations.
    */
   get isRejoinAllowed(): boolean {
     return this.#isRejoinAllowed;

@@ -1,7 +1,12 @@
 /**
- * Detects a clone: another process that runs with this node's id, because one of the two has a copy of the
- * other's data directory. This happens if a replica is seeded from a copy, a backup is restored twice, a
- * machine is cloned, or the old machine is restarted after a move. All functions are pure.
+ * Detects a clone: another process that runs with this node's id. All functions here are pure.
+ *
+ * A clone arises when a data directory is copied, for example if:
+ *
+ * - a replica is seeded from a copy
+ * - a backup is restored twice
+ * - a machine is cloned
+ * - a node is moved to a new machine, and the old machine is restarted
  */
 import { judgePeer } from './judge-peer.ts';
 import type { PeerState } from './peer-state.ts';
@@ -31,9 +36,9 @@ export function isSameProcess(own: PeerState, answer: PeerState): boolean {
 }
 
 /**
- * Checks whether this starting node must hold off taking writes because it has a clone. A clone is another
- * process with this node's id. Returns that clone, or undefined if this node may go ahead.
+ * Looks for a clone (another process with this node's id) while this node is starting.
  * @param own this node's state.
+ * @returns a clone that keeps this node from taking writes, or undefined if there is none.
  */
 export function findClone(
   own: PeerState,
@@ -42,11 +47,11 @@ export function findClone(
 ): Clone | undefined {
   const clones = answers.filter((peer) => isClone(own, peer));
   const primary = clones.find(isPrimary);
-  // A clone that did not answer can still show up through the replicas. The sign is a replica that is
-  // receiving a live stream from a primary with this node's id, while this process sends it nothing.
+  // The replicas can reveal a clone that did not answer. Suppose a replica receives a live stream from a
+  // primary with this node's id, but this process is not streaming to it. That stream must come from a clone.
   //
-  // Every replica that names this id as its primary must show the sign. One alone could be mistaken: a
-  // replica that follows another replica is slow to notice that the primary is gone.
+  // Conclude this only if it holds for every replica that names this id as its primary. A single replica
+  // could be mistaken: if it follows another replica, it is slow to notice that the primary is gone.
   const witnesses = answers.filter(
     ({ nodeId, heard }) => nodeId !== own.nodeId && heard?.primaryNodeId === own.nodeId,
   );
@@ -54,10 +59,10 @@ export function findClone(
     ? witnesses[0]
     : undefined;
   const isFollowed = witness !== undefined;
-  // Find a clone that this node must give way to. That is a clone that:
-  // - is the primary, or
-  // - is in an unknown state, and so may be taking writes, or
-  // - is starting too, and wins the tie-break in `comesBefore`.
+  // Look for a clone that keeps this node from becoming the primary. Any of these does:
+  // - a clone that is already the primary
+  // - a clone in an unknown state, because it may be taking writes
+  // - a clone that is starting, like this node, and wins the tie-break in `comesBefore`
   const first = primary ?? clones.find((clone) => clone.state === 'unknown' || comesBefore(clone, own));
   if (first !== undefined) {
     return {
@@ -75,8 +80,12 @@ export function findClone(
 }
 
 /**
- * Returns true if the peer is a clone: another process with this node's id. A process whose epoch is earlier
- * than this node's does not count, because it will be fenced anyway.
+ * Returns true if the peer is a clone: another process with this node's id.
+ *
+ * Two kinds of such processes do not count:
+ *
+ * - one in an earlier epoch than this node, because it will be fenced anyway
+ * - one that belongs to another cluster or shares no history with this node
  */
 export function isClone(own: PeerState, peer: PeerState): boolean {
   if (peer.nodeId !== own.nodeId || isSameProcess(own, peer)) return false;
@@ -102,9 +111,10 @@ export function givesWay(own: PeerState, clone: PeerState, forkLsn: number): boo
 }
 
 /**
- * Returns false if this node is sure to stay the primary against `clone`, another process with its id. The
- * caller can then skip the costly search for where their logs fork. If the result is true, `givesWay`
- * decides.
+ * A quick check of whether this node might have to step down for `clone`, another process with its id.
+ *
+ * - False: this node stays the primary. The costly search for where the logs fork can be skipped.
+ * - True: the caller must find the fork, and then ask `givesWay`.
  */
 export function mayGiveWay(own: PeerState, clone: PeerState): boolean {
   return (

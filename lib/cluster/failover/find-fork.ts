@@ -14,14 +14,14 @@ import { type Transport, readBody } from '../../env/network/transport.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 
 const ANSWER_MS_MAX = 5_000;
-/** Limits memory use: one pass through the log collects at most this many candidates for the fork point. */
+/** One pass through the log collects at most this many possible fork points. This limits memory use. */
 const POINTS_MAX = 4_096;
 
 /**
  * Returns the last LSN that this node's log shares with the log of the node at `url`.
  *
- * That node may have deleted the records needed to tell. The result is then the LSN just before this node's
- * oldest record.
+ * The comparison is impossible where the other node has already deleted its log. If that hides the fork, this
+ * returns the LSN just before this node's oldest record.
  */
 export async function findFork(
   wal: Wal,

@@ -51,12 +51,13 @@ export class Following {
     // the saved fence keeps a restarted node from serving its old data.
     if (role.state !== 'bootstrapping') await directory.setIdentity({ fence: null });
     fencing.setRejoinAllowed(false);
-    // Answer the writes that still wait here for confirmations. The new primary has them all, so it may count
-    // as one confirmation, but only if all members know of both this node and the new primary (`isSettled`).
-    // Only then is a later promotion sure to find the writes: it asks the new primary, or this node if the
-    // new primary is lost.
+    // Respond to the writes that are still waiting for confirmations on this node.
     //
-    // Look the two up by id, not by URL, because a wiped node keeps its URL.
+    // The new primary has all these writes. It counts as one confirmation only if a later promotion is sure
+    // to find them. That promotion would ask the new primary, or this node if the new primary is lost. So
+    // every member must know of both nodes, which is what `isSettled` says.
+    //
+    // Look the two nodes up by id. A URL would not do, because a wiped node keeps its URL.
     const areBothSettled = [directory.identity.nodeId, nodeId].every((id) =>
       members.all.some((member) => member.nodeId === id && member.isSettled === true),
     );
@@ -76,16 +77,17 @@ export class Following {
   }
 
   /**
-   * Gives way to `clone`, another primary with this node's id: this node takes a new id and follows the
-   * clone.
-   * @param isFollowed true if the replicas already follow the clone. This node then always gives way.
-   * @returns false, and changes nothing, if it is the clone that must give way.
+   * Resolves a conflict with `clone`, another primary that has this node's id. If this node loses, it takes a
+   * new id and becomes a replica of the clone.
+   * @param isFollowed true if the replicas already follow the clone. In that case this node always loses.
+   * @returns true if this node lost. If it won, nothing has changed.
    */
   async yieldToClone(clone: PeerState, isFollowed: boolean): Promise<boolean> {
     const { node, directory, role, generation, facts, fencing, idChange, replacement } = this.#options;
     const { wal } = generation.engine!;
-    // Find the last LSN that this node shares with the clone. Skip the search if this is the first start on a
-    // copied data directory. This node has then written nothing yet, so its whole log is shared.
+    // Find the last LSN that this node shares with the clone. No search is needed if this node is starting
+    // for the first time on a copied data directory. It has not written anything yet, so its whole log is
+    // shared.
     const forkLsn = directory.isCopy ? wal.end.lsn : await findFork(wal, clone.url, node.environment);
     if (!isFollowed && !givesWay(facts.peerState(), clone, forkLsn)) return false;
     const reason =
@@ -103,15 +105,19 @@ export class Following {
   }
 
   /**
-   * Replaces this node's data with a snapshot from `url`. It is used when the two logs have the same epochs
-   * but different content. This node's operations after the last common one go into a salvage file.
+   * Replaces this node's data with a snapshot from the node at `url`. Use it when the two nodes' logs have
+   * the same epochs but different content.
+   *
+   * It first finds where the logs fork, and saves this node's operations after the fork in a salvage file.
    */
   async replaceDamaged(url: string): Promise<void> {
     const { node, generation, replacement } = this.#options;
     await replacement.replaceDamaged(url, await findFork(generation.engine!.wal, url, node.environment));
   }
 
-  /** Reconnects to the current upstream, after that upstream has ended the stream with a refusal. */
+  /**
+   * Opens a new replication stream to the current upstream. Use it after the upstream refused the last one.
+   */
   reconnect(): void {
     const { generation, upstream, upstreamAddress } = this.#options;
     if (generation.engine !== undefined) upstream.restart(upstreamAddress.url!, generation.engine);
@@ -124,13 +130,15 @@ export class Following {
     if (role.state === 'following' || role.state === 'handed-over') role.apply('promised');
   }
 
-  /** Returns to the state before `pause`, after the promotion that this node voted for was abandoned. */
+  /** Undoes `pause`. Call it when the promotion that this node voted for has been abandoned. */
   resume(): void {
     const { directory, role, fencing } = this.#options;
     if (role.state !== 'promised') return;
     fencing.setRejoinAllowed(false);
-    // A replica resumes following. A former primary has no upstream, so it goes back to waiting (the state
-    // `handed-over`). The wait ends when its successor opens an epoch, or when it opens one itself.
+    // A replica goes back to following its upstream.
+    //
+    // A former primary has no upstream, so it goes back to the state `handed-over`. There it waits until
+    // either its chosen successor or the former primary itself opens a new epoch.
     role.apply(directory.identity.role === 'primary' ? 'released-handed-over' : 'released');
   }
 }

@@ -1,8 +1,8 @@
 /**
  * Compares a peer's log with this node's log.
  *
- * A peer can supersede this node only if their epoch histories begin alike. A higher epoch number is not
- * enough. So a node of another cluster can never fence this node.
+ * A higher epoch number alone does not let a peer replace this node as the primary. The two nodes must also
+ * share the start of their epoch histories. So a node of another cluster can never fence this node.
  */
 import { type EpochHistory, type LogPoint, forkPoint } from '../../protocol/epoch-history.ts';
 
@@ -21,7 +21,7 @@ export type PeerVerdict =
   | { readonly kind: 'conflict'; readonly forkLsn: number }
   /** The peer is in the same epoch, and its log is longer. */
   | { readonly kind: 'ahead' }
-  /** The peer is in the same epoch, and its log is not longer. */
+  /** The peer is in the same epoch as this node. Its log is as long as this node's, or shorter. */
   | { readonly kind: 'same-epoch' }
   /** The peer's last epoch is earlier than this node's. */
   | { readonly kind: 'behind'; readonly forkLsn: number };

@@ -118,8 +118,9 @@ export class NodeFacts {
   }
 
   /**
-   * Returns why this node is fenced or diverged, or null if it is neither. One cause is deliberately reported
-   * as null: having an upstream that belongs to another cluster.
+   * Returns why this node is fenced or diverged, or null if it is neither.
+   *
+   * It deliberately also returns null if the only problem is that the upstream belongs to another cluster.
    */
   get fenceReason(): string | null {
     const { fence } = this.#options.directory.identity;
@@ -155,7 +156,8 @@ export class NodeFacts {
   }
 
   /**
-   * Returns true if this replica should follow the primary directly, but its upstream is now only a replica.
+   * Returns true if this replica needs to switch to the primary. That is so if it is meant to follow the
+   * primary directly, but the node that it follows has become a replica.
    */
   get isLeftBehind(): boolean {
     const path = this.#options.upstream.status?.heartbeat?.path;
@@ -171,8 +173,8 @@ export class NodeFacts {
   }
 
   /**
-   * Returns true if the upstream has only just fallen silent. Until a moment ago, it was still renewing this
-   * replica's read lease (its time-limited right to serve up-to-date reads).
+   * Returns true if the upstream has only just fallen silent. That means it was renewing this replica's read
+   * lease until a moment ago. A read lease is a time-limited right to serve up-to-date reads.
    */
   isUpstreamQuiet(): boolean {
     return this.#options.upstream.isQuiet;

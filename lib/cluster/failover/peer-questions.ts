@@ -1,10 +1,10 @@
 /**
- * Sends the `/peer/…` requests for a change of primary, and chooses which nodes to ask. `FailoverRequests`
- * answers them.
+ * Sends the `/peer/…` requests for a change of primary, and chooses which nodes to ask. On the receiving
+ * node, `FailoverRequests` handles them.
  *
- * A URL does not identify a node; only the id in the answer does. Machines can swap addresses, and with
- * tunnels the same URL leads to different nodes from different machines. So this node even polls a URL that
- * equals its own.
+ * Nodes are identified by the id in their answer, never by their URL. Machines can swap addresses. With
+ * tunnels, one URL can lead to different nodes from different machines. Even a URL that equals this node's
+ * own may lead to another node, so it is polled too.
  */
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -33,8 +33,8 @@ const HANDOVER_TIMEOUT_MS = 15_000;
  */
 const SILENT_TIMEOUT_MS = 100;
 /**
- * The primary polls the members about once a second. Only one in this many polls also includes former members
- * and configured peers, where a rival primary might appear.
+ * Once in this many polls, the primary also asks its former members and configured peers, because one of them
+ * might have become a rival primary. It polls about once a second.
  */
 const RIVALS_EVERY = 10;
 
@@ -104,9 +104,10 @@ export class PeerQuestions {
       ...this.#movedTargetUrls(asked, reported),
       ...(hasPrimary() ? rivals : this.#furtherUrls([...asked.values()])),
     ]);
-    // If there is still no primary, go one step further and poll the nodes named in the new answers. For
-    // example, a node that was promoted without a member list knows only its former upstream. That upstream
-    // may now be a replica whose member list leads to the primary.
+    // If no primary has answered yet, also poll the members listed in the answers that just arrived.
+    //
+    // Example: the primary was promoted without a member list, so it knows only its former upstream. If that
+    // node is now a replica, its member list leads to the primary.
     if (!hasPrimary()) await ask(this.#furtherUrls([...asked.values()]));
     return asked;
   }
@@ -146,9 +147,12 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns more URLs at which to look for the primary: those in the peers' member lists, those of former
-   * members, and the configured peers. After a long absence, this node's own member list may not lead to the
-   * primary.
+   * Returns more URLs at which to look for the primary. After a long absence, this node's own member list may
+   * be too old to lead there. The URLs come from:
+   *
+   * - the peers' member lists
+   * - this node's former members
+   * - the configured peers
    */
   #furtherUrls(peers: readonly PeerState[]): readonly string[] {
     const { clusterId } = this.#facts.peerState();
@@ -159,10 +163,11 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns other URLs to try for nodes that this node has voted for, but that did not answer the poll.
+   * Returns other URLs to try for candidates that did not answer the poll. A candidate is a node that this
+   * node has voted for.
    *
-   * Only such a node can release the vote, so it must be found even if it has moved. The URLs are the one
-   * that it last reported, and those that other members list for it.
+   * Only the candidate's answer can release the vote, so the candidate must be found even if it has moved.
+   * This returns the URL that it last reported, and the URLs that other members list for it.
    */
   #movedTargetUrls(
     asked: ReadonlyMap<string, PeerState>,
@@ -176,8 +181,10 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns the URLs at which a removed primary might reappear: those of former members and configured peers.
-   * This rarely happens, so only every `RIVALS_EVERY`th call returns them. The other calls return none.
+   * Returns the URLs of former members and configured peers, where a removed primary might reappear.
+   *
+   * A removed primary rarely comes back. So only one call in `RIVALS_EVERY` returns the URLs, and the other
+   * calls return an empty list.
    */
   #rivalUrls(): readonly string[] {
     const { members } = this.#parts;
@@ -229,8 +236,8 @@ export class PeerQuestions {
   /**
    * Sends this node's state to `urls`, and returns the peers' states by node id.
    *
-   * If a peer advertises a URL that leads back to this node, its returned state carries a working URL
-   * instead: the one at which the peer answered.
+   * A peer may advertise a URL that, from here, leads back to this node. In the result, that URL is replaced
+   * with the one at which the peer answered.
    */
   async askStates(urls: readonly string[], enough?: Promise<void>): Promise<Map<string, PeerState>> {
     const { nodeId } = this.#facts;
@@ -296,8 +303,8 @@ export class PeerQuestions {
     try {
       return await this.#calls.ask(url, target, content, timeoutMs);
     } catch (error) {
-      // Shorten later timeouts for this URL only if this request timed out. A refused request or connection
-      // fails at once, so it does not delay the promotion.
+      // If the request timed out, remember the URL, so that later requests to it get a shorter timeout. Other
+      // failures, such as a refused connection, are immediate and do not delay the promotion.
       if (clock.monotonicMs() - askedMs >= timeoutMs) silent?.add(url);
       throw error;
     }
@@ -332,8 +339,8 @@ export class PeerQuestions {
       { epoch, nodeId: this.#facts.nodeId },
       STATE_TIMEOUT_MS,
     ).catch(() => {
-      // A lost withdrawal does no harm. The member polls this node, sees that the promotion is over, and
-      // releases its vote then.
+      // Ignore a failure to tell the member that the promotion is withdrawn. The member polls this node
+      // anyway. It will see that the promotion is over, and release its vote.
     });
   }
 

@@ -12,11 +12,14 @@ export interface PeerState {
   readonly name: string;
   readonly url: string;
   /**
-   * The peer's role state. It is `unknown` if a newer release reports a state that this release does not
-   * have.
+   * The peer's role state. It is `unknown` if the peer runs a newer release and reports a state that this
+   * release does not recognize.
    *
-   * This node does not follow such a peer, but assumes that it may be taking writes. The peer's history and
-   * votes still count, because ignoring them could hide a later epoch.
+   * If the state is `unknown`, this node:
+   *
+   * - does not follow the peer
+   * - assumes that the peer may be taking writes
+   * - still uses the peer's history and votes, because they may reveal a later epoch
    */
   readonly state: RoleState | 'unknown';
   /** The id of the peer's cluster, or null if the peer has not joined one yet. */
@@ -34,8 +37,10 @@ export interface PeerState {
   /** The peer's votes for promotions that have neither succeeded nor been withdrawn. */
   readonly promises: readonly Vote[];
   /**
-   * The highest epoch number that the peer has ever voted for, including its votes for itself. It is infinite
-   * if the peer runs release 0.4, which does not report it.
+   * The highest epoch number that the peer has ever voted for, including in its own promotions.
+   *
+   * Release 0.4 does not report this number. For such a peer it is Infinity, so that the peer never seems to
+   * have forgotten a vote.
    */
   readonly promisedMax: number;
   /** The last log position that the primary announced to the peer. The peer's own log may end before it. */
@@ -47,8 +52,8 @@ export interface PeerState {
    */
   readonly startedMs?: number;
   /**
-   * Set only if the peer's data directory is a copy of another node's. It is the wall-clock time at which the
-   * peer became the primary with that copy.
+   * The wall-clock time at which the peer became the primary on a copy of another node's data directory. It
+   * is absent if the peer's directory is not a copy.
    */
   readonly copiedMs?: number;
   /**
@@ -96,7 +101,7 @@ const PEER_STATE = v.object({
   timeMs: OPTIONAL_NUMBER,
 });
 
-/** The words by which an error message names an invalid field of a peer's state. */
+/** Maps each field of a peer's state to its description in error messages. */
 const FIELD_WORDS = new Map<unknown, string>([
   ['clusterId', 'its cluster'],
   ['members', 'its members'],
@@ -117,8 +122,8 @@ export function hasLostEpoch(target: PeerState, epoch: EpochRef): boolean {
 }
 
 /**
- * Returns the peers whose disk seems to have been rolled back. The sign is that some node holds a vote for
- * promoting the peer, while the peer itself has no record of that promotion.
+ * Returns the peers whose disk seems to have been rolled back. A peer is suspect if it has no record of its
+ * own promotion, although some node holds a vote for that promotion.
  *
  * This can be a false alarm: the peer may have reported its state just before the promotion began.
  */
@@ -129,10 +134,7 @@ export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerSta
   );
 }
 
-/**
- * Returns true if `first` has older knowledge of the primary's log than `second`. It compares the latest log
- * position that each of them knows of.
- */
+/** Returns true if the latest log position that `first` knows of is older than the one `second` knows of. */
 export function knowsOlderPosition(first: PeerState, second: PeerState): boolean {
   const [one, other] = [latestKnownPosition(first), latestKnownPosition(second)];
   return one.number === other.number ? one.lsn < other.lsn : one.number < other.number;
@@ -142,9 +144,9 @@ export function knowsOlderPosition(first: PeerState, second: PeerState): boolean
  * Returns the latest position in the primary's log that a node knows of. That is the later of:
  *
  * - the end of the node's own log
- * - the last position that the primary announced to it (`heard`)
+ * - the last position that the primary announced to the node (`heard`)
  *
- * Both are needed, because a node saves `heard` only while its own log lags behind.
+ * `heard` alone can be out of date, because a node stops saving it once its own log has caught up.
  */
 function latestKnownPosition({ history, end, heard }: PeerState): {
   readonly number: number;

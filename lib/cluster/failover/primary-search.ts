@@ -40,10 +40,11 @@ export interface PrimarySearchParts {
 }
 
 /**
- * The promotions that this node was waiting on when a poll began, each named by the id of its new epoch:
+ * The promotions that were pending when a poll began. Each is identified by the id of the epoch it is to
+ * open.
  *
- * - `voteIds`: those for which this node held an open vote.
- * - `endedId`: the switchover for which the old primary had ended this log's epoch, if any.
+ * - `voteIds`: the promotions that this node had voted for.
+ * - `endedId`: the switchover named by the last record of this node's log, if that is an epoch-end record.
  */
 export interface BeforePoll {
   readonly voteIds: readonly string[];
@@ -72,9 +73,9 @@ export class PrimarySearch {
 
   /**
    * Acts on the results of one poll. The caller holds the change lock.
-   * @param peers all states received since the previous poll, including those that peers sent unasked.
-   * @param asked the answers to this poll. Only these are sure to date from after the poll began.
-   * @param before this node's open votes and pending handover at the moment the poll began.
+   * @param peers all states received since the previous poll, including those that peers sent on their own.
+   * @param asked the answers to this poll. Unlike the other states, these cannot be older than the poll.
+   * @param before the promotions that were pending when the poll began.
    */
   async run(
     peers: readonly PeerState[],
@@ -112,27 +113,29 @@ export class PrimarySearch {
     }
     const primary = this.#primaryAmong(peers);
     if (primary !== undefined) return this.#turnTo(primary, peers, asked);
-    // Release the votes for abandoned promotions. Do this in every state, not only while replication is
-    // paused for a vote. A leftover failover vote would keep this node from following any primary with a
-    // lower epoch number than the vote's.
+    // Release the votes for abandoned promotions, even if replication is not paused for a vote right now. A
+    // failover vote forbids this node to follow a primary whose epoch number is lower than the one voted for.
+    // So a leftover vote could keep it from following the real primary.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
     if (state === 'following' && !this.#facts.peerState().isFollowing) this.#parts.following.reconnect();
   }
 
   /**
-   * Finishes off this node's own promotion if an error or a crash interrupted it. Otherwise the voters would
-   * wait forever.
+   * Resolves a promotion of this node that an error or a crash interrupted. Otherwise the nodes that voted
+   * for the promotion would wait forever.
    *
-   * - If the old primary has already handed over and no peer has opened a later epoch, it is completed.
-   * - In every other case it is withdrawn.
+   * - If the old primary has already handed over and no peer has opened a later epoch, this completes the
+   *   promotion.
+   * - Otherwise this withdraws the promotion.
    *
    * The promotion cannot still be running, because the caller holds the change lock.
    */
   async #settleOwnVote(peers: readonly PeerState[], before: BeforePoll): Promise<void> {
     const { own: vote } = this.#book;
     const { state, ended } = this.#facts;
-    // Leave a vote that was cast during this poll to the next poll. The peers' states may be older than it.
+    // Skip a vote that was cast during this poll, because the peers' states may be older than the vote. The
+    // next poll handles it.
     if (vote === undefined || !before.voteIds.includes(vote.epoch.id)) return;
     if (state === 'starting' || state === 'stopping' || state === 'failed') return;
     if (
@@ -206,15 +209,15 @@ export class PrimarySearch {
     const { state, isDamaged, upstreamUrl, followsPrimary } = this.#facts;
     const own = this.#facts.peerState();
     const isSameEpoch = primary.history.current!.id === own.history.current?.id;
-    // A diverged node stays diverged while it is in the same epoch as the primary. Their logs then differ
-    // within that epoch, which only a later epoch or an operator can resolve.
+    // A diverged node in the same epoch as the primary stays diverged. The two logs have different records
+    // within that epoch. Only a later epoch or an operator can resolve this conflict.
     if (state === 'diverged' && isSameEpoch) return;
     const forkLsn = sharedWith(own, primary);
     if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) {
       return this.#parts.following.reconnect();
     }
-    // Stop if this node has no way to reach the primary. The primary did not answer the poll, and the URL
-    // that the primary advertises is the same as this node's.
+    // Stop if this node knows no URL that reaches the primary. That is the case if the primary advertises
+    // this node's own URL, and did not answer the poll at any other URL.
     if (primary.url === own.url && !asked.has(primary.nodeId)) {
       if (!own.isFollowing) {
         this.#addressFailure.note(
@@ -277,21 +280,22 @@ export class PrimarySearch {
   }
 
   /**
-   * Replaces this node's data because its log checksum differs from the primary's, but only if an operator
-   * has allowed it. This node cannot tell by itself which of the two logs is damaged.
+   * Handles a log whose checksum differs from the primary's. One of the two logs is damaged, and this node
+   * cannot tell which. So it replaces its own data only if an operator has allowed that.
    *
-   * Without that permission it does nothing. Reconnecting would be useless: the primary would refuse.
+   * Otherwise it does nothing. It does not even reconnect, because the primary would refuse it.
    */
   async #replaceDamaged(primary: PeerState): Promise<void> {
     if (this.#parts.fencing.isRejoinAllowed) await this.#parts.following.replaceDamaged(primary.url);
   }
 
   /**
-   * Returns true if this replica should stay with its upstream. A brief outage is no reason to leave.
+   * Returns true if this replica should keep following the node that it follows now (its upstream). A brief
+   * outage is no reason to switch.
    *
-   * After a change of primary, it stays only if both of these hold:
+   * If the primary has changed, the replica keeps its upstream only if both of these hold:
    *
-   * - It was configured to follow another replica.
+   * - The operator chose a replica as the upstream.
    * - The new primary has every operation in this replica's log (`isContained`).
    */
   #keepsUpstream(isSameEpoch: boolean, isContained: boolean): boolean {
@@ -322,13 +326,14 @@ export class PrimarySearch {
    * Returns true if it is certain that `target` never opened `epoch`. Call it once `target` has stopped
    * trying to become that epoch's primary.
    *
-   * Normally it is enough that the epoch is not in the target's history. But a target whose disk was rolled
-   * back may have forgotten the epoch. Then no other member's history may have it either.
+   * Normally it is enough to check that the target's history lacks the epoch. But if the target's disk was
+   * rolled back, the target may have opened the epoch and forgotten it. For such a target, this also checks
+   * that every other member's history lacks the epoch.
    */
   #isGivenUp(epoch: EpochRef, target: PeerState, asked: ReadonlyMap<string, PeerState>): boolean {
     const knowsNothing = (peer: PeerState | undefined): boolean => {
-      // A starting peer has not read its log yet, so its history proves nothing. The same may be true of a
-      // peer in an unknown state.
+      // Do not trust the history of a peer that may not have read its log yet. That is a peer that is
+      // starting, or whose state this release does not recognize.
       if (peer === undefined || peer.state === 'starting' || peer.state === 'unknown') return false;
       return peer.history.find(epoch.id) === undefined;
     };
@@ -356,11 +361,11 @@ export class PrimarySearch {
     ) {
       return;
     }
-    // Reuse the epoch number that was meant for the successor. Never take a higher one: a failover may have
-    // run meanwhile without this node, and the failover's epoch must win over the one opened here.
+    // Open the new epoch with the number that was reserved for the successor, never with a higher one.
     //
-    // With this number, it does. The successor must have voted in any such failover, and it votes only for
-    // numbers above the one that was meant for it.
+    // A failover may have happened meanwhile without this node, and the failover's epoch must outrank this
+    // one. Using the reserved number guarantees that. Any such failover needed the successor's vote, and the
+    // successor votes only for numbers above the reserved one.
     const { number } = ended.nextEpoch;
     this.#parts.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,
