@@ -2,8 +2,8 @@
  * Syncs SQLite's files repeatedly during a long transaction or checkpoint. Otherwise one sync at the end
  * would write hundreds of megabytes, and delay the syncs of Shiplog's log.
  *
- * Errors of these early syncs are ignored, since durability rests on SQLite's own syncs. This hides nothing
- * from SQLite: Linux reports a failed write to every descriptor of the file.
+ * Durability does not depend on these syncs, so it does no harm if a file can't be opened. But a sync that
+ * fails with an I/O error may have lost pages, so the store fails then.
  */
 import { type FileHandle, open } from 'node:fs/promises';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -28,6 +28,7 @@ export class EarlyFlush {
   #databaseFile: Promise<FileHandle | undefined> | undefined;
   #workCount = 0;
   #isFlushing = false;
+  #ioError: Error | undefined;
 
   constructor(path: string, clock: Clock) {
     this.#path = path;
@@ -41,7 +42,9 @@ export class EarlyFlush {
       if (!this.#isFlushing) void this.#flushWhileWorking();
     });
     try {
-      return await work;
+      const result = await work;
+      if (this.#ioError !== undefined) throw this.#ioError;
+      return result;
     } finally {
       timer.cancel();
       this.#workCount -= 1;
@@ -67,7 +70,10 @@ export class EarlyFlush {
   async #flushWhileWorking(): Promise<void> {
     this.#isFlushing = true;
     while (this.#workCount > 0) {
-      await Promise.allSettled([this.#flushDatabase(), this.#flushWal()]);
+      const noteError = (error: NodeJS.ErrnoException): void => {
+        if (error.code === 'EIO' && error.syscall === 'fdatasync') this.#ioError ??= error;
+      };
+      await Promise.all([this.#flushDatabase().catch(noteError), this.#flushWal().catch(noteError)]);
       await sleep(this.#clock, PAUSE_MS);
     }
     this.#isFlushing = false;

@@ -289,7 +289,9 @@ export class SqliteStore implements Store {
   }
 
   checkpoint(): Promise<{ readonly lsn: number; readonly chain: number } | undefined> {
-    return this.#earlyFlush.during(this.#checkpoint());
+    return this.#earlyFlush.during(this.#checkpoint()).catch((error: unknown) => {
+      throw storeError(error, `can't checkpoint ${this.#path}`);
+    });
   }
 
   async #checkpoint(): Promise<{ readonly lsn: number; readonly chain: number } | undefined> {
@@ -314,8 +316,6 @@ export class SqliteStore implements Store {
       // SQLite's WAL is large or writes have paused, so empty the WAL. The checkpoint above has copied almost
       // all pages, so this blocks the writer thread only briefly.
       return (await this.#emptyWal(walBytes)) ?? point;
-    } catch (error) {
-      throw storeError(error, `can't checkpoint ${this.#path}`);
     } finally {
       this.#isCheckpointing = false;
     }

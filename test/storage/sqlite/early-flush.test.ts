@@ -1,7 +1,10 @@
 import { readdirSync, readlinkSync, renameSync, writeFileSync } from 'node:fs';
+import { type FileHandle, open } from 'node:fs/promises';
 import { expect } from 'chai';
+import sinon from 'sinon';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
 import { EarlyFlush } from '../../../lib/storage/sqlite/early-flush.ts';
+import { rejectionOf } from '../../env/rejection.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { until } from '../../support/until.ts';
 
@@ -30,5 +33,21 @@ describe('the early flush', () => {
     await flush.closeIfReplaced();
     expect(openFiles().filter((file) => file.startsWith(path))).to.deep.equal([]);
     await remove();
+  });
+
+  it('fails the work if a sync meets an I/O error', async () => {
+    const { path: directory, remove } = await makeTemporaryDirectory();
+    const path = `${directory}/table.sqlite`;
+    await using file = await open(path, 'w');
+    const ioError = Object.assign(new Error('i/o error'), { code: 'EIO', syscall: 'fdatasync' });
+    const datasync = sinon.stub(Object.getPrototypeOf(file) as FileHandle, 'datasync').rejects(ioError);
+    const flush = new EarlyFlush(path, new RealClock());
+    try {
+      expect(await rejectionOf(flush.during(until(() => datasync.callCount >= 2)))).to.equal(ioError);
+    } finally {
+      datasync.restore();
+      await flush.close();
+      await remove();
+    }
   });
 });
