@@ -1,7 +1,7 @@
 import { readdirSync, readlinkSync, renameSync, writeFileSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { expect } from 'chai';
-import sinon from 'sinon';
+import { stub } from 'sinon';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
 import { EarlyFlush } from '../../../lib/storage/sqlite/early-flush.ts';
 import { rejectionOf } from '../../env/rejection.ts';
@@ -40,7 +40,7 @@ describe('the early flush', () => {
     const path = `${directory}/table.sqlite`;
     await using file = await open(path, 'w');
     const ioError = Object.assign(new Error('i/o error'), { code: 'EIO', syscall: 'fdatasync' });
-    const datasync = sinon.stub(Object.getPrototypeOf(file) as FileHandle, 'datasync').rejects(ioError);
+    const datasync = stub(Object.getPrototypeOf(file) as FileHandle, 'datasync').rejects(ioError);
     const flush = new EarlyFlush(path, new RealClock());
     try {
       expect(await rejectionOf(flush.during(until(() => datasync.callCount >= 2)))).to.equal(ioError);
