@@ -59,8 +59,9 @@ export class ReplacedMembers {
       if (witnesses.length < 2) continue;
       // The node with the new id claims to have the old member's URL. Verify that by calling the URL and
       // checking who answers.
-      if (successor !== own && !holdsAll((await this.#parts.peers.askStates([url])).get(successor.nodeId)))
+      if (successor !== own && !holdsAll((await this.#parts.peers.askStates([url])).get(successor.nodeId))) {
         continue;
+      }
       // Keep the old id if it still streams from this primary. Then the old member was not wiped, and the new
       // node has merely taken over its URL. The old member may be the only replica that has some write.
       if (this.#facts.state !== 'primary' || this.#facts.isStreamingTo(nodeId)) continue;
