@@ -38,12 +38,12 @@ export interface OwnData {
   readonly history: EpochHistory;
   readonly end: LogPoint;
   /**
-   * The snapshot must contain this node's log up to this LSN. Null means that it must contain the whole log.
+   * The LSN up to which the snapshot must contain this node's log. Null means the whole log.
    *
-   * If the log has operations after this LSN, they have been saved in a salvage file for the operator. If
-   * only the table is damaged, this LSN is the end of the log.
+   * Any later operations conflict with the primary's log, and have been saved to a file for the operator. If
+   * only the table is damaged, there are none, and this LSN is the end of the log.
    *
-   * Whenever this is not null, the old data stays on disk after the snapshot is installed.
+   * If this is not null, the old database and log stay on disk after the snapshot is installed.
    */
   readonly salvagedAfterLsn: number | null;
 }
@@ -125,8 +125,8 @@ export class Bootstrap {
     const { own } = this.#options;
     this.#download = new SnapshotDownload({
       baseUrl: upstreamUrl,
-      // Ask for a snapshot that reaches at least `salvagedAfterLsn`. This node must keep its operations up to
-      // that LSN, and an older snapshot would lack some of them.
+      // Ask for a snapshot that reaches at least `salvagedAfterLsn`, the LSN up to which this node must keep
+      // its operations. Installing an older snapshot would lose some of them.
       ...(own?.salvagedAfterLsn != null && {
         min: formatPosition(own.history.positionOf(own.salvagedAfterLsn)),
       }),
@@ -194,8 +194,8 @@ export class Bootstrap {
   }
 
   /**
-   * Throws unless the snapshot includes the operations that this node must keep. This stops a snapshot of an
-   * empty, older or unrelated history from replacing the node's data.
+   * Throws unless the snapshot contains the operations that this node must keep. Otherwise a node that is
+   * empty, out of date or unrelated could overwrite this node's data with its snapshot.
    */
   #refuseForeign(
     snapshot: { readonly clusterId: string; readonly lsn: number; readonly history: EpochHistory },
@@ -220,12 +220,11 @@ export class Bootstrap {
   }
 
   /**
-   * Throws the retryable error `not-ready` if the snapshot is merely out of date. That means it comes from
-   * this node's own history, but lacks operations that both this node and the upstream have. This happens
-   * when the upstream serves a cached snapshot. A later snapshot will be recent enough.
+   * Throws the retryable error `not-ready` if the snapshot agrees with this node's log, but ends too early.
+   * This happens when the other node serves a cached snapshot. A later snapshot will be recent enough.
    *
-   * The check is skipped if this node does not know how much of its log the upstream has (`salvagedAfterLsn`
-   * is null). An old snapshot could then mean that the upstream has lost data, and a retry would not help.
+   * The check needs to know how much of this node's log the other node has (`salvagedAfterLsn`). If that is
+   * unknown, it is skipped: the other node may have lost data, and then a retry would not help.
    */
   #refuseOlder({ lsn }: { readonly lsn: number }, last: EpochRef | undefined, upstreamUrl: string): void {
     const { own } = this.#options;
@@ -295,9 +294,9 @@ class StoredStream {
       directory: generation.walDirectory,
       clusterId: description.clusterId,
       base,
-      // Give the new log an epoch history with one entry: the snapshot's last epoch. That is enough to
-      // validate the frames that follow the snapshot. The full history is inside the snapshot, which has not
-      // arrived yet.
+      // The snapshot holds the list of all epochs, but it is still downloading. So tell the new log only
+      // about the snapshot's last epoch. That is enough to validate the log records that come after the
+      // snapshot.
       applied: {
         ...base,
         history: new EpochHistory([
@@ -333,9 +332,9 @@ class StoredStream {
       advertiseUrl: node.advertiseUrl,
       onMembers: () => {},
       onHeartbeat: options.onHeartbeat,
-      // The upstream may refuse to send the log that follows its snapshot. That only means that the upstream
-      // has changed since it made the snapshot. This node's data is not at fault, so report a retryable
-      // error.
+      // The node that sent the snapshot may refuse to send the log that comes after it, because its own data
+      // has changed in the meantime. Nothing is wrong with this node's data, so report an error that leads to
+      // a fresh download.
       onRefused: (error) =>
         onFailed(
           new ShiplogError('not-ready', `${upstreamUrl} refused to continue its snapshot: ${error.message}`, {

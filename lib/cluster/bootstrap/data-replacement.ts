@@ -136,9 +136,9 @@ export class DataReplacement {
       { generation: directory.current!.generation.name, url },
     );
     if (forkLsn < end.lsn) await this.#writeSalvage(forkLsn, undefined);
-    // From now on, tell other nodes that this node's log ends at `forkLsn`. If the primary saw the real end,
-    // it could find that this node has more of the current epoch than the primary does. The primary would
-    // then wrongly conclude that it has lost data.
+    // From now on, tell other nodes that this node's log ends at `forkLsn`, the last LSN it shares with the
+    // primary. The real log may be longer than the primary's. A primary that sees a longer log in its own
+    // epoch concludes that it has lost data, and stops taking writes.
     this.#own = { ...ownDataOf(engine, forkLsn), end: { lsn: forkLsn, chain: end.chain } };
     try {
       await beforeReseed();
@@ -164,8 +164,8 @@ export class DataReplacement {
    */
   async replaceTable(): Promise<void> {
     const { node, directory, role, generation, upstream } = this.#options;
-    // Replace the table only while the primary is reachable. Once the replacement starts, this node can
-    // neither serve reads nor be promoted until the snapshot has arrived.
+    // Refuse to replace the table while the primary is unreachable. The node would be stuck waiting for a
+    // snapshot, and during that wait it can neither serve reads nor be promoted.
     if (!upstream.isFollowingPrimary) {
       throw new ShiplogError(
         'no-primary',
@@ -174,8 +174,8 @@ export class DataReplacement {
       );
     }
     await upstream.stop();
-    // Give up if this node's state changed during the await. Replication can stay stopped: the node restarts
-    // it on every return to the state `following`.
+    // Give up if this node's state changed while replication was being stopped. There is no need to restart
+    // replication here: that happens whenever the node enters the state `following` again.
     if (role.state !== 'following') {
       throw new ShiplogError('bad-request', `this node is ${role.state} by now`);
     }
@@ -198,7 +198,7 @@ export class DataReplacement {
     this.#running = this.#run().catch((error: unknown) => this.#handleFailure(error));
   }
 
-  /** Closes the old generation, builds a new one from a snapshot and the log after it, and opens that one. */
+  /** Closes the old database and log. Then downloads a snapshot and the log after it, and opens those. */
   async #run(): Promise<void> {
     const { node, directory, book, role, generation, upstream, upstreamAddress, fencing, fullDisk } =
       this.#options;
@@ -224,22 +224,20 @@ export class DataReplacement {
     if (this.#isCancelled) return;
     await fencing.saveFence(null);
     await this.#open();
-    // Remove the votes that are no longer needed: the new data may show that a promotion has finished.
-    //
-    // If the disk is full, do not wait for space. The node can already serve reads, and the votes can be
-    // removed later.
+    // Remove this node's votes for promotions that the snapshot shows to have finished. If the disk is full,
+    // skip this instead of waiting for space: the votes can be removed later, and reads need not wait for
+    // that.
     await fullDisk.trySave('note what became of a promise', async () => {
       await fulfilVotes(book, generation.engine);
       if (book.hasVotedForPeer) await directory.setIdentity({ installedUnder: book.latest!.epoch.id });
     });
-    // If this node voted for another node during the download, allow it to rejoin without an operator.
+    // If this node voted to promote another node during the download, the snapshot may hold operations that
+    // the new primary lacks. Allow this node to move those to a file and rejoin, without asking an operator.
     //
-    // When it voted, it reported where its old log ended. The snapshot may contain later operations, which
-    // the new primary may lack. Rejoining moves those operations to a salvage file. That is safe: this node
-    // never confirmed them, so no acknowledged write depends on its copy.
+    // That is safe: this node never confirmed those operations, so no acknowledged write depends on its copy.
     fencing.setRejoinAllowed(book.hasVotedForPeer);
     if (this.#isCancelled) return;
-    // If this node has voted to promote another node, keep replication paused. By voting, it promised not to
+    // If this node has voted to make another node the primary, keep replication paused. A voter must not
     // confirm any more of the old primary's writes.
     role.apply(book.hasVotedForPeer ? 'snapshot-installed-promised' : 'snapshot-installed');
   }
@@ -289,8 +287,8 @@ export class DataReplacement {
 }
 
 /**
- * Describes a copied data directory that is too damaged to open. All that is known is its cluster and the
- * start of its log.
+ * Describes the data in a directory that is too damaged to open, such as a bad copy. The end of its log can't
+ * be read, so the start of the log is reported in its place.
  */
 function unopenedData(current: Current | undefined): OwnData | undefined {
   return (
