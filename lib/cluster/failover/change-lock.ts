@@ -14,10 +14,10 @@ export interface RoleChange {
 }
 
 /**
- * How long a role change waits for the lock while the periodic search for the primary holds it.
+ * How long a role change waits for the lock, if the periodic search for the primary holds it.
  *
- * Voting for another node is such a role change. Keep this shorter than the timeout of a vote request, so
- * that the requesting node still gets an answer.
+ * A request for this node's vote also waits for the lock. So keep this below the timeout of that request, or
+ * the sender would give up before it gets an answer.
  */
 const WAIT_TIMEOUT_MS = 5_000;
 
@@ -60,7 +60,7 @@ export class ChangeLock {
     if (this.#holder?.kind === 'search') {
       const deadline = deadlineAfter(this.#clock, WAIT_TIMEOUT_MS, () => new Error('the deadline'));
       while (this.#holder?.kind === 'search' && !deadline.signal.aborted) {
-        // The timeout error is ignored: `run` below throws the busy error, which names the lock's holder.
+        // Ignore a timeout here. If the lock is still taken, `run` below throws a more helpful "busy" error.
         await this.#released.next(deadline.signal).catch(() => {});
       }
       deadline.cancel();

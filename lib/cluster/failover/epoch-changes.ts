@@ -82,17 +82,17 @@ export class EpochChanges {
   }
 
   /**
-   * Waits until readers on the replicas can see the writes up to `lsn`. Writes at `ack=step` need this before
-   * they are acknowledged. It returns at once if the node is not configured for that ack level.
+   * Waits until the replicas that serve up-to-date reads have applied the log through `lsn`. Writes at
+   * `ack=step` are acknowledged only then. Returns at once if that ack level is not configured.
    *
-   * Call it before the handover. After the handover, the replicas report to the new primary, so this node
-   * could no longer acknowledge those writes.
+   * Call it before handing the primary role to another node. Afterwards the replicas report their progress to
+   * the new primary, so this node could never acknowledge those writes.
    */
   async #untilVisibleInStep(lsn: number): Promise<void> {
     const { acknowledgements, keepsStep } = this.#options;
     if (!keepsStep()) return;
-    // Ignore a timeout: a slow replica must not block the handover. Writes that are still waiting for that
-    // replica get their response after the primary has changed.
+    // Ignore a timeout, because a slow replica must not block the handover to the new primary. The clients
+    // whose writes still wait for that replica get their response after the handover.
     await acknowledgements
       .reached(lsn, 'step', 2 * LEASE_MS, () => new ShiplogError('ack-timeout', 'a replica in step is late'))
       .catch(() => {});
@@ -133,8 +133,8 @@ export class EpochChanges {
       );
       this.#throwIfEnding();
     } catch (error) {
-      // Fail the node: its log holds the new epoch, but it has not become that epoch's primary. Recovery
-      // completes the promotion at the next start.
+      // The new epoch is in the log, but this node could not finish becoming its primary. Shut the node down
+      // as failed. The next start completes the promotion.
       role.fail(error);
       throw new ShiplogError(
         'outcome-unknown',
@@ -192,10 +192,11 @@ export class EpochChanges {
   }
 
   /**
-   * Saves to disk that this node is the primary. Call it only after the epoch-begin record is durable.
+   * Saves to disk that this node is the primary. Call it only once the log record that begins `epoch` is
+   * durable.
    *
-   * It is safe to crash after writing that record and before this call. On restart, the node finds the vote
-   * for its own promotion, and calls this method then.
+   * A crash between writing that record and this call is safe. The next start sees the unfinished promotion,
+   * and calls this method.
    */
   async becomePrimary(epoch: EpochRef): Promise<void> {
     const { node, directory, members, book, generation, upstreamAddress, fencing } = this.#options;

@@ -53,7 +53,7 @@ export class FailoverRequests {
     this.#book = parts.book;
   }
 
-  /** Answers a request, or returns undefined if the path is not one of the four routes. */
+  /** Answers a request to one of the routes below. Returns undefined for any other path. */
   async serve(path: string, request: TransportRequest): Promise<TransportResponse | undefined> {
     switch (path) {
       case '/peer/state':
@@ -131,9 +131,10 @@ export class FailoverRequests {
     if (this.#book.votes.length >= VOTES_MAX) {
       refuse(`has promised itself to ${VOTES_MAX} promotions that came to no end`);
     }
-    // Refuse to vote while replication is running, because the primary is evidently alive. Two exceptions:
-    // - The promotion is forced.
-    // - The node that asks for the vote is the current primary, which wants to open a new epoch.
+    // Refuse to vote for a failover while this node still receives the log, because the primary is evidently
+    // alive. There are two exceptions:
+    // - The operator forces the promotion.
+    // - The current primary itself asks for the vote, in order to open a new epoch.
     const isFromPrimary = own.heard?.primaryNodeId === vote.targetNodeId;
     if (own.isFollowing && state === 'following' && !isFromPrimary && !isForced) {
       refuse(

@@ -117,12 +117,15 @@ export class Failover {
     return this.#roundFailure.reason ?? this.#search.failureReason;
   }
 
-  /** Answers a peer's request, or resolves with undefined if `FailoverRequests` does not know the path. */
+  /** Answers a peer's request about a change of primary. Resolves with undefined for any other path. */
   servePeer(path: string, request: TransportRequest): Promise<TransportResponse | undefined> {
     return this.#service.serve(path, request);
   }
 
-  /** Durably withdraws this node's vote for a promotion. If no vote remains, replication resumes. */
+  /**
+   * Withdraws this node's vote for a promotion, and saves that to disk. Voting pauses replication, so
+   * replication resumes once no vote is left.
+   */
   giveUp(vote: Vote): Promise<void> {
     return this.#search.giveUp(vote);
   }
@@ -176,11 +179,10 @@ export class Failover {
   }
 
   async #runRound(): Promise<void> {
-    // Note which votes this node holds before the poll. Only these may be released as a result of the poll.
+    // Note which promotions this node has voted for before it polls its peers.
     //
-    // This node releases a vote when the candidate's answer no longer lists the promotion. If the vote was
-    // cast during the poll, the answer may be older than the promotion. The promotion would then wrongly seem
-    // to be withdrawn.
+    // This node drops a vote if the candidate's answer shows no such promotion. That is only safe for votes
+    // cast before the poll. For a newer vote, the answer may date from before the promotion began.
     const before: BeforePoll = {
       voteIds: this.#book.votes.map(({ epoch }) => epoch.id),
       endedId: this.#facts.ended?.nextEpoch.id,
@@ -258,11 +260,11 @@ export class Failover {
   }
 
   /**
-   * Returns the nodes that may have joined the cluster while this node was away. A promotion must ask them
-   * too. They have sent their state recently, but are not in this node's member list.
+   * Returns the nodes that have recently contacted this node, but are not in its member list. They may have
+   * joined the cluster while this node was down or cut off, so a promotion must ask them too.
    *
-   * A removed node with a stale member list can send its state too. To leave such nodes out, this skips every
-   * node whose latest known log position is older than the one this node knows.
+   * A node with older news of the primary's log than this node is left out. It may have been removed from the
+   * cluster without knowing it.
    */
   get strangers(): readonly PeerState[] {
     const sinceMs = this.#parts.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
@@ -397,7 +399,10 @@ export class Failover {
     return this.#lock.run(change, work);
   }
 
-  /** Like `exclusively`, but waits a few seconds if the search for the primary holds the lock. */
+  /**
+   * Runs `work` under the lock for role changes. If the periodic search for the primary holds that lock, this
+   * waits a few seconds for it instead of failing at once.
+   */
   exclusivelySoon<Value>(change: RoleChange, work: () => Promise<Value>): Promise<Value> {
     return this.#lock.runAfterSearch(change, work);
   }

@@ -44,8 +44,8 @@ export class Fencing {
   fence(kind: FenceKind, reason: string): void {
     const { logger, role, generation } = this.#options;
     if (role.state === 'fenced') return;
-    // If another primary has replaced this node, it rejoins by itself, so a warning is enough. Any other kind
-    // of fence needs an operator, and is logged as an error.
+    // Log only a warning if a newer primary has taken over, because this node will follow that primary by
+    // itself. In all other cases an operator must step in, so log an error.
     if (kind === 'superseded') {
       logger.warn(
         'this node is fenced: it acknowledges nothing more, ' +
@@ -66,7 +66,8 @@ export class Fencing {
   }
 
   /**
-   * Resolves when the writes accepted before the fence have finished, so that the end of the log is final.
+   * Resolves when every write that this node has already accepted is finished. A deposed primary accepts no
+   * new writes, so its log does not grow after that.
    */
   untilIdle(): Promise<void> {
     return this.#options.generation.untilIdle();
@@ -77,8 +78,8 @@ export class Fencing {
    */
   async diverge(cause: string, code?: ErrorCode): Promise<void> {
     const { logger, role, upstream, upstreamAddress } = this.#options;
-    // Replace the text of an `other-cluster` error. The upstream wrote that text and calls itself "this node"
-    // in it, which would be misleading when logged here.
+    // Reword an `other-cluster` error. Its text comes from the node that this node follows, and says "this
+    // node" about the sender. In the local log, those words would point to the wrong node.
     const reason =
       code === 'other-cluster'
         ? `${upstreamAddress.url} belongs to another cluster than this node's data: ` +
@@ -108,10 +109,10 @@ export class Fencing {
   }
 
   /**
-   * Returns true if this node may drop all operations that the primary lacks, so that it can rejoin. This
-   * includes operations that it received as a replica. The dropped operations are saved in a salvage file.
+   * Returns true if this node may discard the operations that the primary lacks in order to rejoin, even
+   * those that it did not write itself. The discarded operations are saved to a file for review.
    *
-   * It may do so in two cases:
+   * That is allowed in either of these cases:
    *
    * - An operator ran `rejoin`.
    * - No acknowledged write depends on this node's copy of those operations.

@@ -47,11 +47,11 @@ export function findClone(
 ): Clone | undefined {
   const clones = answers.filter((peer) => isClone(own, peer));
   const primary = clones.find(isPrimary);
-  // The replicas can reveal a clone that did not answer. Suppose a replica receives a live stream from a
-  // primary with this node's id, but this process is not streaming to it. That stream must come from a clone.
+  // Use the replicas to detect an unreachable clone (another process with this node's id). If a replica
+  // receives the log from a primary with this id, but not from this process, the sender must be a clone.
   //
-  // Conclude this only if it holds for every replica that names this id as its primary. A single replica
-  // could be mistaken: if it follows another replica, it is slow to notice that the primary is gone.
+  // All replicas whose primary has this id must agree on that. One alone could be out of date: a replica that
+  // follows another replica is slow to notice that the primary is gone.
   const witnesses = answers.filter(
     ({ nodeId, heard }) => nodeId !== own.nodeId && heard?.primaryNodeId === own.nodeId,
   );
@@ -59,10 +59,10 @@ export function findClone(
     ? witnesses[0]
     : undefined;
   const isFollowed = witness !== undefined;
-  // Look for a clone that keeps this node from becoming the primary. Any of these does:
-  // - a clone that is already the primary
-  // - a clone in an unknown state, because it may be taking writes
-  // - a clone that is starting, like this node, and wins the tie-break in `comesBefore`
+  // This node must not become the primary if another process with its id (a clone) is any of these:
+  // - already the primary
+  // - in a state that this release does not know, so that it may be taking writes
+  // - ahead of this process in the tie-break of `comesBefore`
   const first = primary ?? clones.find((clone) => clone.state === 'unknown' || comesBefore(clone, own));
   if (first !== undefined) {
     return {
@@ -82,10 +82,10 @@ export function findClone(
 /**
  * Returns true if the peer is a clone: another process with this node's id.
  *
- * Two kinds of such processes do not count:
+ * Such a process is ignored in two cases:
  *
- * - one in an earlier epoch than this node, because it will be fenced anyway
- * - one that belongs to another cluster or shares no history with this node
+ * - It is in an earlier epoch than this node. It stops taking writes once it learns of the later epoch.
+ * - It belongs to another cluster, or its log has nothing in common with this node's.
  */
 export function isClone(own: PeerState, peer: PeerState): boolean {
   if (peer.nodeId !== own.nodeId || isSameProcess(own, peer)) return false;

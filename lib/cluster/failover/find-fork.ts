@@ -1,10 +1,9 @@
 /**
- * Finds where the logs of two primaries with the same node id diverge.
+ * Finds the point at which the logs of two primaries with the same node id begin to differ.
  *
- * Their epoch histories do not show the place, because both wrote in the same epoch. Their running log
- * checksums ("chains") do: these match up to the fork and differ after it. This node therefore runs a binary
- * search over its batch boundaries. At each step it asks the other node to compare checksums, with the same
- * request that a replica uses.
+ * Both wrote in the same epoch, so comparing epochs does not reveal that point. But each log has a running
+ * checksum (`chain`), and the two checksums match only up to that point. This node runs a binary search over
+ * its log. At each step, it sends its checksum to the other node for comparison.
  */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -18,10 +17,10 @@ const ANSWER_MS_MAX = 5_000;
 const POINTS_MAX = 4_096;
 
 /**
- * Returns the last LSN that this node's log shares with the log of the node at `url`.
+ * Returns the last LSN up to which this node's log equals the log of the node at `url`.
  *
- * The comparison is impossible where the other node has already deleted its log. If that hides the fork, this
- * returns the LSN just before this node's oldest record.
+ * The other node may have deleted the part of its log where the two begin to differ. In that case, this
+ * assumes that all of this node's log differs, and returns the LSN just before its oldest record.
  */
 export async function findFork(
   wal: Wal,
@@ -46,7 +45,10 @@ export async function findFork(
   return same.lsn > wal.start.lsn && (await ask(wal, same, url, env)) === 'same' ? same.lsn : wal.start.lsn;
 }
 
-/** Returns the batch boundaries between two LSNs, or an even sample of them if there are too many. */
+/**
+ * Returns the LSN and log checksum at the end of each batch of operations between two LSNs. If there are too
+ * many batches, it returns an evenly spaced sample.
+ */
 async function pointsBetween(wal: Wal, afterLsn: number, beforeLsn: number): Promise<readonly LogPoint[]> {
   let points: LogPoint[] = [];
   let stride = 1;

@@ -47,17 +47,18 @@ export class Following {
     const { directory, members, book, role, generation, upstream, upstreamAddress, fencing } = this.#options;
     await upstream.stop();
     await upstreamAddress.set(url, true);
-    // Remove the fence from disk, but not during a snapshot download. Until the snapshot is installed, only
-    // the saved fence keeps a restarted node from serving its old data.
+    // Clear the flag on disk that keeps this node from serving data (the "fence"). During a snapshot
+    // download, leave it set: if the node restarted before the download ends, it would serve its outdated
+    // data.
     if (role.state !== 'bootstrapping') await directory.setIdentity({ fence: null });
     fencing.setRejoinAllowed(false);
-    // Respond to the writes that are still waiting for confirmations on this node.
+    // Answer the writes that this node accepted as the primary and that still wait for replicas.
     //
-    // The new primary has all these writes. It counts as one confirmation only if a later promotion is sure
-    // to find them. That promotion would ask the new primary, or this node if the new primary is lost. So
-    // every member must know of both nodes, which is what `isSettled` says.
+    // The new primary has all these writes, which can count as one confirmation. That is safe only if a later
+    // failover is sure to ask one of the two nodes that have them. So both nodes must be in every member's
+    // list (`isSettled`).
     //
-    // Look the two nodes up by id. A URL would not do, because a wiped node keeps its URL.
+    // The nodes are looked up by id, because a URL stays the same when a node loses its data.
     const areBothSettled = [directory.identity.nodeId, nodeId].every((id) =>
       members.all.some((member) => member.nodeId === id && member.isSettled === true),
     );
@@ -77,17 +78,17 @@ export class Following {
   }
 
   /**
-   * Resolves a conflict with `clone`, another primary that has this node's id. If this node loses, it takes a
-   * new id and becomes a replica of the clone.
-   * @param isFollowed true if the replicas already follow the clone. In that case this node always loses.
-   * @returns true if this node lost. If it won, nothing has changed.
+   * Decides whether this node steps down for `clone`, another primary that runs with the same node id. If so,
+   * this node takes a new id and becomes a replica of `clone`.
+   * @param isFollowed true if the replicas already follow `clone`. This node then always steps down.
+   * @returns true if this node stepped down. Otherwise nothing has changed.
    */
   async yieldToClone(clone: PeerState, isFollowed: boolean): Promise<boolean> {
     const { node, directory, role, generation, facts, fencing, idChange, replacement } = this.#options;
     const { wal } = generation.engine!;
-    // Find the last LSN that this node shares with the clone. No search is needed if this node is starting
-    // for the first time on a copied data directory. It has not written anything yet, so its whole log is
-    // shared.
+    // Find the last LSN up to which this node's log equals that of the other primary with the same id. A node
+    // that has just been started from a copied data directory has written nothing yet, so its whole log is
+    // equal.
     const forkLsn = directory.isCopy ? wal.end.lsn : await findFork(wal, clone.url, node.environment);
     if (!isFollowed && !givesWay(facts.peerState(), clone, forkLsn)) return false;
     const reason =
@@ -135,10 +136,8 @@ export class Following {
     const { directory, role, fencing } = this.#options;
     if (role.state !== 'promised') return;
     fencing.setRejoinAllowed(false);
-    // A replica goes back to following its upstream.
-    //
-    // A former primary has no upstream, so it goes back to the state `handed-over`. There it waits until
-    // either its chosen successor or the former primary itself opens a new epoch.
+    // A replica resumes replication. A primary that had already handed over its role has no node to replicate
+    // from. It goes back to waiting for its successor to take over or give up.
     role.apply(directory.identity.role === 'primary' ? 'released-handed-over' : 'released');
   }
 }

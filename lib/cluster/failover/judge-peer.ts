@@ -15,7 +15,7 @@ export interface JudgedLog {
 export type PeerVerdict =
   /** The peer belongs to another cluster, or shares no history with this node. */
   | { readonly kind: 'foreign' }
-  /** The peer has a later epoch, which this node's history lacks. */
+  /** The peer is in a later epoch, which this node has not seen. The two logs agree up to `forkLsn`. */
   | { readonly kind: 'superseded'; readonly forkLsn: number }
   /** The peer's last epoch has the same number as this node's but another id, so neither takes precedence. */
   | { readonly kind: 'conflict'; readonly forkLsn: number }
@@ -44,8 +44,8 @@ export function judgePeer(own: JudgedLog, peer: JudgedLog): PeerVerdict {
 }
 
 /**
- * Returns the last LSN that this node shares with the peer, according to their epoch histories. The result
- * can lie beyond the end that the peer reported for its log, because that log may have grown since.
+ * Returns the last LSN that this node's log shares with the peer's, judging by their lists of epochs. The
+ * peer's reported log end is ignored, because its log may have grown since the report.
  */
 export function sharedWith(own: JudgedLog, peer: JudgedLog): number {
   return forkPoint(own.history, own.end.lsn, peer.history, Number.MAX_SAFE_INTEGER);

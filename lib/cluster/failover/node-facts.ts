@@ -118,9 +118,8 @@ export class NodeFacts {
   }
 
   /**
-   * Returns why this node is fenced or diverged, or null if it is neither.
-   *
-   * It deliberately also returns null if the only problem is that the upstream belongs to another cluster.
+   * Returns the reason if this node is out of service because its log may conflict with another node's, and
+   * null otherwise. Following a node of a different cluster by mistake does not count as such a conflict.
    */
   get fenceReason(): string | null {
     const { fence } = this.#options.directory.identity;
@@ -156,8 +155,8 @@ export class NodeFacts {
   }
 
   /**
-   * Returns true if this replica needs to switch to the primary. That is so if it is meant to follow the
-   * primary directly, but the node that it follows has become a replica.
+   * Returns true if this replica is meant to follow the primary directly, but the node that it follows has
+   * become a replica. This replica must then switch to the new primary.
    */
   get isLeftBehind(): boolean {
     const path = this.#options.upstream.status?.heartbeat?.path;
@@ -173,8 +172,8 @@ export class NodeFacts {
   }
 
   /**
-   * Returns true if the upstream has only just fallen silent. That means it was renewing this replica's read
-   * lease until a moment ago. A read lease is a time-limited right to serve up-to-date reads.
+   * Returns true if the node that this replica follows has only just gone silent. The sign is that its
+   * frequent lease renewals are overdue, although one arrived within the last few seconds.
    */
   isUpstreamQuiet(): boolean {
     return this.#options.upstream.isQuiet;

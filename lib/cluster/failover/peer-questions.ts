@@ -21,15 +21,15 @@ import type { Vote, VoteBook } from './vote-book.ts';
 
 const STATE_TIMEOUT_MS = 1_500;
 /**
- * The timeout for a request to an upstream whose replication stream has suddenly gone silent. That upstream
- * was responsive a moment ago, so a short wait is enough to tell whether it is still there.
+ * The short timeout for polling the node that this replica follows, if that node has just gone silent. It was
+ * answering quickly a moment ago, so a short wait is enough to tell whether it is still alive.
  */
 const QUIET_TIMEOUT_MS = 500;
 const VOTE_TIMEOUT_MS = 8_000;
 const HANDOVER_TIMEOUT_MS = 15_000;
 /**
- * Once a URL has timed out during a promotion, later requests to it get only this long. A promotion polls
- * several times, and each poll waits for the slowest node. A dead node would otherwise delay every poll.
+ * The short timeout for a URL that has already timed out once during this promotion. A promotion polls all
+ * nodes several times. With the normal timeout, one dead node would slow down every poll.
  */
 const SILENT_TIMEOUT_MS = 100;
 /**
@@ -104,15 +104,17 @@ export class PeerQuestions {
       ...this.#movedTargetUrls(asked, reported),
       ...(hasPrimary() ? rivals : this.#furtherUrls([...asked.values()])),
     ]);
-    // If no primary has answered yet, also poll the members listed in the answers that just arrived.
-    //
-    // Example: the primary was promoted without a member list, so it knows only its former upstream. If that
-    // node is now a replica, its member list leads to the primary.
+    // If the primary is still not found, go one step further: poll the members named in the latest answers.
+    // This helps a node that knows few others. For example, it may know only a former primary, whose member
+    // list leads to the current one.
     if (!hasPrimary()) await ask(this.#furtherUrls([...asked.values()]));
     return asked;
   }
 
-  /** Returns the URLs to poll first, or undefined if this node has no reason to poll. */
+  /**
+   * Returns the URLs at which to ask peers for their state, before any fallback URLs are tried. Returns
+   * undefined if no poll is needed, as on a replica whose replication is healthy.
+   */
   #urlsToAsk(): readonly string[] | undefined {
     const { members } = this.#parts;
     const { state, nodeId, upstreamUrl } = this.#facts;
@@ -163,11 +165,11 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns other URLs to try for candidates that did not answer the poll. A candidate is a node that this
-   * node has voted for.
+   * Returns other URLs to try for a candidate that did not answer the poll. A candidate is a node that this
+   * node has voted to promote. The URLs are the one it last reported, and those that other members list.
    *
-   * Only the candidate's answer can release the vote, so the candidate must be found even if it has moved.
-   * This returns the URL that it last reported, and the URLs that other members list for it.
+   * The candidate must be found even if it has moved. Voting pauses this node's replication, and only the
+   * candidate can say that its promotion was abandoned.
    */
   #movedTargetUrls(
     asked: ReadonlyMap<string, PeerState>,
@@ -205,7 +207,8 @@ export class PeerQuestions {
     const { members } = this.#parts;
     const { nodeId, peerUrls } = this.#facts;
     const memberUrls = members.all.filter((member) => member.nodeId !== nodeId).map((member) => member.url);
-    // Former members are asked only if there is no other member, so that dead nodes do not delay every start.
+    // Ask former members only if this node is the cluster's sole member. Former members are usually dead, and
+    // waiting for them would delay every start.
     const urls = [...memberUrls, ...peerUrls, ...(memberUrls.length === 0 ? members.formerUrls : [])];
     const others = await this.#othersAt(urls);
     const known = others.flatMap((peer) =>
@@ -236,8 +239,8 @@ export class PeerQuestions {
   /**
    * Sends this node's state to `urls`, and returns the peers' states by node id.
    *
-   * A peer may advertise a URL that, from here, leads back to this node. In the result, that URL is replaced
-   * with the one at which the peer answered.
+   * A peer may advertise a URL, such as localhost, that leads to this node when called from here. The
+   * returned state then has the URL at which the peer really answered.
    */
   async askStates(urls: readonly string[], enough?: Promise<void>): Promise<Map<string, PeerState>> {
     const { nodeId } = this.#facts;
@@ -254,8 +257,8 @@ export class PeerQuestions {
     const answers = await this.#askAll(urls, enough);
     const isHere = ([, state]: Answer): boolean => isSameProcess(own, state);
     if (answers.some(isHere)) {
-      // This node called another node's URL and reached itself. The two may have swapped addresses, so look
-      // for the other node at this node's URLs: the advertised one, and the one in the member list.
+      // A request meant for another node came back to this node. The two machines may have swapped addresses.
+      // So look for the other node at the URLs that are supposed to be this node's.
       const ownUrls = [
         own.url,
         ...members.all.flatMap((member) => (member.nodeId === nodeId ? [member.url] : [])),

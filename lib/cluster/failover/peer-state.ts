@@ -37,10 +37,10 @@ export interface PeerState {
   /** The peer's votes for promotions that have neither succeeded nor been withdrawn. */
   readonly promises: readonly Vote[];
   /**
-   * The highest epoch number that the peer has ever voted for, including in its own promotions.
+   * The highest epoch number that the peer has ever voted for, including votes for itself. A number that is
+   * too low reveals that the peer's disk was reset to an older state.
    *
-   * Release 0.4 does not report this number. For such a peer it is Infinity, so that the peer never seems to
-   * have forgotten a vote.
+   * Release 0.4 does not report this number. It is then Infinity, so that no reset is suspected.
    */
   readonly promisedMax: number;
   /** The last log position that the primary announced to the peer. The peer's own log may end before it. */
@@ -111,21 +111,21 @@ const FIELD_WORDS = new Map<unknown, string>([
 ]);
 
 /**
- * Returns true if `target` has forgotten that it asked for votes to open `epoch`.
+ * Returns true if the node `target` has no record of its own attempt to become the primary of `epoch`.
  *
- * A node saves the epoch number before it asks for votes, so it can forget only if its disk is rolled back.
- * That is dangerous: before the rollback, `target` may have opened the epoch and acknowledged writes, which
- * other nodes may still hold.
+ * A node saves each attempt before it asks for votes. So a missing record means that its disk was reset to an
+ * older state. Before the reset, it may have become the primary and acknowledged writes that other nodes
+ * still hold.
  */
 export function hasLostEpoch(target: PeerState, epoch: EpochRef): boolean {
   return target.promisedMax < epoch.number && target.history.find(epoch.id) === undefined;
 }
 
 /**
- * Returns the peers whose disk seems to have been rolled back. A peer is suspect if it has no record of its
- * own promotion, although some node holds a vote for that promotion.
+ * Returns the peers whose disk seems to have been reset to an older state. The sign is that some node has
+ * voted to promote the peer, but the peer has no record of ever asking for that vote.
  *
- * This can be a false alarm: the peer may have reported its state just before the promotion began.
+ * This can be a false alarm: the peer may have reported its state just before it asked.
  */
 export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerState[] {
   const votes = peers.flatMap((peer) => peer.promises.filter(({ kind }) => kind === 'failover'));
@@ -134,7 +134,7 @@ export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerSta
   );
 }
 
-/** Returns true if the latest log position that `first` knows of is older than the one `second` knows of. */
+/** Returns true if the node `first` has older news of the primary's log than the node `second`. */
 export function knowsOlderPosition(first: PeerState, second: PeerState): boolean {
   const [one, other] = [latestKnownPosition(first), latestKnownPosition(second)];
   return one.number === other.number ? one.lsn < other.lsn : one.number < other.number;

@@ -40,11 +40,11 @@ export interface PrimarySearchParts {
 }
 
 /**
- * The promotions that were pending when a poll began. Each is identified by the id of the epoch it is to
- * open.
+ * The promotions that were pending when this node began to poll its peers. Each promotion is identified by
+ * the id of the epoch that it would open.
  *
  * - `voteIds`: the promotions that this node had voted for.
- * - `endedId`: the switchover named by the last record of this node's log, if that is an epoch-end record.
+ * - `endedId`: the planned handover to a new primary with which this node's log ended, if any.
  */
 export interface BeforePoll {
   readonly voteIds: readonly string[];
@@ -72,9 +72,9 @@ export class PrimarySearch {
   }
 
   /**
-   * Acts on the results of one poll. The caller holds the change lock.
-   * @param peers all states received since the previous poll, including those that peers sent on their own.
-   * @param asked the answers to this poll. Unlike the other states, these cannot be older than the poll.
+   * Decides what this node does after polling its peers. The caller holds the lock for role changes.
+   * @param peers all peer states received since the previous poll, including those that were sent unasked.
+   * @param asked only the states that answer this poll, and so are known to be fresh.
    * @param before the promotions that were pending when the poll began.
    */
   async run(
@@ -113,29 +113,28 @@ export class PrimarySearch {
     }
     const primary = this.#primaryAmong(peers);
     if (primary !== undefined) return this.#turnTo(primary, peers, asked);
-    // Release the votes for abandoned promotions, even if replication is not paused for a vote right now. A
-    // failover vote forbids this node to follow a primary whose epoch number is lower than the one voted for.
-    // So a leftover vote could keep it from following the real primary.
+    // No primary was found, so drop this node's votes for promotions that have been abandoned. Do this even
+    // if replication is running. A vote for a failover to epoch N forbids following a primary of an earlier
+    // epoch, so a leftover vote could keep this node from following the real primary.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
     if (state === 'following' && !this.#facts.peerState().isFollowing) this.#parts.following.reconnect();
   }
 
   /**
-   * Resolves a promotion of this node that an error or a crash interrupted. Otherwise the nodes that voted
-   * for the promotion would wait forever.
+   * Completes or cancels a promotion of this node that an error or a crash interrupted. Otherwise the nodes
+   * that voted for it would wait forever.
    *
-   * - If the old primary has already handed over and no peer has opened a later epoch, this completes the
-   *   promotion.
-   * - Otherwise this withdraws the promotion.
+   * The promotion is completed if the old primary has already handed over to this node, and no peer has
+   * opened a later epoch. Otherwise it is cancelled.
    *
-   * The promotion cannot still be running, because the caller holds the change lock.
+   * The promotion cannot still be running, because the caller holds the lock for role changes.
    */
   async #settleOwnVote(peers: readonly PeerState[], before: BeforePoll): Promise<void> {
     const { own: vote } = this.#book;
     const { state, ended } = this.#facts;
-    // Skip a vote that was cast during this poll, because the peers' states may be older than the vote. The
-    // next poll handles it.
+    // If this node voted for its own promotion during this poll, leave that vote to the next poll. The peers'
+    // answers may be older than the vote, so they can't show how the promotion went.
     if (vote === undefined || !before.voteIds.includes(vote.epoch.id)) return;
     if (state === 'starting' || state === 'stopping' || state === 'failed') return;
     if (
@@ -186,8 +185,8 @@ export class PrimarySearch {
       const epoch = peer.history.current!;
       if (!this.#mayFollow(epoch)) continue;
       const best = found?.history.current;
-      // Two primaries with the same epoch number fence each other, so follow neither until an operator
-      // promotes one.
+      // Follow nobody if two primaries have different epochs with the same number. Both stop taking writes
+      // when they learn of each other, and an operator has to promote one of them.
       if (best !== undefined && best.number === epoch.number && best.id !== epoch.id) return undefined;
       if (best === undefined || epoch.number > best.number) found = peer;
     }
@@ -209,15 +208,15 @@ export class PrimarySearch {
     const { state, isDamaged, upstreamUrl, followsPrimary } = this.#facts;
     const own = this.#facts.peerState();
     const isSameEpoch = primary.history.current!.id === own.history.current?.id;
-    // A diverged node in the same epoch as the primary stays diverged. The two logs have different records
-    // within that epoch. Only a later epoch or an operator can resolve this conflict.
+    // If this node's log conflicts with the primary's within the same epoch, do nothing. Neither log is newer
+    // by its epoch, so the conflict lasts until an operator steps in or a later epoch begins.
     if (state === 'diverged' && isSameEpoch) return;
     const forkLsn = sharedWith(own, primary);
     if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) {
       return this.#parts.following.reconnect();
     }
-    // Stop if this node knows no URL that reaches the primary. That is the case if the primary advertises
-    // this node's own URL, and did not answer the poll at any other URL.
+    // Give up if the primary advertises the same URL as this node, and did not answer at any other URL.
+    // Following that URL would connect this node to itself.
     if (primary.url === own.url && !asked.has(primary.nodeId)) {
       if (!own.isFollowing) {
         this.#addressFailure.note(
@@ -230,8 +229,8 @@ export class PrimarySearch {
     }
     this.#addressFailure.end();
     if (state === 'bootstrapping') {
-      // A snapshot download is under way and retries by itself. Just point its next attempt at the primary.
-      // Exception: if the operator chose another upstream and that one is ready to serve, keep it.
+      // This node is downloading a snapshot, and retries that by itself. Make the next attempt fetch from the
+      // primary, unless the operator chose another source and that source is ready to serve.
       const hasReadyUpstream =
         !followsPrimary && peers.some((peer) => peer.url === upstreamUrl && peer.isReady);
       if (upstreamUrl !== primary.url && !hasReadyUpstream) await this.#parts.following.follow(primary);
@@ -290,12 +289,12 @@ export class PrimarySearch {
   }
 
   /**
-   * Returns true if this replica should keep following the node that it follows now (its upstream). A brief
-   * outage is no reason to switch.
+   * Returns true if this replica should keep replicating from the same node. It switches if that node has
+   * been silent for long, or has stopped being the primary that this replica is meant to follow.
    *
-   * If the primary has changed, the replica keeps its upstream only if both of these hold:
+   * After a change of primary, the replica stays only if both of these hold:
    *
-   * - The operator chose a replica as the upstream.
+   * - The operator told it to follow another replica.
    * - The new primary has every operation in this replica's log (`isContained`).
    */
   #keepsUpstream(isSameEpoch: boolean, isContained: boolean): boolean {
@@ -323,17 +322,16 @@ export class PrimarySearch {
   }
 
   /**
-   * Returns true if it is certain that `target` never opened `epoch`. Call it once `target` has stopped
-   * trying to become that epoch's primary.
+   * Returns true if it is certain that the node `target` never became the primary of `epoch`. Call it only
+   * once `target` has stopped trying.
    *
-   * Normally it is enough to check that the target's history lacks the epoch. But if the target's disk was
-   * rolled back, the target may have opened the epoch and forgotten it. For such a target, this also checks
-   * that every other member's history lacks the epoch.
+   * Normally it is enough that the epoch is missing from the log of `target`. But if its disk was reset to an
+   * older state, it may have forgotten the epoch. Then the epoch must be missing from every member's log.
    */
   #isGivenUp(epoch: EpochRef, target: PeerState, asked: ReadonlyMap<string, PeerState>): boolean {
     const knowsNothing = (peer: PeerState | undefined): boolean => {
-      // Do not trust the history of a peer that may not have read its log yet. That is a peer that is
-      // starting, or whose state this release does not recognize.
+      // A peer that is still starting may not have read its log yet, so its list of epochs proves nothing.
+      // The same caution applies to a peer whose state this release does not recognize.
       if (peer === undefined || peer.state === 'starting' || peer.state === 'unknown') return false;
       return peer.history.find(epoch.id) === undefined;
     };
@@ -347,8 +345,9 @@ export class PrimarySearch {
   }
 
   /**
-   * Makes this node the primary again after a failed switchover. This node has already ended its epoch for a
-   * successor. Once that successor has given up for good, this node opens a new epoch itself.
+   * Makes this node the primary again if its planned handover to another node has failed. This node has
+   * already ended its epoch, so it opens a new one. It does so only once it is certain that the other node
+   * has given up.
    */
   async #takeBackIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: BeforePoll): Promise<void> {
     const { ended } = this.#facts;
@@ -361,11 +360,11 @@ export class PrimarySearch {
     ) {
       return;
     }
-    // Open the new epoch with the number that was reserved for the successor, never with a higher one.
+    // Reuse the epoch number that this node had assigned to its successor. Never take a higher one.
     //
-    // A failover may have happened meanwhile without this node, and the failover's epoch must outrank this
-    // one. Using the reserved number guarantees that. Any such failover needed the successor's vote, and the
-    // successor votes only for numbers above the reserved one.
+    // A failover may have happened meanwhile without this node's knowledge, and its epoch must win over this
+    // one. Such a failover needed the successor's vote, and the successor votes only for numbers above the
+    // one assigned to it. So the failover's number is higher.
     const { number } = ended.nextEpoch;
     this.#parts.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,

@@ -55,8 +55,9 @@ export interface JudgedPromotion {
   /** The running primary that would hand over in a switchover. */
   readonly primary: PeerState | undefined;
   /**
-   * The highest LSN that any node has stored, or heard of from the primary. Only the current epoch of the
-   * node being promoted counts. If that node's log ends before this LSN, the promotion loses operations.
+   * The highest LSN that any node has stored, or has seen in the primary's heartbeats. Only LSNs in the
+   * current epoch of the node being promoted count. If that node's log ends earlier, promoting it loses
+   * operations.
    */
   readonly announcedLsn: number;
   /**
@@ -97,9 +98,9 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       refusal = refuse('promotion-under-way', `${own.name} is handing over to another node at this moment`);
       break;
     case 'primary':
-      // Promoting the current primary normally does nothing. But a replica may be stuck: it voted to promote
-      // a node that is now gone, and cannot replicate while that vote stands. The primary then runs a
-      // failover to an epoch later than the vote's, which ends the vote.
+      // Promoting the current primary normally does nothing. The exception is a replica that is stuck,
+      // because it paused replication to vote for a node that has since died. A vote ends when the voter
+      // reaches a later epoch, so the primary opens one by running a failover to itself.
       kind = hasLaterVote(facts) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
@@ -218,8 +219,8 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
 }
 
 /**
- * Returns a vote that forbids the node `own` to follow the given primary, if there is one. After voting for
- * another node's failover, a node may not follow the old primary until the vote ends.
+ * Returns the vote, if any, that forbids the node `own` to follow the given primary. A node that votes to
+ * replace a primary by failover must not replicate from that primary while the vote stands.
  */
 function voteAgainst(own: PeerState, { history }: PeerState): Vote | undefined {
   const { id, number } = history.current!;
@@ -260,9 +261,9 @@ function judgeFailover(
   }
   const uncounted = whyUncounted(facts);
   if (uncounted !== null) return unlessForced(uncounted);
-  // Unless forced, refuse a failover while some replica still streams from the primary.
-  // This check is separate from `whyUncounted`, because the loss can still be counted here. The replica stops
-  // streaming when it votes, and then reports its final position.
+  // Refuse a failover while some replica still receives the log from the primary, unless the operator forces
+  // it. Unlike in the check above, the lost operations can be counted here: the replica stops replicating
+  // when it votes, and then reports where its log ends.
   const streaming = stillStreaming(facts);
   if (streaming !== undefined) {
     return unlessForced(
@@ -295,8 +296,9 @@ function judgeFailover(
 }
 
 /**
- * Returns a replica that blocks the failover because it still streams from the primary. If something else
- * blocks the failover too, returns undefined: waiting for the stream to end would not help.
+ * Returns a replica that still receives the log from the old primary, if that is what holds up the failover.
+ * The caller can then wait for that stream to time out. Returns undefined if waiting would not help, for
+ * example because another node has a longer log.
  */
 function stillStreaming(facts: PromotionFacts): PeerState | undefined {
   if (facts.haveVoted || furthest(facts) !== undefined || whyUncounted(facts) !== null) return undefined;
@@ -306,8 +308,8 @@ function stillStreaming(facts: PromotionFacts): PeerState | undefined {
 }
 
 /**
- * Checks whether we can tell how many operations a failover would lose. Returns null if we can, and otherwise
- * the reason. We cannot tell if some node may hold operations that no member has reported.
+ * Checks whether the operations that a failover would lose can be counted. Returns null if so, and otherwise
+ * the reason. For example, a replica that can't be reached may hold any number of operations.
  */
 function whyUncounted(facts: PromotionFacts): string | null {
   const { own, answers, members, primaryNodeId, fenceReason } = facts;
@@ -326,9 +328,9 @@ function whyUncounted(facts: PromotionFacts): string | null {
     );
   }
   if (fenceReason !== null) return `${own.name} is ${own.state}: ${fenceReason}`;
-  // A failover normally needs no answer from the old primary, because every confirmed write is also on a
-  // replica. That no longer holds if some node's disk was reset to an older state. So if a reset is
-  // suspected, the old primary must answer too.
+  // A failover normally needs no answer from the old primary, because every write that a replica confirmed is
+  // on that replica's disk. A disk that was reset to an older state may have lost such writes. So if a reset
+  // is suspected, the old primary must answer too.
   const isSure = rolledBackTargets([own, ...peers]).length === 0;
   const unreachableMembers = members.filter(
     (member) =>
@@ -336,16 +338,16 @@ function whyUncounted(facts: PromotionFacts): string | null {
       !answers.has(member.nodeId) &&
       !(isSure && member.nodeId === primaryNodeId),
   );
-  // If the node being promoted was wiped, its old id is still in the member list, but can never answer.
-  // Ignore that id if there is no other replica. The node can then only have copied its data from the
-  // primary, so it has regained everything that it held before the wipe.
+  // A node that lost its data comes back with a new id, while its old id stays in the member list and never
+  // answers. If that node is being promoted and is the only replica, do not wait for its old id. It can only
+  // have refetched its data from the primary, so it has everything that it had before.
   const silent =
     answers.size === 0 && unreachableMembers.every((member) => isFormerSelf(facts, member))
       ? []
       : unreachableMembers;
-  // A primary that promotes itself may ignore one unreachable node, if that node has been removed from the
-  // cluster. This case arises when replicas are stuck on a vote for the removed node: the primary frees them
-  // by opening a later epoch.
+  // The current primary may promote itself without an answer from one node, if that node has been removed
+  // from the cluster. It needs to do so when replicas have paused replication to vote for the removed node:
+  // opening a later epoch ends those votes.
   const isForgotten =
     isSure &&
     own.state === 'primary' &&
@@ -386,10 +388,11 @@ function isInPlaceOf(node: PeerState, former: Member): boolean {
 }
 
 /**
- * Returns true if `member` is the old entry of the node being promoted, from before that node was wiped.
+ * Returns true if `member` is an obsolete entry for the node being promoted. A node that loses its data comes
+ * back with the same name and URL but a new id, and its old entry stays in the member list.
  *
- * This is assumed only until all members know the node's new id (`isSettled`). By then both ids have been
- * active at the same time, so they must be two nodes that share a name.
+ * Returns false once all members have confirmed that they know the new id (`isSettled`). `member` has then
+ * confirmed it too, so it must be a different node.
  */
 function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): boolean {
   return (
@@ -400,10 +403,9 @@ function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): b
 }
 
 /**
- * Returns true if the node being promoted has a member list from the latest primary. Such a list names both
- * that primary and the node itself.
- *
- * Returns false for a node that has only fetched a snapshot. Its list is empty, or names only its followers.
+ * Returns true if the node being promoted has received the member list from the latest primary. The sign is
+ * that its list names both that primary and itself. A node that has only downloaded a snapshot has no such
+ * list yet, so it does not know whom to ask for votes.
  */
 function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
   const isMember = (nodeId: string): boolean => own.members.some((member) => member.nodeId === nodeId);
@@ -411,8 +413,8 @@ function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
 }
 
 /**
- * Returns true if the node being promoted is already the primary and the peer follows it. That peer's live
- * replication stream does not block the promotion.
+ * Returns true if the node being promoted is already the primary, and `peer` is one of its replicas. A
+ * replica that still receives the log normally blocks a failover, but not if this very node is the sender.
  */
 function isOwnFollower({ own }: PromotionFacts, peer: PeerState): boolean {
   return own.state === 'primary' && peer.heard?.primaryNodeId === own.nodeId;
@@ -487,9 +489,9 @@ function forcedWarnings(facts: PromotionFacts, overridden: PromotionRefusal): st
   const asked = replicas.filter((member) => member.nodeId === own.nodeId || answers.has(member.nodeId));
   const warnings = [`overridden: ${overridden.message}`];
   if (asked.length < replicas.length) {
-    // Tell the operator which writes are safe. Suppose that 2 replicas did not answer. A write that 3 or more
-    // replicas confirmed is then on at least one that did answer. That write survives, provided that no
-    // replica that answered has more than the node being promoted.
+    // Tell the operator which writes survive the forced promotion. If 2 replicas did not answer, a write that
+    // 3 replicas confirmed is on at least one that did. So the node being promoted has that write too,
+    // provided that none of the answering replicas is ahead of it.
     const hasMost = [...answers.values()].every(
       (peer) => !['ahead', 'superseded', 'conflict'].includes(judgePeer(own, peer).kind),
     );
@@ -508,8 +510,8 @@ function forceCommand(facts: PromotionFacts, announcedLsn: number): string {
 
 /**
  * Returns how many operations a forced failover would lose. Returns `unknown` in two cases:
- * - The peer that is furthest ahead is in a different epoch than the node being promoted.
- * - Some node may hold operations that no member has reported.
+ * - Another node is in a later epoch than the node being promoted, so their LSNs can't be compared.
+ * - An unreachable or unknown node may hold further operations, or two logs conflict.
  */
 function lossByForce(facts: PromotionFacts, announcedLsn: number): number | 'unknown' {
   const { own } = facts;

@@ -109,8 +109,8 @@ export class Promotion {
   }
 
   async #plan(): Promise<JudgedPromotion> {
-    // If this node is already being promoted, any refusal should say just that. The usual checks would see
-    // the other promotion half finished, and give the operator a misleading reason.
+    // If another promotion of this node is already running, give that as the reason for any refusal. The
+    // normal checks would see its half-finished work, and report a misleading reason.
     const isUnderWay = this.#failover.changeUnderWay?.kind === 'promotion';
     const judged = await this.#judgeAfterSilence();
     if (!isUnderWay || judged.plan.refusal === null) return judged;
@@ -186,8 +186,8 @@ export class Promotion {
   }
 
   /**
-   * Adds the nodes that a peer knows to `members`, until `members` reaches the maximum cluster size. A peer
-   * knows the nodes in its member list, and the nodes that it has voted for in a failover.
+   * Adds to `members` the nodes in a peer's member list, and the nodes that the peer has voted for in a
+   * failover. Stops adding at the maximum cluster size.
    */
   #addMembers(members: Map<string, Member>, { members: listed, promises }: PeerState): void {
     // Also add the nodes that the peer voted for in a failover. One of them may be the primary by now, even
@@ -362,10 +362,9 @@ export class Promotion {
     if (plan.refusal !== null) {
       return { ...plan.refusal, message: [plan.refusal.message, ...refusals].join('; ') };
     }
-    // Work out how many writes a forced promotion would lose:
-    // - None, if the primary promotes itself. It has every write.
-    // - Otherwise an unknown number. A member that did not vote may go on confirming the old primary's
-    //   writes.
+    // Some members refused to vote, so work out how many writes a forced promotion would lose:
+    // - None, if this node is already the primary, because it has every write.
+    // - Otherwise an unknown number, because those members may go on confirming the old primary's writes.
     const loss = this.#facts.state === 'primary' ? 0 : 'unknown';
     if (this.#options.force && isAccepted(loss, this.#options.acceptLoss)) {
       return this.#refuseRiskier('forced');
@@ -384,8 +383,8 @@ export class Promotion {
    */
   #refuseRiskier(kind: PromotionKind): PromotionRefusal | null {
     const { expectKind, force, acceptLoss } = this.#options;
-    // A failover that only completes an interrupted switchover to this node is as safe as a switchover. The
-    // old primary has already ended its epoch, so nothing can be lost.
+    // If the old primary handed over to this node before it became unreachable, the failover only completes
+    // that handover. No write can be lost, so rate it as a planned handover (a "switchover").
     const actual = kind === 'failover' && this.#ownEndedEpoch() !== undefined ? 'switchover' : kind;
     if (expectKind === undefined || RISK[actual] <= RISK[expectKind]) return null;
     const override = force ? ` --force${acceptLoss === null ? '' : ` --accept-loss ${acceptLoss}`}` : '';
@@ -398,16 +397,16 @@ export class Promotion {
   }
 
   /**
-   * Asks every member for its vote. The result's `refusals` lists the messages of the members that refused.
-   * Its `busy` is set if a member refused only because it was busy.
+   * Asks every member to vote for this node's promotion. In the result, `refusals` has the messages of the
+   * members that refused. `busy` is set if one of them refused only because it was busy.
    *
-   * If an answer names a member that this node did not know, that member is asked too. It may have joined
-   * recently, and be the only replica that holds some acknowledged write.
+   * Each answer includes the voter's member list, and any unknown node in that list is asked too. It may have
+   * joined recently, and be the only replica that has some acknowledged write.
    *
-   * This cannot miss a member that matters. A new member's confirmations count only after all others have
-   * confirmed a member list that names it. For each voter, there are two cases:
-   * - It confirmed that list before voting. Then its answer names the new member.
-   * - It did not. After voting it confirms nothing, so the new member's confirmations will not count.
+   * No such replica can be missed. A new replica helps to acknowledge writes only after all members have
+   * confirmed a list that names it. For each voter, there are two cases:
+   * - It confirmed that list before voting. Then its answer names the new replica.
+   * - It did not. A voter confirms nothing after voting, so the new replica can't start to count.
    */
   async #collect(
     known: readonly Member[],
@@ -430,9 +429,9 @@ export class Promotion {
           answers.set(member.nodeId, state);
         }
       } catch (error) {
-        // Treat a member as unreachable if it gave no valid answer.
-        // A refusal to vote is a valid answer. It includes the member's log position, which is recorded below
-        // because the member may be ahead of this node.
+        // Treat a member as unreachable if the request failed or the response was malformed. A member that
+        // refused to vote is handled below: its refusal carries its log position, which may be ahead of this
+        // node's.
         if (!isShiplogError(error) || error.code === 'peer-protocol') return;
         // Treat the member as unreachable if its URL now leads to the wrong node. For example, the node there
         // was wiped, or the URL leads back to this node.
@@ -460,8 +459,9 @@ export class Promotion {
 
   #newVote(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>): Vote {
     const own = this.#facts.peerState();
-    // Collect the epoch numbers that may be in use, so that the new epoch gets a higher one. If a log shows
-    // that epoch N has ended, assume that N + 1 is in use. An unreachable node may have opened it.
+    // Collect the epoch numbers that may be in use, so that the new epoch gets a higher one. If a primary
+    // ended epoch N to hand over, count N + 1 too: its successor may have opened that epoch and be
+    // unreachable now.
     const numbers = [own, ...answers.values()].flatMap((peer) => [
       (peer.history.current?.number ?? 0) + (peer.isEnded ? 1 : 0),
       ...peer.promises.map(({ epoch }) => epoch.number),
@@ -477,8 +477,8 @@ export class Promotion {
   }
 
   /**
-   * Withdraws this node's vote durably, and only then notifies the members. They may resume, because this
-   * node can no longer open the epoch.
+   * Cancels this node's promotion. It first removes its vote for itself from disk, so that it can never
+   * complete the promotion. Only then is it safe to tell the other members to resume replication.
    */
   async #giveUp(vote: Vote, members: readonly Member[]): Promise<void> {
     await this.#failover.giveUp(vote);

@@ -24,24 +24,26 @@ export class ReplacedMembers {
   }
 
   /**
-   * Removes the old ids of wiped nodes from the member list.
+   * Removes a node's old id from the member list after that node has lost its data.
    *
-   * A wiped node returns with the same name and URL, but a new id. Its old id never answers again. While the
-   * old id is listed, failovers need `--force`, and no new member can become settled (known to all members).
+   * Such a node returns with the same name and URL, but a new id. The old id never answers again. While it is
+   * listed, failovers need `--force`, and new replicas can't count toward acknowledging writes.
    *
-   * The old id is removed only if at least two other members are settled. This guards against someone
-   * restoring the node's old disk and promoting it:
-   * - The restored node does not know the new id, yet its failover must ask that id too.
-   * - A failover may skip only the primary, so it asks at least one of the two settled members.
-   * - That member's answer names the new id.
+   * An old id is removed only if two other members are known to the whole cluster (`isSettled`). This
+   * protects the writes that only the new id has confirmed, in case someone restores the old disk and
+   * promotes it:
+   * - The restored node has never heard of the new id.
+   * - Its failover must ask every member but the primary, so it asks at least one of those two members.
+   * - That member's answer names the new id, which is then asked too.
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#parts;
     if (this.#facts.state !== 'primary') return;
     const own = this.#facts.peerState();
     const termStartLsn = this.#termStartLsn(own);
-    // Only a new member can be a wiped node that has come back. A member is new until all others know it
-    // (`isSettled`). After that it has run alongside them, so it is a separate node even if it shares a name.
+    // A member that is not yet in every node's member list (`isSettled`) counts as new. Only a new member may
+    // be taken for a wiped node that has come back. An older member has run side by side with the rest, so it
+    // is a separate node even if it shares a name with one of them.
     const isNew = (peer: PeerState): boolean =>
       members.all.some(({ nodeId, isSettled }) => nodeId === peer.nodeId && isSettled !== true);
     const present = [own, ...peers.filter((peer) => peer.isReady && peer.isFollowing)].filter(isNew);
@@ -57,13 +59,13 @@ export class ReplacedMembers {
           member.isSettled === true && member.nodeId !== nodeId && member.nodeId !== successor.nodeId,
       );
       if (witnesses.length < 2) continue;
-      // The node with the new id claims to have the old member's URL. Verify that by calling the URL and
-      // checking who answers.
+      // Before removing the old member, check that its replacement really runs at the old member's URL. Call
+      // that URL, and see which node id answers.
       if (successor !== own && !holdsAll((await this.#parts.peers.askStates([url])).get(successor.nodeId))) {
         continue;
       }
-      // Keep the old id if it still streams from this primary. Then the old member was not wiped, and the new
-      // node has merely taken over its URL. The old member may be the only replica that has some write.
+      // Keep the old member if it is still receiving the log from this primary. It is alive, and the new node
+      // has only taken over its URL. Removing it could lose a write that no other replica has.
       if (this.#facts.state !== 'primary' || this.#facts.isStreamingTo(nodeId)) continue;
       logger.info('a member has come back with a new node id: its former id is removed from the members', {
         member: name,
@@ -75,10 +77,10 @@ export class ReplacedMembers {
   }
 
   /**
-   * Returns where this node's log ended when it started as the primary or was promoted. A member that has not
-   * connected since cannot have confirmed more than this.
+   * Returns an upper bound for the LSN that a member can have confirmed, if it has not connected since this
+   * node started or became the primary. The bound is the end of this node's log at that time.
    *
-   * The value is read at the first call, so it may be too high. That is safe for an upper bound.
+   * The log's end is read at the first call, when it may have grown. A bound that is too high is safe.
    */
   #termStartLsn({ end }: PeerState): number {
     const epochId = this.#facts.term.lastEpochId;

@@ -1,8 +1,8 @@
 /**
- * A term is an unbroken run of epochs in which one node was the primary.
+ * Defines a term: an unbroken run of epochs in which one node was the primary.
  *
- * Terms matter when a former primary rejoins with operations that the new primary lacks. If they are all from
- * its own term, it wrote them itself. It may then move them to a salvage file without asking an operator.
+ * A former primary may hold operations that the new primary lacks. If they all date from its own term, it
+ * wrote them itself. It may then move them to a file for review and rejoin, without an operator's consent.
  */
 import type { Identity } from '../../storage/directory/data-directory.ts';
 
@@ -15,7 +15,7 @@ export interface Term {
   readonly lastEpochId: string | null;
 }
 
-/** Reads the node's latest term (its unbroken run of epochs as the primary) from the fields of node.json. */
+/** Returns the first and last epoch of this node's latest period as the primary, as saved in node.json. */
 export function termOf({ reignBeganIn, reignEpochId }: Identity): Term {
   return { firstEpochId: reignBeganIn ?? reignEpochId, lastEpochId: reignEpochId };
 }

@@ -70,7 +70,7 @@ export class VoteBook {
   readonly #file: DurableJsonFile;
   #nodeId: string;
   #content: Content;
-  /** The primary's latest position, while it waits to be saved. Cleared when the save starts. */
+  /** The latest log position heard from the primary that is yet to be saved. Cleared when the save starts. */
   #unsaved: AnnouncedPosition | undefined;
   #saving: Promise<void> = Promise.resolve();
 
@@ -133,11 +133,10 @@ export class VoteBook {
   }
 
   /**
-   * Removes this node's votes for other nodes, if they are for epoch `number` or an earlier one.
+   * Removes this node's votes to promote other nodes, for all epochs up to and including `number`.
    *
-   * Call this only after this node's log has reached that epoch. A connection to the new primary is not
-   * enough. Until the new epoch is in the log, nothing but the vote stops this node from confirming the old
-   * primary's writes.
+   * Call this only once this node's log contains that epoch, not as soon as it connects to the new primary.
+   * Until then, only the vote keeps this node from confirming the old primary's writes.
    */
   async fulfil(number: number): Promise<void> {
     await this.#withdraw(
