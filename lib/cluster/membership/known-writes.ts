@@ -35,8 +35,8 @@ export interface KnownWritesOptions {
 export class KnownWrites {
   readonly #options: KnownWritesOptions;
   /**
-   * The highest write level (version of the operation format) that `admit` has allowed. It is tracked apart
-   * from the log, because an admitted write may not have reached the log yet.
+   * The newest log format version that any accepted write needs. The log alone can't tell this, because an
+   * accepted write may still be on its way to the log.
    */
   #admittedLevel = 0;
 

@@ -139,9 +139,9 @@ export class MemberList {
     const known = this.all.find((each) => each.nodeId === nodeId);
     if (known !== undefined && matches(known, { nodeId, name, url, writeLevel })) return this.save();
     if (known === undefined && this.all.length >= LIMITS.membersMax) return;
-    // A member stays settled (known to every replica) when its URL changes. This is safe even if a replica
-    // that still has the old URL is promoted. That replica cannot reach the member, so its promotion is
-    // refused unless forced.
+    // A member keeps its `isSettled` flag (every replica knows of it) even if its URL changes. A replica that
+    // still has the old URL can't overlook the member in a failover: it fails to reach the member, and so its
+    // promotion is refused unless forced.
     const level = writeLevel ?? known?.writeLevel;
     const member = {
       nodeId,
@@ -228,7 +228,10 @@ export class MemberList {
   }
 }
 
-/** Returns true if `known` has the given fields. An undefined write level matches any level. */
+/**
+ * Returns true if `known` has the given id, name, URL and log format version (`writeLevel`). The version is
+ * compared only if it is given.
+ */
 function matches(
   known: Member,
   {

@@ -28,8 +28,8 @@ export class Membership {
   /** True once any follower has sent a confirmation since this node started or became the primary. */
   #hasConfirmation = false;
   /**
-   * The monotonic time at which this node started or became the primary. `warnIfIsolated` counts its grace
-   * period from here, and sets this to Infinity so that it warns only once.
+   * The monotonic time at which this node started or became the primary. If no replica connects soon after
+   * this time, the primary logs a warning. It then sets this field to Infinity, so that it warns only once.
    */
   #termStartMs: number;
 
@@ -56,17 +56,16 @@ export class Membership {
   }
 
   /**
-   * Lists the other members, each with the last LSN that it has on disk. The LSN is null while the member's
-   * confirmations do not count, which is when:
-   * - the member is disconnected, or still downloading a snapshot;
-   * - some replica does not know the member yet; or
-   * - some replica does not know this node yet.
+   * Lists the other members, each with the last LSN that it has confirmed to be on its disk. The LSN is null
+   * if the member must not count toward acknowledging a write. That is so in any of these cases:
+   * - The member is disconnected, or is still downloading a snapshot.
+   * - The member, or this node, is still missing from some replica's member list.
    */
   get confirmedMembers(): readonly ConfirmedMember[] {
     const { members, followers, nodeId } = this.#options;
-    // No confirmation counts until every member knows this node (`isSettled`). A member that does not know it
-    // could be promoted without asking the nodes that follow it. That would lose any write that only those
-    // followers had confirmed.
+    // Count no replica's confirmations until every member has this primary in its member list (`isSettled`).
+    // A member that has never heard of this primary could be promoted without asking this primary's replicas.
+    // A write that only those replicas had confirmed would then be lost.
     const isSettled = members.all.some((member) => member.nodeId === nodeId && member.isSettled === true);
     return this.others.map((member) => {
       const follower = followers.get(member.nodeId);
@@ -123,17 +122,17 @@ export class Membership {
   }
 
   /**
-   * Is called for each confirmation from a follower. On the primary, checks whether all other members have
-   * now saved the current member list. If so, it marks every member as settled. From then on, their
-   * confirmations count toward acknowledging writes.
+   * Is called whenever a follower reports its progress. On the primary, checks whether all other members have
+   * saved the current member list. If so, it flags every member as known to all (`isSettled`). Only members
+   * with that flag count toward acknowledging a write.
    */
   noteConfirmation(): void {
     const { members, followers, isPrimary, logger } = this.#options;
     this.#hasConfirmation = true;
     if (!isPrimary() || members.all.every((member) => member.isSettled === true)) return;
     if (!this.others.every((member) => followers.get(member.nodeId)?.members === members.all)) return;
-    // If saving the `isSettled` flags fails, a warning is enough. After a restart, the replicas confirm the
-    // member list again, which sets the flags again.
+    // Flag every member as known to all replicas. If saving the flags fails, a warning is enough: after a
+    // restart, the replicas confirm the member list again, and the flags are set again.
     members
       .settle()
       .catch((error: unknown) =>
@@ -142,11 +141,11 @@ export class Membership {
   }
 
   /**
-   * Forgets disconnected followers that will not return, so that no log is kept for them:
-   * - A non-member that was wiped. The sign is that another id has connected with the same name and URL.
-   * - Any member, if this node is a replica. Members follow only the primary.
+   * Forgets disconnected followers that will not return, so that this node stops keeping old log for them:
+   * - a follower that is not a cluster member, once a node with a new id has taken its name and URL
+   * - any cluster member if this node is a replica, because members replicate only from the primary
    *
-   * The primary forgets no members here. `Failover` removes those that have left.
+   * On the primary, removing members is left to `Failover`.
    */
   forgetDepartedFollowers(): void {
     const { followers, isPrimary } = this.#options;
