@@ -54,7 +54,10 @@ export interface SalvageHeader {
    * rows from the table were saved in its place. Those rows show no deletes and no overwritten values.
    */
   readonly isComplete: boolean;
-  /** After this position, the file is an exact copy of the log's operations, with none missing. */
+  /**
+   * Every discarded operation after this log position is in the file. Earlier ones may be missing, because
+   * that part of the log could not be read.
+   */
   readonly completeAfterPosition: string;
   /** A human-readable reason why the operations were salvaged. */
   readonly reason: string | null;
@@ -81,7 +84,7 @@ export type SalvagedOperation =
       readonly wallMs: number | null;
     };
 
-/** A put or a delete in a salvage file, as opposed to an idempotency record or an epoch record. */
+/** A line of a salvage file that changes a key: a put or a delete. Other lines are internal log records. */
 export type SalvagedWrite = Extract<SalvagedOperation, { readonly key: string }>;
 
 export interface SalvageFooter {

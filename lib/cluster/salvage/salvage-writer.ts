@@ -41,11 +41,11 @@ export interface SalvageInput {
   readonly nodeId: string;
   /** The last LSN that this node's log shares with the cluster's log. The later operations are salvaged. */
   readonly forkLsn: number;
-  /** The cluster's epoch that follows `forkLsn`, if known. */
+  /** The epoch with which the cluster's log continues where this node's log branched off, if known. */
   readonly openedEpoch?: EpochRef;
-  /** A human-readable reason why the operations are salvaged. */
+  /** A human-readable reason why this node has to discard the operations. */
   readonly reason?: string;
-  /** The name of the generation directory in which the node keeps its old database and log. */
+  /** The name of the directory that holds the node's old database and log, which stay on disk. */
   readonly generation: string;
   readonly writtenAtMs: number;
 }
@@ -86,8 +86,9 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
 }
 
 /**
- * Writes and syncs the temporary file.
- * @returns undefined on success, or the last LSN of a damaged part of the log.
+ * Writes the salvage file's content to the temporary `path`, and syncs it.
+ * @returns undefined on success. If part of the log is damaged, returns the last LSN of that part, so that
+ * the caller can retry from there.
  */
 async function writeTemporary(
   input: SalvageInput,
@@ -128,7 +129,7 @@ async function addRows(
   throughLsn: number,
 ): Promise<void> {
   for await (const row of store.rowsAfter(forkLsn)) {
-    // Skip rows written after `throughLsn`, because `addLog` copies these writes from the log.
+    // Skip rows written after `throughLsn`. The log still has those writes, so `addLog` saves them.
     if (row.lsn > throughLsn) continue;
     await lines.addOperation({
       position: formatPosition(wal.history.positionOf(row.lsn)),
