@@ -81,10 +81,11 @@ export class LeaseGranter {
   }
 
   /**
-   * Returns true if this replica holds a lease and has not yet been sent the current `minAppliedLsn`.
+   * Returns true if this replica holds a lease and must be sent the current `minAppliedLsn`. That LSN tells
+   * the replica which writes all other lease holders have applied, so that its reads can return them.
    *
-   * A replica needs that LSN to know which writes the other replicas have applied. A cluster of two has no
-   * other replicas, so the LSN is never sent there. The primary itself has applied every write that it sends.
+   * A cluster of two never needs it. The only other node is the primary, which applies each write before it
+   * sends it.
    */
   mustAnnounce({ nodeId, announcedLsn }: LeaseStream): boolean {
     return (
@@ -97,9 +98,9 @@ export class LeaseGranter {
   }
 
   /**
-   * Assumes that every disconnected member holds a lease. After a restart or a promotion, this node can't
-   * know which earlier leases are still running. The assumed leases make writes wait until the real ones have
-   * expired.
+   * Makes writes wait for every disconnected member for one lease period, as if it held a lease. After a
+   * restart or a promotion, this node can't know which replicas still hold an earlier lease. Such a replica
+   * serves reads as up to date, so no write may be acknowledged without it until that lease has expired.
    */
   presumeLeases(): void {
     const { keepsStep, membership, followers } = this.#options;
@@ -134,8 +135,8 @@ export class LeaseGranter {
     const { wal, clock, membership, followers, keepsStep } = this.#options;
     if (request === RELEASE_REQUEST) {
       this.revoke(nodeId);
-      // The replica is giving up its lease. Send a reply, because the replica waits for one before it
-      // disconnects. If it did not wait, its request could be lost.
+      // Acknowledge that the replica has given up its lease. The replica waits for this reply before it
+      // disconnects, to be sure that its message has arrived.
       stream.pendingGrant = { ask: request, lsn: 0 };
       return stream.wake();
     }
@@ -164,11 +165,11 @@ export class LeaseGranter {
   }
 
   /**
-   * Recomputes the LSN that all lease holders have applied.
+   * Recomputes the LSN that all replicas with a lease have applied. Writes at `ack=step` wait for this LSN.
    *
-   * If no replica holds a lease, the replicas may have moved to a new primary while this node was frozen or
-   * cut off. So this node first asks the other members who the primary is. Until that check ends, the LSN is
-   * -1, which blocks writes at `ack=step`.
+   * If there are no leases, the replicas may have switched to a new primary while this node was frozen or cut
+   * off. So this node asks the other members who the primary is. Until that check ends, it sets the LSN to
+   * -1, which keeps the writes waiting.
    */
   #updateMinAppliedLsn(): void {
     const { followers, membership, keepsStep } = this.#options;

@@ -71,8 +71,8 @@ function isRunning(start: LeaseStart | undefined, clock: Clock): boolean {
 interface GrantedLease extends TimedWaiter {
   readonly nodeId: string;
   /**
-   * The replica must apply the log through this LSN before it uses the lease. It is -1 for a lease that is
-   * only assumed to exist (see `presume`).
+   * The replica may use the lease only once it has applied the log through this LSN. It is -1 if this primary
+   * did not grant the lease, but assumes that the replica still has one from earlier.
    */
   readonly joinLsn: number;
   /** The times of the recent grants to this replica. The key is the number of the lease request. */
@@ -111,7 +111,11 @@ export class GrantedLeases {
       .map(({ nodeId }) => nodeId);
   }
 
-  /** Returns the lowest LSN that any lease holder shows to readers, or Infinity if there are no holders. */
+  /**
+   * Returns the LSN through which all replicas with a lease have applied the log, or Infinity if none has a
+   * lease. A replica that is still catching up to its lease's first LSN (`joinLsn`) counts as being there,
+   * because it does not use the lease until then.
+   */
   minAppliedLsn(appliedLsnOf: (nodeId: string) => number): number {
     const nowMs = this.#clock.monotonicMs();
     let lsn = Number.POSITIVE_INFINITY;
@@ -122,8 +126,8 @@ export class GrantedLeases {
   }
 
   /**
-   * True if a replica has confirmed a lease that is still running. This proves that no other primary has
-   * acknowledged a write, because a new primary first waits for all earlier leases to expire.
+   * True if some replica has confirmed receiving a lease from this node, and that lease has not expired. No
+   * other primary can then have acknowledged a write, because a new primary first waits out all old leases.
    */
   get isFollowed(): boolean {
     for (const { received } of this.#leases.values()) if (isRunning(received, this.#clock)) return true;
@@ -131,8 +135,8 @@ export class GrantedLeases {
   }
 
   /**
-   * Records a lease, which makes writes wait for the replica. Call this before sending the grant, because the
-   * replica may rely on the lease as soon as the grant arrives.
+   * Records a lease for the replica. While the lease runs, writes at `ack=step` wait for that replica. Call
+   * this before telling the replica, because it may rely on the lease as soon as it hears of it.
    */
   grant(nodeId: string, { ask, lsn }: StepGrant): void {
     const nowMs = this.#clock.monotonicMs();
@@ -148,8 +152,8 @@ export class GrantedLeases {
   }
 
   /**
-   * Assumes that the replica holds a lease. The lease could come from a former primary, or from this node
-   * before a restart.
+   * Makes writes wait for this replica for one lease period, without granting it a lease. The replica may
+   * still hold one from a former primary, or from this node before a restart.
    */
   presume(nodeId: string): void {
     this.#set({ nodeId, joinLsn: -1, grants: new Map(), received: undefined });
@@ -162,16 +166,16 @@ export class GrantedLeases {
   }
 
   /**
-   * Records that the replica has received a grant. This proves that the replica still followed this primary
-   * at the time of the grant.
-   * @param request the number of the lease request that the grant answered.
+   * Records that the replica has confirmed receiving a lease. The confirmation proves that the replica had
+   * not switched to another primary when the lease was granted.
+   * @param request the sequence number with which the replica asked for that lease.
    */
   noteReceived(nodeId: string, request: number): void {
     const lease = this.#leases.get(nodeId);
     if (lease !== undefined) lease.received = lease.grants.get(request) ?? lease.received;
   }
 
-  /** Ends the lease of a replica that no longer relies on it. */
+  /** Ends a replica's lease, so that writes stop waiting for it. The replica must have given it up first. */
   end(nodeId: string): void {
     this.#leases.delete(nodeId);
   }
@@ -207,7 +211,10 @@ export class HeldLease {
     this.#isReleased = true;
   }
 
-  /** Returns the number of a lease request to send now, or undefined if it is too early for a renewal. */
+  /**
+   * Starts a request to get or renew the lease, and returns its sequence number for the caller to send to the
+   * primary. Returns undefined if the previous request is too recent.
+   */
   nextRequest(): number | undefined {
     if (this.#isReleased) return RELEASE_REQUEST;
     const nowMs = this.#clock.monotonicMs();
@@ -230,8 +237,8 @@ export class HeldLease {
   }
 
   /**
-   * Returns the request number of a newly granted lease, or undefined if there is none. The replica sends
-   * this number to the primary to confirm that the grant has arrived.
+   * Returns the sequence number of a newly granted lease request, or undefined if no grant is new since the
+   * last call. The replica sends this number to the primary to confirm that the grant has arrived.
    */
   nextReceipt(): number | undefined {
     if (this.#grantedRequest === this.#reportedRequest) return undefined;

@@ -19,7 +19,8 @@ export class StepPace {
   #strikeCount = 0;
   #lateMs = Number.NEGATIVE_INFINITY;
   /**
-   * The LSN that the follower most recently applied too late. Remembered so that a delay counts only once.
+   * The last LSN that the follower was too slow to apply. Several progress reports can show the same delay,
+   * and this field keeps it from being counted twice.
    */
   #lateLsn = -1;
   #leasedUntilMs = Number.NEGATIVE_INFINITY;
@@ -33,14 +34,14 @@ export class StepPace {
   }
 
   /**
-   * Counts a strike if the follower has taken too long to apply an operation. Call this for each progress
-   * report, before the report is stored in the `Follower`.
+   * Records a delay (a "strike") if the follower has taken too long to apply an operation. Call this for each
+   * progress report from the follower, while the `Follower` still holds the previous report's values.
    */
   noteConfirmation({ appliedLsn, awaitedLsn, awaitedSinceMs }: Follower, nowMs: number): void {
     if (nowMs - this.#lateMs > STRIKE_RESET_MS) this.#strikeCount = 0;
     if (appliedLsn >= awaitedLsn || nowMs - awaitedSinceMs <= STEP_LAG_MS_MAX) return;
-    // Count at most one strike per LSN. Count none if the follower had no lease when the delay began, because
-    // writes wait only for lease holders.
+    // Count the delay against the follower, but only once per LSN. Do not count it if the follower had no
+    // lease when the delay began: writes wait only for lease holders, so the delay slowed nobody down.
     if (awaitedLsn !== this.#lateLsn && awaitedSinceMs < this.#leasedUntilMs) this.#strikeCount += 1;
     this.#lateLsn = awaitedLsn;
     this.#lateMs = nowMs;

@@ -18,8 +18,10 @@ import { LEASE_MS } from './step-lease.ts';
 import type { StepReadsApi } from './step-reads-api.ts';
 
 /**
- * The longest time that a read waits for other nodes to apply the write it is about to return. The timeout is
- * longer than a lease. So a replica that stays silent throughout has lost its lease, and can be ignored.
+ * How long a read waits at most for the other nodes to apply the write that it is about to return.
+ *
+ * A replica may serve up-to-date reads only while it holds a lease. This timeout outlasts a lease, so a
+ * replica that stays silent for that long has stopped serving such reads, and can be ignored.
  */
 const APPLY_TIMEOUT_MS = 1.1 * LEASE_MS;
 const POLL_INTERVAL_MS = 10;
@@ -115,8 +117,8 @@ export class StepReads implements StepReadsApi {
     try {
       while (lsn > this.minAppliedLsn && this.isInStep) await this.minAppliedChanges.next(deadline.signal);
     } catch {
-      // The wait timed out. Any replica that is still behind has lost its lease by now, so the read can go
-      // on.
+      // The wait timed out, and the read can go on. A replica that still lacks the write has lost its lease
+      // by now, so it does not claim to serve up-to-date reads.
     } finally {
       deadline.cancel();
     }
