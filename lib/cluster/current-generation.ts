@@ -19,10 +19,10 @@ export interface CurrentGeneration {
   dropFollowers(reason: string): void;
   admitFollowers(): void;
   /**
-   * Responds to all writes that are still waiting for confirmations from replicas.
-   * @param code the error for each write that has too few confirmations for its ack level.
-   * @param heldBy the number of other nodes that are known to have these writes. Each of these nodes counts
-   * as one confirmation.
+   * Answers all writes that are still waiting for confirmations from replicas. A write succeeds if `heldBy`
+   * is enough for its ack level, and fails otherwise.
+   * @param code the error code for the writes that fail.
+   * @param heldBy how many other nodes are known to have these writes. Each counts as one confirmation.
    */
   releaseWaiters(code: 'outcome-unknown' | 'ack-timeout', reason: string, heldBy?: number): void;
 }

@@ -34,8 +34,8 @@ export class DeferredSaves {
     const savingIdentity = directory.isIdentitySaved
       ? undefined
       : directory.setIdentity({}).catch(failUnlessDiskFull);
-    // Save the member list, and then tell the primary. The primary counts a new member's confirmations only
-    // after the replicas have saved a list that includes the member.
+    // Save the member list, and then tell the primary that it is saved. The primary waits for this: until all
+    // replicas have saved the list, a newly added replica can't help to acknowledge writes.
     const savingMembers = members.isSaved
       ? undefined
       : members.save().then(() => upstream.confirm(), failUnlessDiskFull);

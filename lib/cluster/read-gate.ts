@@ -36,8 +36,8 @@ export class ReadGate {
 
   notReady(): ShiplogError {
     const { directory, role, replacement } = this.#options;
-    // Report a failing snapshot download first, even if this node is also fenced (deposed as the primary).
-    // The node cannot recover without the snapshot, so that is what the operator must fix.
+    // If a snapshot download is failing, report that in preference to any other reason. The node can't
+    // recover without the snapshot, so the download is what the operator must fix.
     const failure = replacement.snapshotFailure;
     if (failure !== undefined) return this.#noSnapshot(failure);
     const { fence } = directory.identity;
@@ -48,8 +48,9 @@ export class ReadGate {
   #noSnapshot(failure: SnapshotFailure): ShiplogError {
     const { directory, role, upstreamAddress } = this.#options;
     const { nodeId } = directory.identity;
-    // Leave out the upstream's error text if nodes wait for each other's snapshots in a cycle. Otherwise each
-    // node would quote the previous node's message, and the text would grow with every attempt.
+    // Detect a cycle in which nodes wait for each other's snapshots, such as A for B and B for A. In a cycle,
+    // do not quote the other node's error. It quotes this node's error in turn, so the text would keep
+    // growing.
     const isCycle = failure.waitingNodeIds.includes(nodeId);
     const reason = isCycle
       ? 'that node waits for this one; set follow so that it leads to the primary'

@@ -1,7 +1,8 @@
 /**
- * Defines the role of a node as a pure state machine: (state, event) → {state, effects}. `Role` holds the
- * current state and executes the effects. A "promise" in the names of states and events is a vote for a
- * promotion.
+ * Defines the role of a node as a pure state machine: (state, event) → {state, effects}. The class `Role`
+ * holds the current state and executes the effects.
+ *
+ * In names, "promised" means that this node has voted to make some node the primary.
  */
 import { assert, unreachable } from '../base/errors.ts';
 
@@ -61,8 +62,8 @@ export type RoleEvent =
   /** The promotion that this node voted for was abandoned. */
   | 'released'
   /**
-   * The promotion that this node voted for was abandoned, and this node is a former primary that had already
-   * ended its epoch. It goes back to waiting for the successor that it chose.
+   * The promotion that this node voted for was abandoned. This node is a former primary that was handing over
+   * to a successor before that vote, so it goes back to waiting for the successor to take over.
    */
   | 'released-handed-over'
   /** This node's epoch-begin record is durable. */
@@ -146,8 +147,8 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
   bootstrapping: {
     'snapshot-installed': FOLLOW,
     'snapshot-installed-promised': PROMISED,
-    // The downloaded snapshot lacks operations that this node has. The node keeps its data and becomes
-    // `diverged`.
+    // The downloaded snapshot lacks operations that this node has, so installing it would lose them. The node
+    // keeps its data and waits for an operator.
     'history-diverged': DIVERGED,
     superseded: FENCED,
     'stop-requested': STOP,
@@ -185,9 +186,10 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
   },
   diverged: {
     'rejoin-allowed': FENCED,
-    // A diverged node can rejoin without an operator if both of these hold:
+    // A node whose log conflicts with the primary's normally waits for an operator. It rejoins by itself if
+    // both of these hold:
     // - Another primary has opened a later epoch.
-    // - The diverged node itself wrote every operation that the new primary lacks.
+    // - This node itself, as a former primary, wrote every operation that the new primary lacks.
     superseded: FENCED,
     'primary-found': FOLLOW,
     'epoch-opened': PRIMARY,
