@@ -79,8 +79,9 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     'start-receiver': () => {
       if (generation.engine !== undefined) upstream.start(upstreamAddress.url!, generation.engine);
     },
-    // Stop receiving the log, without waiting. Only fencing gets here while the log is still being received,
-    // and fencing must take effect at once.
+    // Stop receiving the log, but do not wait for the stream to close. Other role changes close it
+    // beforehand. Only taking the node out of service ("fencing") finds it open, and that must not be
+    // delayed.
     'stop-receiver': () => void upstream.stop(),
     'drop-followers': () => generation.dropFollowers('this node is not the primary any more'),
     bootstrap: () => replacement.begin(),

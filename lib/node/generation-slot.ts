@@ -44,7 +44,7 @@ export class GenerationSlot implements CurrentGeneration {
     return this.#open?.downstream;
   }
 
-  /** Returns the open generation, which is the target of clients' writes. */
+  /** Returns the open database and log (the "generation"), which receive the clients' writes. */
   get current(): OpenGeneration | undefined {
     return this.#open;
   }
@@ -60,14 +60,15 @@ export class GenerationSlot implements CurrentGeneration {
       ...this.#options,
       onSecond: () => this.#saveClockOffset(),
       mayCommit: () => this.#mayCommit(),
-      // Delete no log while the node is starting or fenced. The node may be a former primary, and its log may
-      // hold the only copy of some writes.
+      // Keep the whole log while the node is starting, or is shut out of the cluster ("fenced"). It may be a
+      // former primary whose log holds the only copy of some writes.
       keepsLog: () => role.state === 'starting' || directory.identity.fence !== null,
       isEnding: () => isEnding(role.state),
       onFailed: (error) => role.fail(error),
       onTableMoved: () => this.#saveTableFileMark(),
     }).catch((error: unknown) => {
-      // When the node fails, it aborts the log replay. Report the node's failure then, not the abort.
+      // If the node fails during the log replay, `error` only says that the replay was aborted. Throw the
+      // cause of the node's failure instead.
       throw role.failure ?? error;
     });
     await this.#saveTableFileMark();
@@ -85,7 +86,10 @@ export class GenerationSlot implements CurrentGeneration {
     );
   }
 
-  /** Records which file on disk holds the SQLite database, so that the next start notices a swapped file. */
+  /**
+   * Saves a value that identifies the SQLite database file on disk. If the value differs at the next start,
+   * someone has replaced the file.
+   */
   async #saveTableFileMark(): Promise<void> {
     const { node, directory, fullDisk } = this.#options;
     const tableFile = node.stores.fileMarkOf(directory.current!.generation.databasePath);
@@ -127,8 +131,8 @@ export class GenerationSlot implements CurrentGeneration {
     const generation = this.#open;
     if (generation === undefined) return;
     await generation.finish(reason);
-    // Fail the writes that still wait for replicas. Do this first, because building their errors needs log
-    // positions from the open engine.
+    // Fail the writes that still wait for replicas. Do this before closing the storage engine, because each
+    // error names the write's log position, which is looked up in the engine.
     this.releaseWaiters(
       'ack-timeout',
       'stored by this node, which ends before enough replicas have confirmed it',
@@ -138,8 +142,8 @@ export class GenerationSlot implements CurrentGeneration {
   }
 
   /**
-   * Records that the database was closed cleanly. If someone then copies the data directory, the node that
-   * starts from the copy can skip its integrity check.
+   * Records in node.json that the database was closed cleanly. A node that starts from a copy of this data
+   * directory normally checks the copy for damage, and this record lets it skip that check.
    */
   async saveCleanStop(): Promise<void> {
     const { node, directory, role, fullDisk } = this.#options;

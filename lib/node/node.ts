@@ -213,9 +213,9 @@ export class Node implements NodeApi {
    */
   static async start(options: NodeOptions): Promise<Node> {
     const { environment, logger, dataDirectory, isNewCluster, follow, peers } = options;
-    // Refuse to found a new cluster if this node once had a data directory that has vanished. A `LossMark`
-    // tells whether it did. Check this before creating a new directory, which would be in the way if an
-    // operator moves the old one back.
+    // Refuse to found a new cluster if a marker file (`LossMark`) says that this node's data directory
+    // vanished during an earlier run. Check this before creating a new directory, which would be in the way
+    // if an operator wants to move the old one back.
     const wouldFound = !isNewCluster && follow === undefined && peers.length === 0;
     if (wouldFound && !(await environment.disk.exists(dataDirectory))) {
       await new LossMark(environment.disk, dataDirectory).refuseEmptyPlace();
@@ -271,8 +271,9 @@ export class Node implements NodeApi {
     } else if (this.#firstEvent !== 'recovered-as-primary') role.apply(this.#firstEvent);
     else await this.#beginAsPrimary();
     if (isEnding(this.#state)) return;
-    // Mark the data directory as this node's own. After that, a copied directory no longer looks like a copy.
-    // So this must come after the check that the node it was copied from is not running.
+    // If the data directory was copied from another node, record that it now belongs to this node. This
+    // erases the evidence of the copy, so it must come after the check for whether the original node is still
+    // running.
     await fullDisk.trySave('note that this data directory is in use', () =>
       directory.own(this.#options.environment.clock.wallMs()),
     );
@@ -294,9 +295,9 @@ export class Node implements NodeApi {
       }
       if (this.#state !== 'starting') return;
       for (const peer of answers) {
-        // Normally, a primary is fenced when it finds a replica with a longer log. Make an exception if
-        // another process uses this node's id. This node is then probably a stale copy of the real primary,
-        // and longer logs are to be expected.
+        // A peer with a longer log in the same epoch normally means that this primary has lost data and must
+        // step down. Skip that check while another process uses this node's id. That process is probably the
+        // real primary, so its replicas are expected to be ahead of this outdated copy.
         const isRival =
           peer.nodeId !== own.nodeId && (clone === undefined || judgePeer(own, peer).kind !== 'ahead');
         if (isRival && failover.judgeRival(peer)) return;
@@ -333,10 +334,10 @@ export class Node implements NodeApi {
   }
 
   /**
-   * Resolves once this node has shown that it still works. The watchdog uses this check.
-   * - A node that appends to its log must complete a disk write.
-   * - A node that is fenced, diverged or without data passes at once. It writes nothing, and a restart would
-   *   not help it.
+   * Resolves once this node has shown that it still works. The systemd watchdog restarts the node otherwise.
+   * - A primary, or a replica that is replicating, must complete a disk write.
+   * - Any other node passes at once, for example one that waits for an operator. It appends nothing to its
+   *   log, and a restart would not help it.
    */
   async proveAlive(): Promise<void> {
     const state = this.#state;
@@ -351,8 +352,8 @@ export class Node implements NodeApi {
   beginStop(): void {
     if (this.#state !== 'stopping') this.#cluster.role.apply('stop-requested');
     this.#cluster.generation.downstream?.close('the node is stopping');
-    // Tell the primary to stop waiting for this replica. Otherwise, writes at `ack=step` would stall while
-    // this replica shuts down.
+    // Tell the primary to stop waiting for this replica. Writes at `ack=step` wait until the replicas have
+    // applied them, so they would stall while this one shuts down.
     void this.#cluster.upstream.leaveStep();
   }
 

@@ -27,9 +27,8 @@ export interface OpenGenerationOptions {
   /** Holds the writes that wait for confirmations from replicas. */
   readonly acknowledgements: Acknowledgements;
   /**
-   * Called when writes that wait for replicas should be checked again. That is the case when:
-   * - a replica has applied more of the log, or
-   * - a replica is no longer one that writes at `ack=step` must wait for.
+   * Is called when a write that waits for replicas may have become ready to acknowledge. That happens when a
+   * replica has applied more of the log, or when the primary stops waiting for a replica.
    */
   readonly onConfirmed: () => void;
   /** Sends this node's state to the other members and asks for theirs. It waits only briefly for answers. */
@@ -120,7 +119,7 @@ export class OpenGeneration {
     return opened;
   }
 
-  /** Sends the log to this node's followers. Undefined once the generation has begun to close. */
+  /** The part that sends the log to this node's followers. It is undefined once the log is being closed. */
   get downstream(): Downstream | undefined {
     return this.#downstream;
   }
@@ -152,8 +151,8 @@ export class OpenGeneration {
       heartbeat: () => this.#heartbeat(),
       visibleWriteLevel: () => this.engine.table.writeLevel,
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
-      // Take the role from node.json, because a promotion updates that file before the role state machine.
-      // `Downstream.beginTerm` runs between the two updates, and must already see this node as primary.
+      // Read the role from node.json, not from the in-memory role state. A promotion updates node.json first,
+      // and then enrolls the followers as members. That step must already see this node as the primary.
       isPrimary: () => directory.identity.role === 'primary',
       onConfirmed: () => {
         acknowledgements.noteChange();
@@ -193,10 +192,9 @@ export class OpenGeneration {
         neededAfterLsn: this.#logNeeds.neededAfterLsn ?? wal.end.lsn,
       };
     }
-    // A replica passes on the primary's last heartbeat, however old it is. It adds its own id to `path`,
-    // which lists the nodes that the heartbeat went through.
-    //
-    // A replica that has no heartbeat from the primary sends one with its own position and an empty `path`.
+    // A replica forwards the primary's last heartbeat to its own followers, however old that heartbeat is. It
+    // appends its id to `path`, the list of nodes that the heartbeat has passed through. If it has no
+    // heartbeat from the primary, it sends its own log position with an empty `path`.
     const last = this.#options.lastHeartbeat();
     return last === undefined || last.path.length === 0
       ? own

@@ -58,8 +58,8 @@ export class Recovery {
    */
   async run(): Promise<RoleEvent> {
     const begin = await this.#begin();
-    // Remove the `LossMark` once the node has data again. The mark records that an earlier data directory has
-    // vanished. While it exists, the node does not found a new cluster by mistake.
+    // A node whose data directory vanishes leaves a marker file, which keeps it from founding an empty
+    // cluster by mistake. Delete that file once the node has data again.
     if (begin !== 'recovered-without-data') {
       await this.#lossMark.clear().catch((error: unknown) =>
         this.#options.node.logger.warn('a mark that the data directory was gone can not be removed', {
@@ -90,8 +90,8 @@ export class Recovery {
     switch (plan.kind) {
       case 'open-primary': {
         const begin = await this.#openAsPrimary();
-        // Warn that a primary ignores the option `follow`. A primary restored from a backup is an exception:
-        // `RestoredPrimary` contacts the node at `follow` later, and gives its own warning.
+        // Warn that the option `follow` has no effect on a primary. Skip the warning if the primary was
+        // restored from a backup: such a node does contact that URL later, and logs its own warning.
         if (plan.isFollowIgnored && !isRestoredWithFollow(this.#options)) {
           logger.warn("this data directory is a primary's: follow in the configuration is ignored");
         }
@@ -118,11 +118,11 @@ export class Recovery {
   /**
    * Decides whether a node without data joins a cluster or founds one. Call it once the port is open.
    *
-   * The node normally joins its upstream. But if all nodes share one configuration file, the primary finds
-   * that its upstream is itself. An empty primary may be new, or it may have lost its disk while its cluster
-   * lives on. To be safe, it founds a cluster only if:
-   * - the option `newCluster` is set, or
-   * - its peers report that no cluster exists.
+   * The node normally joins the node named in the option `follow`. If all nodes share one configuration,
+   * `follow` on the primary names the primary itself. That node may be new, or it may have lost its disk
+   * while its cluster lives on. So it founds a cluster only in one of these cases:
+   * - The option `newCluster` is set.
+   * - Its peers report that no cluster exists.
    * @throws ShiplogError `bad-config`, `no-primary`.
    */
   async beginWithoutData(): Promise<RoleEvent> {
@@ -242,14 +242,15 @@ export class Recovery {
     if (directory.identity.role === null) await directory.setIdentity({ role: 'primary' });
     await generation.open();
     const { wal } = generation.engine!;
-    // If the log is empty, open the first epoch. Test for that by LSN: a log file may exist and yet be empty
-    // after a crash.
+    // If the log has no operations yet, begin the first epoch. Compare LSNs instead of looking for a log
+    // file, because a crash can leave an empty file behind.
     if (wal.end.lsn === directory.current!.base.lsn) await this.#openFirstEpoch();
     const currentEpochId = wal.history.current!.id;
     const term = termOf(directory.identity);
     const opened = term.lastEpochId;
-    // Refuse to start if the log has lost the last epoch that this node began as a primary (`opened`). The
-    // node would add new writes to an older epoch, and those writes would be lost.
+    // Refuse to start if the log lacks the last epoch that this node began as the primary. The log must have
+    // lost its end. New writes would go into an older epoch that the cluster has left behind, and would be
+    // lost.
     if (opened !== null && wal.history.find(opened) === undefined) {
       throw new ShiplogError(
         'log-damaged',
@@ -261,8 +262,8 @@ export class Recovery {
     }
     const { formerUrl } = this.#options;
     await members.add({ nodeId, name: node.name, url: node.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });
-    // If this node's URL has changed, keep polling the old one. This data directory may be a copy, and the
-    // original node may still be running at that URL with the same id.
+    // If this node's URL has changed, remember the old URL so that it gets polled. This node may be running
+    // on a copy of another node's data directory. The original would then answer there with the same id.
     if (formerUrl !== undefined) await members.keepUrl(formerUrl);
     this.#throwIfFailed();
     return wal.ended === undefined ? 'recovered-as-primary' : 'recovered-handed-over';
@@ -279,17 +280,19 @@ export class Recovery {
       { number: (wal.history.current?.number ?? 0) + 1, id: randomId(node.environment.random) },
       0,
     );
-    // Wait until SQLite has applied the epoch-begin record. A snapshot taken earlier would have no epoch.
+    // Wait until SQLite has applied the log record that begins the epoch. Snapshots are copies of the SQLite
+    // database, so one taken earlier would not include this epoch.
     await Promise.race([table.appliedThrough(wal.end.lsn), failed]);
   }
 
   async #openAsReplica(upstreamUrl: string): Promise<RoleEvent> {
     const { node, directory, book, fencing, upstreamAddress, generation, epochs, fullDisk } = this.#options;
     const { fence, configuredFollow } = directory.identity;
-    // A node whose log has diverged is fenced, which shuts it out of the cluster. Let it try again if:
-    // - the operator has changed `follow`, or
-    // - the only problem was that its upstream belonged to another cluster.
-    // This is safe, because the replication handshake checks the history and the cluster id again.
+    // This replica may have stopped replicating because its log conflicted with that of the node it followed.
+    // Let it try again in either of these cases:
+    // - The operator has changed the option `follow`.
+    // - The only problem was that the other node belonged to a different cluster.
+    // This is safe, because the logs and cluster ids are compared again when it connects.
     if (
       fence?.kind === 'diverged' &&
       (fence.isForeign === true || (node.follow ?? null) !== configuredFollow)
@@ -303,10 +306,9 @@ export class Recovery {
     const begin = book.hasVotedForPeer ? 'recovered-promised' : 'recovered-as-replica';
     const { own } = book;
     if (own === undefined) return begin;
-    // A crash interrupted this node's promotion, since its vote for itself is still stored. What to do
-    // depends on the log:
-    // - If the new epoch has begun, complete the promotion.
-    // - If only the old primary's handover is there, let `Failover` ask the peers and decide.
+    // This node's vote for itself is still on disk, so a crash interrupted its promotion. The log decides:
+    // - If the log contains the new epoch, complete the promotion.
+    // - If it ends with the old primary's handover to this node, `Failover` decides after asking the peers.
     // - Otherwise, abandon the promotion.
     const { wal } = generation.engine!;
     if (wal.history.current?.id === own.epoch.id) {
@@ -314,9 +316,8 @@ export class Recovery {
       return 'recovered-as-primary';
     }
     if (wal.ended?.nextEpoch.id === own.epoch.id) return begin;
-    // Abandon the promotion: withdraw this node's vote for itself.
-    // If the disk is too full to save that, the vote stays in force. The node then serves reads, but does not
-    // replicate. `Failover` retries the withdrawal every second.
+    // Abandon the interrupted promotion by removing this node's vote for itself from disk. If the disk is too
+    // full for that, the node serves reads but does not replicate. `Failover` then retries every second.
     return (await fullDisk.trySave('give up an interrupted promotion', () => book.withdraw(own.epoch.id)))
       ? begin
       : 'recovered-promised';
@@ -328,8 +329,8 @@ export class Recovery {
   }
 
   /**
-   * Returns true if this replica should switch to the new primary after a failover.
-   * The choice is stored together with an upstream URL. If `upstreamUrl` is a different one, returns false.
+   * Returns the stored setting that says whether this replica switches to the new primary after a failover.
+   * The setting applies only to the URL that it was stored with, so any other `upstreamUrl` gives false.
    */
   #storedFollowsPrimary(upstreamUrl: string): boolean {
     const { identity } = this.#options.directory;

@@ -57,8 +57,8 @@ export function isRestoredWithFollow({
 }): boolean {
   const { identity, current } = directory;
   if (node.follow === undefined || node.follow === node.advertiseUrl) return false;
-  // Rule out a promoted replica. Its epoch may begin right after a snapshot, just like a restored node's. But
-  // it has followed another node before, so it has a stored `configuredFollow`.
+  // Rule out a replica that was promoted right after it installed a snapshot, because its log looks like that
+  // of a restored node. Only the former replica has a stored value of the option `follow`.
   if (identity.role !== 'primary' || identity.configuredFollow !== null) return false;
   if (current === undefined || current.base.lsn === 0) return false;
   return generation.engine?.history.current?.firstLsn === current.base.lsn + 1;
@@ -74,9 +74,9 @@ export class RestoredPrimary {
   }
 
   /**
-   * Checks whether this restored primary must give way to the node at `follow`. The check runs before this
-   * node accepts its first write.
-   * @returns true if this node has dropped its data to become a replica.
+   * Checks, before the first write, whether the node in the option `follow` was restored from the same backup
+   * as this primary. If so, this node drops its data to become that node's replica.
+   * @returns true if this node has dropped its data.
    * @throws ShiplogError `bad-config` if an operator has to choose between two clusters.
    */
   async yieldAtStart(): Promise<boolean> {
@@ -98,8 +98,8 @@ export class RestoredPrimary {
   }
 
   /**
-   * Starts polling the node at `follow`, in case it was restored from the same backup as this one.
-   * Does nothing unless this node is a restored primary and `follow` names another node.
+   * Starts watching for a second node that was restored from the same backup, by polling the URL in the
+   * option `follow`. Does nothing unless this node is a restored primary and that URL is another node's.
    */
   start(): void {
     this.#polling = this.#poll().catch((error: unknown) => {
@@ -130,8 +130,8 @@ export class RestoredPrimary {
   }
 
   /**
-   * Returns the state of the node at `follow`, if that node shows that another cluster is running there.
-   * It must have a different cluster id, and must be a primary or be following one.
+   * Returns the state of the node in the option `follow`, if it belongs to a different cluster that is
+   * running. A cluster counts as running if that node is its primary, or is replicating from its primary.
    */
   async #findOtherCluster(): Promise<PeerState | undefined> {
     const { node, generation, failover } = this.#options;
@@ -145,8 +145,8 @@ export class RestoredPrimary {
   /**
    * Returns true if the peer's cluster was restored from the same backup as this node.
    *
-   * A restored cluster begins a new epoch exactly where the backup ends. So look up the backup's last epoch
-   * in the peer's history. It must end at the backup's last LSN, with the same checksum.
+   * A restore ends the backup's last epoch at the backup's last LSN. So the peer's history must show that
+   * epoch ending at the same LSN, and with the same log checksum, as this node's backup.
    */
   #hasSameBackup({ history }: PeerState): boolean {
     const backup = this.#options.directory.current!;
@@ -169,12 +169,12 @@ export class RestoredPrimary {
   }
 
   /**
-   * Returns how many times in a row this node must see the other restored primary before stepping down.
+   * Returns how many polls in a row must find the other restored primary before this node steps down.
    *
-   * If two nodes name each other in `follow`, only one of them should step down. So they get different
+   * Two such primaries may be polling each other, and only one should step down. So they wait for different
    * counts:
-   * - A node with no writes and no replicas goes before a node that has either.
-   * - In a tie, the node with the greater cluster id goes first.
+   * - A node with no writes and no replicas steps down sooner than a node that has either.
+   * - In a tie, the node with the greater cluster id steps down sooner.
    */
   #sightingsBeforeYielding(other: PeerState): number {
     const hasGreaterId = this.#options.generation.engine!.clusterId > other.clusterId!;
@@ -185,16 +185,16 @@ export class RestoredPrimary {
     if (!this.#isLeading) return;
     if (!this.#isUnused) throw this.#twoPrimariesError();
     this.#options.role.apply('superseded');
-    // Wait for writes that are still being synced. `#becomeReplica` refuses to drop data that clients have
-    // written, but it can't see a write that is still in progress.
+    // Wait until all accepted writes have reached the log. The next step drops this node's data only if the
+    // log shows no client writes, and it would overlook a write that is still in progress.
     await this.#options.generation.untilIdle();
     await this.#becomeReplica();
     if (!isEnding(this.#options.role.state)) this.#options.role.apply('reseed');
   }
 
   /**
-   * Drops the restored data, so that this node can follow the node at `follow`. Nothing is lost: that node
-   * was restored from the same backup, and this one has taken no writes.
+   * Drops the restored data, so that this node can become a replica of the node in the option `follow`.
+   * Nothing is lost: both were restored from the same backup, and this node has taken no writes since.
    */
   async #becomeReplica(): Promise<void> {
     if (!this.#isUnused) throw this.#twoPrimariesError();

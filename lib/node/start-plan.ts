@@ -9,7 +9,7 @@ export interface StartFacts {
   /** The role that is recorded in the data directory, or null before the first start. */
   readonly storedRole: NodeRole | null;
   readonly storedUpstreamUrl: string | null;
-  /** The option `follow` as it was when the node last chose its upstream. It shows if the option changed. */
+  /** The saved value of the option `follow`. If the current value differs, the operator has edited it. */
   readonly storedFollow: string | null;
   readonly follow: string | undefined;
   /** Other nodes reach this node at this URL. */
@@ -21,7 +21,7 @@ export interface StartFacts {
 export type StartPlan =
   | { readonly kind: 'open-primary'; readonly isFollowIgnored: boolean }
   | { readonly kind: 'open-replica'; readonly upstreamUrl: string }
-  /** The data directory is a copy of a primary's. The node starts as a new replica with that data. */
+  /** The data directory was copied from a primary. The node keeps the data, and starts as a new replica. */
   | { readonly kind: 'open-seeded'; readonly upstreamUrl: string }
   | { readonly kind: 'join'; readonly upstreamUrl: string }
   /** The node asks its peers for the primary. `knownUrl` is the upstream that an earlier start found. */
@@ -36,8 +36,8 @@ export function planStart(facts: StartFacts): StartPlan {
   // Ignore the option `follow` if it is this node's own URL. This is normal when all nodes share one
   // configuration file: the primary then reads its own URL there.
   const follow = facts.follow === facts.advertiseUrl ? undefined : facts.follow;
-  // An operator can create a replica by copying a primary's directory and setting `follow`. The value must be
-  // new, though. An old value may be left over from before that primary was promoted.
+  // Start as a replica if an operator has copied a primary's data directory and set the option `follow`.
+  // Ignore an unchanged `follow`: it may be left over from the time when that primary was itself a replica.
   if (
     facts.hasData &&
     facts.storedRole === 'primary' &&
@@ -52,8 +52,9 @@ export function planStart(facts: StartFacts): StartPlan {
   if (facts.hasData && facts.storedRole !== 'replica') {
     return { kind: 'open-primary', isFollowIgnored: follow !== undefined };
   }
-  // Choose which node to follow. Prefer the stored URL, because the option `follow` may still name a former
-  // primary. But if the operator has changed the option since, use the new value.
+  // Choose which node to follow. Prefer the node that was followed last, because the option `follow` may
+  // still name a primary that has since been replaced. But if the operator has edited the option, use its new
+  // value.
   const isUnchanged = facts.storedFollow !== null && facts.storedFollow === facts.follow;
   const upstreamUrl =
     (isUnchanged ? facts.storedUpstreamUrl : undefined) ?? follow ?? facts.storedUpstreamUrl ?? undefined;
@@ -73,9 +74,9 @@ export function planStart(facts: StartFacts): StartPlan {
     };
   }
   if (upstreamUrl !== undefined) return { kind: 'join', upstreamUrl };
-  // If `follow` is set here, it names this node itself. The node may be new, or it may have lost its disk, so
-  // founding a cluster is not safe yet. Plan a join for now. Once the port is open,
-  // `Recovery.beginWithoutData` makes the real decision.
+  // At this point, the option `follow` can only be unset or name this very node. In the second case, the node
+  // may be the first of a new cluster, or a primary that has lost its disk. Founding a cluster is not safe
+  // yet, so plan to join one. `Recovery.beginWithoutData` decides for good once the port is open.
   if (facts.follow !== undefined && !facts.isNewCluster && facts.storedRole === null) {
     return { kind: 'join', upstreamUrl: facts.follow };
   }
