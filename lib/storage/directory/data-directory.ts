@@ -35,8 +35,9 @@ export interface Identity {
   /** The URL of the node that this replica last followed (its upstream). */
   readonly upstreamUrl: string | null;
   /**
-   * The value that the `follow` setting had when `upstreamUrl` was stored. If the setting differs at the next
-   * start, the operator has changed it. Only then does the setting override `upstreamUrl`.
+   * The value of the `follow` setting (the URL to replicate from) at the time `upstreamUrl` was stored. A
+   * start normally uses the stored `upstreamUrl`. It uses the setting only if an operator has changed it
+   * since.
    */
   readonly configuredFollow: string | null;
   /**
@@ -48,13 +49,13 @@ export interface Identity {
   /**
    * The id of the last epoch in which this node was the primary.
    *
-   * A later primary may lack some writes of that epoch. If so, this node may set those writes aside in a
-   * salvage file, and rejoin the cluster without them.
+   * A later primary may lack some writes of that epoch. This node may then export those writes to a file for
+   * the operator, drop them from its data, and rejoin the cluster.
    */
   readonly reignEpochId: string | null;
   /**
-   * The id of the epoch in which this node's latest term as the primary began. A term can span several
-   * epochs, and ends when this node starts to follow another node.
+   * The id of the epoch in which this node last took over as the primary. The node may have opened more
+   * epochs since. They count as the same term until the node starts to follow another node.
    */
   readonly reignBeganIn?: string | undefined;
   /**
@@ -63,11 +64,11 @@ export interface Identity {
    */
   readonly fence: Fence | null;
   /**
-   * Set if this node installed its current snapshot after voting to promote another node to primary. The
-   * value is the id of the epoch that it voted for.
+   * Set if this node replaced its data with a snapshot after it had agreed to another node's promotion to
+   * primary. The value is the id of the epoch that the promotion begins.
    *
-   * The snapshot may hold writes that the promoted node lacks. This field permits this node to set those
-   * writes aside in a salvage file, and to rejoin the cluster.
+   * The snapshot may hold writes that the new primary lacks. This field permits this node to export those
+   * writes to a file for the operator, and to rejoin the cluster without them.
    */
   readonly installedUnder?: string | undefined;
   /**
@@ -75,14 +76,20 @@ export interface Identity {
    * that this directory is a copy. Older releases did not write this field.
    */
   readonly lockMark?: string | undefined;
-  /** The wall-clock time at which this node adopted a copy of a primary's directory. Absent otherwise. */
+  /**
+   * Set only if this directory was copied from a primary: the wall-clock time at which a node began to use
+   * the copy.
+   */
   readonly copiedMs?: number | undefined;
   /**
    * How far this machine's clock is ahead of cluster time (the shared clock by which keys expire). Absent if
    * the two have never differed enough to need a correction.
    */
   readonly clockAheadMs?: number | undefined;
-  /** The fingerprint of the database file, recorded at a clean stop (see `StoreProvider.markOf`). */
+  /**
+   * The size and modification time of the database file at the last clean shutdown. If they still match at
+   * the next start, the file is unchanged.
+   */
   readonly closedTable?: string | undefined;
   /**
    * A fingerprint of the database file. A copy of the file has a different fingerprint, so a mismatch shows
@@ -91,7 +98,7 @@ export interface Identity {
   readonly tableFile?: string | undefined;
 }
 
-/** The identity of a new node, apart from its id. */
+/** The initial content of node.json for a new node. Only the node id is missing. */
 const BLANK = {
   role: null,
   upstreamUrl: null,
@@ -109,8 +116,9 @@ export interface Fence {
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
   /**
-   * True if this node was fenced because a log is damaged: its own, or that of the node it followed. The two
-   * nodes have the same epoch history, yet their log checksums differ. Reconnecting would not help.
+   * True if this node was taken out of service because its log checksum differs from that of the node it
+   * followed. Both logs should hold the same operations, so one of them is damaged. Reconnecting would not
+   * help.
    */
   readonly isDamage?: boolean;
   /**
@@ -130,7 +138,9 @@ export interface Generation {
 export interface Current {
   readonly generation: Generation;
   readonly clusterId: string;
-  /** The position of the generation's initial database. The log continues from there. */
+  /**
+   * The log position of the database when it was created or installed from a snapshot. The log starts there.
+   */
   readonly base: LogPoint;
   readonly history: EpochHistory;
   /**
@@ -204,8 +214,9 @@ export class DataDirectory {
         lockMark: stored?.lockMark ?? lock.fileMark,
       };
       const directory = new DataDirectory(disk, options.logger, path, lock, identity, current);
-      // Erase the record of the last clean stop (`closedTable`), because the node is running again. Keep the
-      // record if the directory is a copy, which still needs it.
+      // The node is running again, so erase the note that the database was closed cleanly (`closedTable`).
+      // Keep the note in a copied directory. There it proves that the files were not copied in the middle of
+      // a write.
       //
       // Write node.json in both cases, to find out early whether the directory is writable.
       if (identity.role !== null) {
@@ -235,7 +246,9 @@ export class DataDirectory {
     return this.#identity.lockMark !== this.#lock.fileMark;
   }
 
-  /** Adopts a copied directory as this node's own, so that `isCopy` is false from now on. */
+  /**
+   * Records in node.json that this node has taken over a copied data directory. Afterwards `isCopy` is false.
+   */
   async own(nowMs: number): Promise<void> {
     if (!this.isCopy) return;
     const copiedMs = this.#identity.role === 'primary' ? nowMs : undefined;
@@ -243,8 +256,8 @@ export class DataDirectory {
   }
 
   /**
-   * Gives a copied directory a new node id, because the original node still runs under the old one. This node
-   * becomes a new replica that already has the data.
+   * Turns a copied data directory into a new replica that keeps the copied data. The replica gets the new id
+   * `nodeId`, because the node that it was copied from still uses the old id.
    */
   async beginAs(nodeId: string): Promise<void> {
     await this.setIdentity({ ...BLANK, role: 'replica', nodeId });
@@ -274,11 +287,14 @@ export class DataDirectory {
     );
   }
 
-  /** Changes the identity and writes it durably. A stored role overrides the configuration. */
+  /**
+   * Updates fields of node.json and syncs the file. A role that is stored there overrides the configured role
+   * at later starts.
+   */
   async setIdentity(change: Partial<Identity>): Promise<void> {
     this.#identity = { ...this.#identity, ...change };
-    // `#nodeFile` runs its writes one at a time. That is needed because the node can be fenced while a role
-    // change is still being written.
+    // Calls can overlap: for example, the node may be taken out of service while a role change is being
+    // saved. That is safe, because `#nodeFile` runs its writes one at a time.
     await this.#nodeFile.write(
       () => this.#identity,
       (identity) => {
@@ -288,14 +304,15 @@ export class DataDirectory {
   }
 
   /**
-   * Creates an empty generation with an unused name. First removes any generations that interrupted attempts
-   * have left behind.
+   * Creates an empty `gen-NNNNNN` directory (a generation) to hold a new database and its log. First removes
+   * any such directories that interrupted attempts have left behind.
    */
   async newGeneration(): Promise<Generation> {
-    // Log the removals only at debug level: a joining node that can not get a snapshot calls this every
-    // second.
+    // Log the removal of leftover directories only at debug level. A new replica that can not get a snapshot
+    // retries every second, and would flood the log.
     await this.#removeOtherGenerations('debug');
-    // Give the new generation a higher number than any that exists, including old ones kept for the operator.
+    // Number the new `gen-NNNNNN` directory higher than all existing ones, including those kept for the
+    // operator.
     const names = [
       ...(await this.#generationNames()),
       ...(this.#current === undefined ? [] : [this.#current.generation.name]),
@@ -309,8 +326,8 @@ export class DataDirectory {
   }
 
   /**
-   * Atomically makes a generation the node's data. The caller must have synced the generation's files, and
-   * must let this call finish before `close`.
+   * Switches the node to another database and log, by atomically replacing the CURRENT file that names their
+   * directory. The caller must have synced their files, and must let this call finish before `close`.
    */
   async setCurrent(current: Current): Promise<void> {
     await this.#disk.syncDirectory(current.generation.directory);
@@ -329,10 +346,10 @@ export class DataDirectory {
   }
 
   /**
-   * Removes the CURRENT file, which leaves the node without data. A later `newGeneration` deletes the data
-   * files.
+   * Leaves the node without data, by removing the CURRENT file that points to its database and log. The next
+   * `newGeneration` call deletes their files.
    *
-   * Store the role `replica` before calling this. A node with any other role refuses to start without
+   * Save the role `replica` before calling this. With any other role, the node refuses to start without
    * CURRENT.
    */
   async dropCurrent(): Promise<void> {
@@ -355,15 +372,16 @@ export class DataDirectory {
   }
 
   /**
-   * Checks that the data directory and its current generation have not been removed or replaced.
+   * Checks that the data directory has not been removed or replaced, and that its subdirectory with the
+   * database and log still exists.
    * @returns the path of the missing directory, or undefined if both are in place.
    */
   async findMissing(): Promise<string | undefined> {
     if (!(await this.#lock.isInPlace())) return this.path;
     const current = this.#current;
     if (current === undefined || (await this.#disk.exists(current.generation.walDirectory))) return undefined;
-    // The log directory is missing. That is no loss if the node switched to a new generation during the
-    // check, because the node then deletes the old generation itself.
+    // The log directory is missing. Report that only if the node still uses it. The node may have switched to
+    // a new database and log during the `await` above, and deleted the old ones itself.
     return this.#current === current ? current.generation.directory : undefined;
   }
 
@@ -484,8 +502,8 @@ const STORED_IDENTITY = v.object({
   tableFile: OPTIONAL_TEXT,
   reignEpochId: TEXT_OR_NULL,
   reignBeganIn: OPTIONAL_TEXT,
-  // A stored fence keeps this node out of service. Accept even a malformed one, because discarding it would
-  // put the node back into service.
+  // A `fence` entry means that this node was taken out of service and must stay so. Accept even a malformed
+  // entry, because discarding it would put the node back into service.
   fence: v.nullish(
     v.custom<Fence>(() => true),
     null,
@@ -504,7 +522,10 @@ function parseIdentity(path: string, stored: unknown): Identity | undefined {
   return identity;
 }
 
-/** The fields of the CURRENT file that a node reads. `EpochHistory` checks the epochs. */
+/**
+ * The schema of the CURRENT file, which names the node's active database and log. `history` is only checked
+ * to be an array here, because `EpochHistory` validates its entries.
+ */
 const STORED_CURRENT = v.object({
   generation: v.pipe(v.string(), v.regex(GENERATION_NAME)),
   clusterId: v.string(),

@@ -1,6 +1,7 @@
 /**
- * Detects that the data directory or its current generation was removed, renamed, unmounted or replaced. The
- * node could keep writing to its open files, but the next start would not find those writes.
+ * Detects that the data directory, or its subdirectory with the database and log, was removed, renamed,
+ * unmounted or replaced. The node could keep writing to its open files, but the next start would not find
+ * those writes.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
@@ -17,7 +18,10 @@ export interface DirectoryMonitorOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly directory: Pick<DataDirectory, 'findMissing'>;
-  /** The marker file that tells the next start that the directory was lost. */
+  /**
+   * Writes a marker file if the data directory vanishes. The file stops the next start from creating a new,
+   * empty cluster in its place.
+   */
   readonly mark: Pick<LossMark, 'leave'>;
   /** Is called once if the directory is gone. The node must then stop. */
   readonly onGone: (error: Error) => void;

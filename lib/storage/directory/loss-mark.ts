@@ -22,8 +22,8 @@ export class LossMark {
   async leave(): Promise<void> {
     for (const place of this.#places()) {
       const directory = dirname(place);
-      // Skip a parent directory that is missing too. Recreating it would get in the way of an operator who
-      // wants to move or mount the original back.
+      // Write the marker file only into a directory that still exists. Recreating a missing one would get in
+      // the way of an operator who wants to move or mount the original back.
       if (!(await this.#disk.exists(directory))) continue;
       return writeDurableJson(this.#disk, directory, basename(place), { lostDataDirectory: this.#path });
     }

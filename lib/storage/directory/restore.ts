@@ -49,11 +49,12 @@ export async function restoreDirectory(
       databasePath: generation.databasePath,
       clusterId,
     });
-    // Write CURRENT first and the role second, so that the node can start after a crash in between. With data
-    // but no role, it starts as a primary. With a role but no data, it would refuse to start.
+    // First point the CURRENT file at the restored data, and only then save the role `primary`. After a crash
+    // in between, a node with data but no role starts as a primary. In the other order, it would have a role
+    // but no data, and would refuse to start.
     await directory.setCurrent({ generation, clusterId, base: { lsn, chain }, history, kept: [] });
-    // Record the database file's fingerprint (`closedTable`), as a clean stop would. Someone may copy the
-    // directory before its first start. The fingerprint then proves that no node was writing during the copy.
+    // Record the database file's size and modification time (`closedTable`), as a clean shutdown does. If
+    // someone copies the directory before its first start, matching values show that the copy is consistent.
     await directory.setIdentity({ role: 'primary', closedTable: markOfClosedTable(generation.databasePath) });
     return { clusterId, lsn };
   } finally {
