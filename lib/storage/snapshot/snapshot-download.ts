@@ -1,9 +1,9 @@
 /**
  * Downloads a snapshot from a peer into a complete, verified and durable file.
  *
- * After an interruption the download keeps its bytes and requests the rest of the same file. If the peer no
- * longer has that file, it sends another one with a later position, and the download starts over. `onBegin`
- * is then called again, so that the caller can also restart the log stream that follows the snapshot.
+ * After an interruption, the download requests only the rest of the file. If the peer no longer has that
+ * file, it sends a newer snapshot, and the download starts over. `onBegin` then tells the caller, which has
+ * to fetch the log from the newer snapshot's position.
  */
 import { createHash, type Hash } from 'node:crypto';
 import { dirname } from 'node:path';
@@ -47,8 +47,7 @@ export interface SnapshotDownloadOptions {
   readonly logger: Logger;
   readonly baseUrl: string;
   /**
-   * A log position that the snapshot must include. Without it, any recent snapshot will do. That suits a
-   * caller that fetches the later operations from the log.
+   * The snapshot must include all writes up to this log position. If omitted, any recent snapshot will do.
    */
   readonly min?: string;
   /** Extra headers for every request, with lower-case names. */
@@ -58,14 +57,13 @@ export interface SnapshotDownloadOptions {
   /** The path of the incomplete file, which nothing else may use. The default is `<path>.part`. */
   readonly partPath?: string;
   /**
-   * Is called before the first byte is stored, and again if the peer switches to another file. If it throws,
-   * the download fails.
+   * Is called before the first byte of the snapshot is stored. Is called again if the download starts over
+   * because the peer sends a different snapshot. If the callback throws, the download fails.
    */
   readonly onBegin?: (description: SnapshotDescription) => void | Promise<void>;
   /**
-   * Reports whether the download is stalled.
-   * - If it is, `reason` says why the last attempt made no progress.
-   * - If the peer responds normally, `reason` is undefined.
+   * Is called with a `reason` when a download attempt fails without receiving any bytes. Is called with
+   * undefined when the peer responds normally. `refusal` is the peer's error response, if it sent one.
    */
   readonly onStalled?: (reason: string | undefined, refusal?: ShiplogError) => void;
   /** The download fails after this many consecutive attempts that receive no bytes. */
@@ -265,7 +263,10 @@ export class SnapshotDownload {
     throw error;
   }
 
-  /** Decides from the response headers whether to continue the partial file or to start a new one. */
+  /**
+   * Returns the file to write the response body to. That is the partly downloaded file if the response
+   * continues it, and otherwise a new file.
+   */
   async #accept(response: TransportResponse): Promise<PartialFile> {
     const { fromByte, sizeBytes } = readSnapshotExtent(response.status, response.headers);
     const etag = readSnapshotEtag(response.headers);

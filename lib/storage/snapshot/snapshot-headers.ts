@@ -17,10 +17,10 @@ export interface SnapshotDescription extends LogPoint {
 export const SNAPSHOT_CONTENT_TYPE = 'application/vnd.sqlite3';
 
 /**
- * A token for the `Prefer` header. It asks the server to send a snapshot without waiting for its SHA-256.
+ * A client sends `Prefer: undigested` to get a snapshot before the server has computed its SHA-256.
  *
- * Normally the ETag is the SHA-256. With this token, the client may get a temporary ETag instead. To get the
- * SHA-256 later, it sends `HEAD /snapshot` with the temporary ETag in `If-Match`.
+ * The response may then have a temporary ETag instead of the usual one, which is the SHA-256. To learn the
+ * SHA-256 later, the client sends `HEAD /snapshot` with the temporary ETag in `If-Match`.
  */
 export const UNDIGESTED = 'undigested';
 

@@ -33,8 +33,8 @@ import {
  */
 const FILES_KEPT = 2;
 /**
- * The limit on snapshot files when `FILES_KEPT` is not enough. An extra file is needed if all existing files
- * are being downloaded, and a new request needs newer data than they hold.
+ * At most this many snapshot files exist for backup clients. The usual limit (`FILES_KEPT`) is exceeded only
+ * if all files are being downloaded, and a new request needs newer data than they hold.
  */
 const FILES_MAX = 3;
 /**
@@ -42,13 +42,13 @@ const FILES_MAX = 3;
  * backup clients (`FILES_MAX`), so that backup downloads can't block a join.
  */
 const FILES_MAX_FOR_NODES = 4;
-/** A file up to this age is reused for a request that needs no particular position. */
+/** A snapshot file up to this age is served again, unless the request needs writes that the file may lack. */
 const FRESH_MS = 5_000;
 /** An unused file is kept this long, so that a client can resume an interrupted transfer. */
 const IDLE_MS_MAX = 10 * 60_000;
 /**
- * When disk space is short, a snapshot file may be removed once it has been unused for this long. A node
- * whose download was interrupted resumes it sooner than that.
+ * When disk space is short, a snapshot file may be removed once it has been unused for this long. The delay
+ * gives a node time to resume an interrupted download.
  */
 const RESUMED_MS_MAX = 10_000;
 /** A reader that has read nothing for this long counts as stalled, and its file may be removed. */
@@ -269,13 +269,12 @@ export class SnapshotService {
   }
 
   /**
-   * Makes room for an export. Removes unused snapshot files until fewer than `FILES_KEPT` remain.
+   * Makes room for a new snapshot file, by removing unused ones until fewer than `FILES_KEPT` remain.
    *
-   * If too many files are in use, the export is skipped in favor of the newest file, provided that:
-   * - the request needs no particular LSN (`throughLsn` is undefined), and
-   * - the log still has all operations that came after that file.
-   * @returns the file to serve instead, or undefined if the export may go ahead.
-   * @throws ShiplogError `overloaded` if no further file is allowed.
+   * If too many files are being downloaded for that, the newest one is reused where possible. That requires a
+   * request without `throughLsn`, and a log that still has all operations after that file.
+   * @returns the file to reuse, or undefined if a new file may be created.
+   * @throws ShiplogError `overloaded` if no file can be reused and no further file is allowed.
    */
   async #evictFiles(store: Store, throughLsn: number | undefined): Promise<ServedFile | undefined> {
     while (this.#files.length >= FILES_KEPT) {
@@ -451,9 +450,9 @@ function prefersUndigested({ headers }: TransportRequest): boolean {
 /**
  * Returns true if this request may be served a recent snapshot that lacks the latest writes. That is the case
  * for two kinds of clients:
- * - A joining node. It fetches the missing writes from the log.
- * - A client that polls with `Prefer: wait`. If each poll required the latest write, the client would never
- *   get a file.
+ * - A new replica. It fetches the missing writes from the log afterwards.
+ * - A client that polls with `Prefer: wait`. Under constant writes, each snapshot would be outdated by the
+ *   next poll, so the client would never get one.
  */
 export function takesRecentFile(request: TransportRequest): boolean {
   return prefersUndigested(request) || preferredWaitS(request) !== undefined;
