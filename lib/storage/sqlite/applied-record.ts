@@ -7,7 +7,10 @@ export interface AppliedRecord extends LogPoint {
   readonly epochs: readonly Epoch[];
 }
 
-/** Rebuilds an `AppliedState` from its plain form. */
+/**
+ * Converts a database's log position and epochs from plain data, as a worker thread sends them, to an
+ * `AppliedState`.
+ */
 export function stateOf({ clusterId, lsn, chain, epochs }: AppliedRecord): AppliedState {
   return { clusterId, lsn, chain, history: new EpochHistory(epochs) };
 }

@@ -8,12 +8,15 @@
 import { statSync } from 'node:fs';
 
 /**
- * The precisions of modification times. A copy tool that preserves a file's modification time may round it
- * down to one of these units.
+ * The resolutions in which a file's modification time may be stored, from 1 ns to 1 s. A tool that copies the
+ * file may round the time down to any of them.
  */
 const TIME_UNITS_NS = [1n, 100n, 1_000n, 1_000_000n, 1_000_000_000n] as const;
 
-/** Returns the file's size and modification time. Undefined if it is missing or its WAL is not empty. */
+/**
+ * Returns a fingerprint of a cleanly closed database file: its size and modification time. Returns undefined
+ * if the file is missing, or if a non-empty SQLite WAL shows that it was not closed cleanly.
+ */
 export function markOfClosedTable(path: string): string | undefined {
   if ((statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0) > 0) return undefined;
   const stats = statSync(path, { bigint: true, throwIfNoEntry: false });

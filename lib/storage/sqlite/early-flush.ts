@@ -2,8 +2,8 @@
  * Syncs SQLite's files repeatedly during a long transaction or checkpoint. Otherwise one sync at the end
  * would write hundreds of megabytes, and delay the syncs of Shiplog's log.
  *
- * Durability does not depend on these syncs, so it does no harm if a file can't be opened. But a sync that
- * fails with an I/O error may have lost pages, so the store fails then.
+ * These syncs only spread the disk writes over time, so a file that can't be opened is skipped. A sync that
+ * fails with an I/O error is fatal, though, because the kernel may have dropped the unwritten pages.
  */
 import { type FileHandle, open } from 'node:fs/promises';
 import { type Clock, sleep } from '../../env/time/clock.ts';

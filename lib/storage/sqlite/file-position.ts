@@ -26,8 +26,8 @@ export function lsnOfFileAlone(path: string): number | undefined {
       database.close();
     }
   } catch {
-    // Either the file system has no hard links, or the database is unreadable. Do not throw: other checks
-    // report an unreadable database.
+    // The LSN is unknown: either the hard link to the database could not be created, or the database is
+    // unreadable. Do not throw, because the caller checks for an unreadable database separately.
     return undefined;
   } finally {
     remove();

@@ -11,8 +11,8 @@ const BITS = 2 ** (8 * ID_BYTES);
 /** The filter loads at most this many request ids in one query, which then takes only a few milliseconds. */
 const ROWS_PER_READ = 8_192;
 /**
- * The filter is rebuilt after this many new request ids. Removing a record does not clear its bit. Without
- * rebuilds, nearly all bits would end up set, and the filter would be useless.
+ * The bitmap of known request ids is rebuilt after this many new ids. An id's bit stays set when its record
+ * is deleted. Without rebuilds, nearly all bits would end up set, and the bitmap would rule out no id.
  */
 const NEW_IDS_MAX = BITS / 8;
 
@@ -20,7 +20,7 @@ export class IdempotencyFilter {
   readonly #select: Statement<[number], readonly [lastLsn: number | null, ids: string | null]>;
   readonly #bits = new Uint8Array(BITS / 8);
   #throughLsn = 0;
-  /** The number of request ids added since the filter's initial load. Undefined during that load. */
+  /** The number of request ids added to the bitmap since it was built. Undefined while it is being built. */
   #newCount: number | undefined;
   #isWhole = false;
 
@@ -33,12 +33,18 @@ export class IdempotencyFilter {
       .raw();
   }
 
-  /** Marks the filter as incomplete, because a transaction may have added records. */
+  /**
+   * Call this after each SQLite transaction. The transaction may have added request ids, so the filter rules
+   * out no id until `catchUp` has loaded them.
+   */
   noteApplied(): void {
     this.#isWhole = false;
   }
 
-  /** Loads the next few thousand request ids that the table has and the filter still lacks. */
+  /**
+   * Reads up to a few thousand new request ids from the table of idempotency records, and adds them to the
+   * filter.
+   */
   catchUp(): void {
     if (this.#isWhole) return;
     if ((this.#newCount ?? 0) > NEW_IDS_MAX) {
@@ -58,7 +64,8 @@ export class IdempotencyFilter {
   }
 
   /**
-   * Returns false only if the table has no record with this id. Always true while the filter is incomplete.
+   * Returns false if the request id certainly has no idempotency record, and true if it may have one. The
+   * result is always true until the filter has loaded all stored ids.
    */
   mayHave(requestId: Buffer): boolean {
     const bit = requestId.readUIntBE(0, ID_BYTES);

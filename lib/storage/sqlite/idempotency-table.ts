@@ -97,8 +97,8 @@ export class IdempotencyTable {
   }
 
   /**
-   * Forgets the prepared statements and the record count after a rollback. The rollback may have undone the
-   * creation of the `answers` table.
+   * Call this after a rollback, which may have undone the creation of the table of idempotency records. The
+   * next write then checks for the table, counts its rows and prepares its statements again.
    */
   noteRollback(): void {
     this.#statements = undefined;
@@ -111,8 +111,8 @@ export class IdempotencyTable {
     this.#count = database.prepare<[], number>('SELECT count(*) FROM answers').pluck().get()!;
     this.#statements = {
       replace: database.prepare(insertOf('REPLACE', 1)),
-      // OR IGNORE is for speed. With it, a conflict can't abort the statement halfway. SQLite therefore does
-      // not keep a journal for undoing the statement.
+      // Use OR IGNORE for speed. A plain multi-row INSERT can abort halfway on a conflict, so SQLite would
+      // keep an undo journal for the statement.
       insertMany: database.prepare(insertOf('IGNORE', ROWS_PER_STATEMENT)),
       oldest: database.prepare<[], number>('SELECT wall_ms FROM answers ORDER BY lsn LIMIT 1').pluck(),
       removeOld: database.prepare(`${first} AND wall_ms < ?`),

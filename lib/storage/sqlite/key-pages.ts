@@ -114,8 +114,8 @@ class PageBuilder {
   /**
    * Returns true if the next entry does not fit on the page.
    *
-   * Call it only after reading that entry. A full page then always has an entry after it, so the caller is
-   * never sent on to an empty page.
+   * Call it only once that entry has been read. A page then counts as full only if more entries exist, so a
+   * client never fetches a next page that turns out to be empty.
    */
   #isFull(value: string | undefined): boolean {
     const { limit, bytesMax } = this.#request;
@@ -123,7 +123,10 @@ class PageBuilder {
     return this.entries.length >= limit || (this.#bytes > bytesMax && this.entries.length > 0);
   }
 
-  /** Adds a single entry for all keys that start with the prefix `folded`, and skips those keys. */
+  /**
+   * Lists all keys that start with the prefix `folded` as one entry, like a directory. The listing then
+   * continues after those keys.
+   */
   #jumpOver(folded: string): void {
     this.entries.push({ key: folded, isFolded: true });
     const { low, high } = this.#bounds;

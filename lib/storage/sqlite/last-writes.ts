@@ -21,9 +21,8 @@ export class LastWrites {
   readonly #bytes: Buffer;
   readonly #other: OperationCursor;
   /**
-   * A hash table of the keys, at most half full. Each slot holds two numbers:
-   * - the key's hash
-   * - (the key's index in `offsets`) + 1, or 0 if the slot is free
+   * A hash table of the transaction's keys, at most half full. Each slot holds two numbers. The first is the
+   * key's hash. The second is 1 + the key's index in the `offsets` array, or 0 for a free slot.
    */
   readonly #slots: Uint32Array;
 
@@ -56,7 +55,9 @@ export class LastWrites {
     this.indexes[place] = index;
   }
 
-  /** Sorts `offsets` and `indexes` by the bytes of their keys. Do not call `note` after this. */
+  /**
+   * Sorts the recorded operations by the bytes of their keys. No more operations may be recorded afterwards.
+   */
   sortByKey(): void {
     const starts = new Uint32Array(this.count);
     const ends = new Uint32Array(this.count);

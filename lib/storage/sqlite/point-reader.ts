@@ -14,7 +14,7 @@ export interface PointReaderOptions {
   /** A connection from `openPointReader`. The reader closes it. */
   readonly database: Database;
   readonly hints: RowHints;
-  /** The clock schedules the end of the read transaction after the current turn of the event loop. */
+  /** The reader uses `clock.defer` to end its SQLite read transaction after the current event loop turn. */
   readonly clock: Pick<Clock, 'defer'>;
 }
 
@@ -29,8 +29,9 @@ export class PointReader {
   #selectRecord: Statement<[Buffer], IdempotencyRecord> | undefined;
   #idempotencyFilter: IdempotencyFilter | undefined;
   /**
-   * True if `IdempotencyFilter` has loaded request ids from the table during this read transaction. It may do
-   * so only once per transaction, because a load blocks the event loop for a few milliseconds.
+   * True if the in-memory filter of request ids has been refreshed from the database in this read
+   * transaction. A refresh blocks the event loop for a few milliseconds, so only one per transaction is
+   * allowed.
    */
   #hasFilterRead = false;
   readonly #hasIdempotencyRecords: Statement<[], number>;
@@ -68,7 +69,10 @@ export class PointReader {
     return row;
   }
 
-  /** See `Store.dueKeys`. */
+  /**
+   * Returns up to `countMax` keys that expire at or before `untilMs`, ordered by expiry time and then by key.
+   * The result starts after the entry `after`.
+   */
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
     this.#beginReads();
     // Prepare the statement on first use. The index that it names is created only when the first row with an
@@ -119,9 +123,8 @@ export class PointReader {
     try {
       this.#commit.run();
     } catch (error) {
-      // If an earlier read hit a damaged page, COMMIT throws that read's error again, but still ends the
-      // transaction. Ignore such an error: it has been reported already. If the transaction is still open,
-      // COMMIT itself has failed.
+      // Throw only if COMMIT really failed, which leaves the transaction open. Otherwise COMMIT has just
+      // repeated the error of an earlier read from a damaged page, and that error was already reported.
       if (this.#database.inTransaction) throw error;
     }
   }

@@ -23,8 +23,8 @@ const PLACES_PER_ROW = 1.5;
 
 export class RowHints {
   /**
-   * The shared memory with the hints. Pass it to another thread's `RowHints` constructor to share them. Of
-   * its 64 MiB, only the buckets in use are resident.
+   * The shared memory that maps keys to their probable SQLite row ids. Pass it to `new RowHints` in another
+   * thread to share the map. It reserves 64 MiB, but only the part in use takes up RAM.
    */
   readonly shared: SharedArrayBuffer;
   readonly #places: Int32Array;

@@ -22,8 +22,7 @@ import type { AppliedRecord } from './applied-record.ts';
 /** SQLite's `application_id` for Shiplog databases: "Ship" in ASCII. `file` and `sqlite3 .dbinfo` show it. */
 export const APPLICATION_ID = 0x53686970;
 /**
- * The format versions of a database file, stored in SQLite's `user_version`. Other code calls them "write
- * levels".
+ * The format versions of a database file, stored in SQLite's `user_version`.
  *
  * A file is upgraded only when it first needs a newer feature, such as an expiry time. It is never
  * downgraded. A release refuses to open a version that it does not know.
@@ -85,8 +84,8 @@ export function createSchema(database: Database, clusterId: string): void {
 }
 
 /**
- * Upgrades the file to the format with an expiry index. Call it in the transaction that writes the first row
- * with an expiry time. Until then the file keeps the first format, which earlier releases can open too.
+ * Adds the index of expiry times, and raises the file's format version. Call it in the transaction that
+ * writes the first row with an expiry time. Files without such rows stay readable by earlier releases.
  */
 export function allowDeadlines(database: Database): void {
   if (formatOf(database) >= FORMAT.withDeadlines) return;
@@ -94,7 +93,10 @@ export function allowDeadlines(database: Database): void {
   database.pragma(`user_version = ${FORMAT.withDeadlines}`);
 }
 
-/** Upgrades the format; call it in the transaction that writes the first idempotency record. */
+/**
+ * Creates the table of idempotency records, and raises the file's format version. Call it in the transaction
+ * that writes the first such record.
+ */
 export function allowIdempotencyRecords(database: Database): void {
   allowDeadlines(database);
   database.exec(ANSWERS);

@@ -27,10 +27,10 @@ export function copyDatabase(database: Database, path: string): void {
     // Do not sync the copy. It need not survive a crash, because the next start removes leftover copies.
     database.pragma('synchronous = OFF');
     keepFewPages(database);
-    // Enable auto-vacuum for the copy, so that it will shrink after deletes.
+    // Enable auto-vacuum for the copy, so that the copy will shrink after deletes.
     //
-    // Skip the pragma if the source has auto-vacuum already, since the copy inherits it. On such a source the
-    // pragma counts as a write, and would fail on this read-only connection.
+    // If the source database has auto-vacuum already, the copy inherits it, and the pragma must be skipped.
+    // SQLite would treat it as a write to the source, which fails on this read-only connection.
     if (!givesSpaceBack(database)) database.pragma('auto_vacuum = FULL');
     // VACUUM INTO reads in a single transaction, so the copy shows the table at exactly one log position.
     database.prepare('VACUUM INTO ?').run(path);
@@ -61,8 +61,8 @@ export function removeCopy(path: string): void {
 }
 
 /**
- * Reads a snapshot's log position from the snapshot file. The live database may be further ahead by now.
- * (LiteFS issue 167 shows the risk.)
+ * Reads a snapshot's log position from the finished snapshot file. Asking the live database would be wrong,
+ * because it may have applied more writes since the copy was made.
  */
 function describe(path: string): Omit<ExportResult, 'sizeBytes'> {
   const copy = openReader(path);

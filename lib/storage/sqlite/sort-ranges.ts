@@ -5,11 +5,11 @@
 const BYTES_PER_PASS = 4;
 
 /**
- * Sorts the byte ranges `bytes[starts[i], ends[i])` by content, and returns their indexes in that order. A
- * shorter range is padded with zeros, so ranges that differ only in trailing zeros come in any order.
+ * Sorts byte strings, and returns their indexes in sorted order. String `i` is `bytes[starts[i], ends[i])`.
+ * Strings that differ only in trailing zero bytes count as equal.
  *
- * This is a most-significant-digit radix sort whose passes use the native sort of integers. A sort with a
- * comparison function takes several times as long.
+ * This is a radix sort from the first bytes to the last. Each pass uses the native integer sort, which is
+ * several times as fast as a sort with a comparison function.
  */
 export function sortRanges(bytes: Uint8Array, starts: Uint32Array, ends: Uint32Array): Uint32Array {
   const entries = new BigUint64Array(starts.length);
@@ -32,8 +32,8 @@ export function sortRanges(bytes: Uint8Array, starts: Uint32Array, ends: Uint32A
     }
     if (!isOneDigit) entries.subarray(from, to).sort();
     if (!hasMoreBytes) continue;
-    // Find each run of ranges that are still tied after this pass, and queue it to be sorted by the next
-    // bytes.
+    // Find each group of byte strings that are equal in all bytes compared so far. Queue the group for
+    // another pass, which sorts it by the next four bytes.
     for (let first = from, next = from + 1; first < to; first = next, next += 1) {
       while (next < to && halves[2 * next + 1] === halves[2 * first + 1]) next += 1;
       if (next - first > 1) runs.push({ from: first, to: next, depth: depth + BYTES_PER_PASS });

@@ -1,6 +1,6 @@
 /**
- * Copies SQLite's WAL into the database file while the writer continues. Runs in its own thread, on its own
- * connection.
+ * Runs SQLite's checkpoints, which copy its WAL into the database file. It has its own thread and connection,
+ * so that writes can continue meanwhile.
  *
  * Each checkpoint reports a log position that survives a crash:
  *

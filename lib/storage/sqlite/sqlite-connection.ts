@@ -23,8 +23,8 @@ const SQLITE_VERSION_MIN = '3.51.3';
 const MAPPED_BYTES_MAX = 128 * 1024 * 1024;
 
 /**
- * The size of SQLite's page cache for a connection that reads every page only once. A cache this small fits
- * into the processor's cache, which makes it faster than the usual 16 MB.
+ * The size of SQLite's page cache for a connection that reads each page only once, such as a full copy. Such
+ * a scan is faster with a small cache than with the usual 16 MB, because it stays in the CPU cache.
  */
 const PASSING_CACHE_KIB = 1_000;
 
@@ -42,8 +42,8 @@ export function openReader(path: string): Database {
 /**
  * Opens a connection for single-row reads.
  *
- * For speed, the start of the file is memory-mapped. A disk error on a mapped page kills the process. That is
- * acceptable, because clients can retry on another node.
+ * For speed, the start of the file is memory-mapped. The price is that a disk error on a mapped page kills
+ * the process instead of failing one read. That is acceptable, because clients can retry on another node.
  */
 export function openPointReader(path: string): Database {
   const database = openReader(path);

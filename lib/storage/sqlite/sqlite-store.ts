@@ -87,21 +87,24 @@ export function createSqliteDatabase(path: string, options: { readonly clusterId
 export interface SqliteStoreOptions {
   /** The database file. SQLite puts `-wal` and `-shm` files beside it. */
   readonly path: string;
-  /** Ends each read transaction after the current turn of the event loop. Default: the real clock. */
+  /**
+   * The store uses `clock.defer` to end each SQLite read transaction after the current event loop turn.
+   * Default: the real clock.
+   */
   readonly clock?: Pick<Clock, 'defer'>;
   /** Limits the age and number of idempotency records. Default: 24 hours and a million. */
   readonly idempotencyBounds?: IdempotencyBounds | undefined;
 }
 
 /**
- * With less free disk space than this, SQLite's WAL file is not truncated. The space that the file keeps lets
- * deletes succeed even if the disk fills up.
+ * With less free disk space than this, SQLite's WAL file keeps its size after a checkpoint. Deletes need
+ * space in that file, and can reuse it even if the disk fills up.
  */
 const WAL_KEPT_BELOW_BYTES = 256 * MIB;
 
 /**
- * Under load, SQLite's emptied WAL file is truncated only if it has reached this size. It grows that large
- * only while a long reader, such as an export, blocks checkpoints.
+ * While writes keep coming, SQLite's WAL file is reused after a checkpoint instead of being truncated. A file
+ * of this size or more is truncated anyway. Only a long read that blocks checkpoints makes it that large.
  */
 const WAL_REUSED_BYTES_MAX = 1024 * MIB;
 
@@ -137,7 +140,10 @@ export class SqliteStore implements Store {
   #rollingDigest: DigestPoint | undefined;
   #isApplying = false;
   #shared = new SharedArrayBuffer(0);
-  /** A counter shared with the digest threads. Incrementing it cancels the running digests. */
+  /**
+   * A counter shared with the worker threads that compute a checksum of the whole table. Incrementing it
+   * cancels their work.
+   */
   readonly #digestRound = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   #closed: Promise<void> | undefined;
 
@@ -267,8 +273,8 @@ export class SqliteStore implements Store {
   /**
    * Returns shared memory in which to pass a transaction to the writer thread.
    *
-   * Transferring an ordinary buffer would detach it from this thread. Once any buffer has been detached, V8
-   * adds a check to every buffer access, which slows the whole thread down.
+   * Transferring an ordinary ArrayBuffer with `postMessage` would detach it. After the first detach, V8 adds
+   * a check to every buffer access in this thread, which slows the whole thread down.
    */
   #sharedBytes(bytes: number): Uint8Array {
     const { byteLength } = this.#shared;
@@ -313,8 +319,8 @@ export class SqliteStore implements Store {
       const { point, walBytes } = await checkpointer.call('checkpoint', undefined);
       const isQuiet = point?.lsn === this.#applied.lsn;
       if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
-      // SQLite's WAL is large or writes have paused, so empty the WAL. The checkpoint above has copied almost
-      // all pages, so this blocks the writer thread only briefly.
+      // SQLite's WAL is large or writes have paused, so empty the WAL. That blocks SQLite's writer only
+      // briefly, because the checkpoint above has already copied almost all pages to the database file.
       return (await this.#emptyWal(walBytes)) ?? point;
     } finally {
       this.#isCheckpointing = false;
@@ -322,10 +328,10 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Empties SQLite's WAL.
+   * Copies the rest of SQLite's WAL into the database file, so that the WAL can be reused from its start.
    *
-   * Under load, the WAL file is usually not truncated, since the next transaction would only grow it again.
-   * Shrinking and regrowing a large file keeps the file system busy, which delays syncs of Shiplog's log.
+   * Under load, the WAL file usually keeps its size. Truncating and regrowing it would keep the file system
+   * busy, which delays the syncs that clients' writes wait for.
    */
   async #emptyWal(walBytes: number): Promise<LogPoint | undefined> {
     if (this.#isApplying && walBytes < WAL_REUSED_BYTES_MAX) {
@@ -549,8 +555,8 @@ export class SqliteStore implements Store {
     // SQLite's WAL, and that work must not block the main thread.
     await this.#writer.close();
     await this.#earlyFlush.close();
-    // Remove the table copies of the aborted threads. Those threads may still be writing to them, so the disk
-    // space is freed only when the process exits.
+    // Delete the temporary table copies of the threads that were aborted above. A thread may still have its
+    // copy open, in which case the disk space is freed when the process exits.
     for (const [, path] of abandoned) removeCopy(path);
   }
 
@@ -597,7 +603,7 @@ export class SqliteStore implements Store {
   }
 }
 
-/** The epoch that the snapshot of an empty table reports. */
+/** A placeholder epoch for the snapshot of a new database, in which no epoch has begun yet. */
 const NO_EPOCH = { number: 0, id: '0'.repeat(32) } as const;
 
 async function* rowsOfCopy(thread: StoreThread, prefix: string): AsyncGenerator<KeyedRow, void> {
@@ -623,8 +629,8 @@ function joined(
       batch.firstLsn === lsn + 1,
       `the batch holds LSNs ${batch.firstLsn} to ${batch.lastLsn}, expected ${lsn + 1} and on`,
     );
-    // Look for a record that begins an epoch. Such a control record is always alone in its batch, so only
-    // batches with one operation need decoding.
+    // Check whether this batch begins a new epoch. The record that begins an epoch is always the only
+    // operation of its batch, so larger batches need not be decoded.
     const control = operationCount(batch) === 1 ? checkOperations(batch.payload, 1) : undefined;
     if (control?.kind === 'epoch-begin') {
       const { epoch, parentEnd } = control;

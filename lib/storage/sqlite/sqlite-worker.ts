@@ -41,8 +41,8 @@ import {
 import { TableVacuum } from './table-vacuum.ts';
 
 /**
- * Rows are sent to the main thread in pages of at most this many. A page also ends after the row that brings
- * its keys and values to `PAGE_LENGTH_MAX` characters or more.
+ * A worker sends at most this many rows to the main thread in one message. It sends fewer once their keys and
+ * values total `PAGE_LENGTH_MAX` characters.
  */
 const PAGE_ROWS_MAX = 1_000;
 const PAGE_LENGTH_MAX = 1024 * 1024;
@@ -155,8 +155,8 @@ class SqliteWorker {
     this.#vacuum = undefined;
     this.#database = openWriter(old.name);
     old.close();
-    // Give the new writer the checksum of the old file's rows. If the vacuum lost a row, the next full table
-    // scan will compute a different checksum and detect the loss.
+    // Carry the checksum of all rows over from the old database file to the rebuilt one. If the rebuild lost
+    // a row, the next full table scan computes a different checksum and so detects the loss.
     this.#writer = new SqliteWriter(this.#database, this.#hints!, {
       idempotencyBounds: this.#idempotencyBounds,
       digestSum: writer.digestSum,
@@ -306,8 +306,8 @@ function freeBytesAfterCheckpoint(database: Database): number {
     (database.pragma('page_size', { simple: true }) as number);
   // Subtract the bytes that the next checkpoint will add to the database file.
   //
-  // Measure this growth first and the free space second, because a checkpoint may run in between. In this
-  // order, the growth is at worst subtracted twice, which is safe. In the other order it could be missed.
+  // Measure that growth before the free space, because a checkpoint may run between the two measurements. The
+  // free space is then at worst underestimated, which is safe. In the other order it could be overestimated.
   const growthBytes = bytesLacking(database.name, tableBytes);
   return freeBytesBeside(database.name) - growthBytes;
 }

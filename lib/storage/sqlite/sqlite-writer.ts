@@ -28,8 +28,8 @@ const EMPTYING_WAIT_MS = 100;
 const ROWS_PER_STATEMENT = 32;
 
 /**
- * The size of the writer's SQLite page cache. It is large enough for the whole index of the idempotency
- * records, because their random ids touch all of its pages.
+ * The size of the writer's SQLite page cache. It holds the whole index of idempotency records. Their ids are
+ * random, so inserts touch pages all over that index.
  */
 const PAGE_CACHE_KIB = 48 * 1024;
 
@@ -48,7 +48,7 @@ const SLICE_LENGTH_MAX = 1024 * 1024;
 
 /** The value of `PRAGMA auto_vacuum` in incremental mode. */
 const INCREMENTAL = 2;
-/** One step of an incremental vacuum frees this many pages, or 2 MiB. */
+/** When the database file is shrunk on a full disk, each step releases this many pages (2 MiB). */
 const PAGES_PER_STEP = 512;
 
 export interface SqliteWriterOptions {
@@ -75,7 +75,9 @@ export class SqliteWriter {
   readonly #records: IdempotencyTable;
   readonly #sleeps = new ShortSleeps();
   #scannedRows = 0;
-  /** True if a full disk kept the file from shrinking, and its unused pages must still be released. */
+  /**
+   * True if the database file still has unused pages to release, because a full disk kept it from shrinking.
+   */
   #owesSpace: boolean;
 
   constructor(database: Database, hints: RowHints, { idempotencyBounds, digestSum }: SqliteWriterOptions) {
@@ -108,8 +110,8 @@ export class SqliteWriter {
    * @returns the checksum of all rows afterwards, or null if it is not known yet.
    */
   apply(request: ApplyRequest): string | null {
-    // Automatic shrinking of the file was turned off when the disk was full. Try to turn it back on, so that
-    // this transaction releases the unused pages.
+    // An earlier transaction turned SQLite's auto-vacuum off because the disk was full. Try to turn it back
+    // on, so that this transaction shrinks the file by its unused pages.
     if (this.#owesSpace) {
       this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
     }
@@ -138,10 +140,10 @@ export class SqliteWriter {
       const isShorter = this.#hadSpaceTo(() =>
         this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_STEP})`),
       );
-      // Try a checkpoint, so that the next step can reuse the WAL's space. It may succeed even if the last
-      // one ran out of space: the table has shrunk since, so there are fewer pages to write.
+      // Try a checkpoint, so that the next round of shrinking can reuse the space in SQLite's WAL. Try even
+      // if the last checkpoint ran out of space, because the shrunken database has fewer pages to write.
       const isEmptied = this.#hadSpaceTo(() => this.emptyWal({ keepsSize: true }));
-      // There is no space to make progress. The next transaction will try again to shrink the file.
+      // The disk is too full both to shrink the file and to checkpoint. Give up until the next transaction.
       if (!isShorter && !isEmptied) return;
     }
     this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
@@ -224,11 +226,11 @@ export class SqliteWriter {
   }
 
   /**
-   * Empties SQLite's WAL like `emptyWal`, but does not fail on a full disk. Used at the node's start.
+   * Checkpoints SQLite's WAL at startup, and returns the log position up to which the database is durable.
    *
-   * On a full disk it still returns the applied position. That position is durable, because SQLite syncs its
-   * WAL before the checkpoint can run out of space. So the caller may delete old log segments, which may be
-   * what filled the disk.
+   * It returns that position even if the checkpoint fails on a full disk. That is safe, because SQLite syncs
+   * its WAL before it copies any page. The caller can then free space by deleting the log segments up to
+   * there.
    */
   emptyWalOrSync(): LogPoint | undefined {
     try {
@@ -272,8 +274,9 @@ export class SqliteWriter {
     // This placeholder row id marks keys that are not in the table yet. It sorts after all existing rows.
     const noRow = lastRowId + 1;
     const rowIds = this.#rowIdsOf(keys, noRow);
-    // Give new rows ids that the running table scan (`checkRows`) has not reached, or it would miss them. The
-    // scan can be beyond `lastRowId`, if the last rows were deleted after it had read them.
+    // A background scan checksums the rows in row id order. Give new rows ids beyond the scan's position, or
+    // it would miss them. That position can exceed `lastRowId` if the last rows were deleted after being
+    // scanned.
     let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
     let rows: RowValues[number][] = [];
     let hasDeadline = false;
@@ -357,10 +360,10 @@ function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
 }
 
 /**
- * Builds the SQL that inserts or updates `rows` rows with distinct keys. Two details make it faster:
- * - It takes each row's id, so SQLite need not search for the key.
- * - With `OR FAIL`, SQLite keeps no journal for undoing the statement. That is safe, because the writer rolls
- *   back the whole transaction after any error.
+ * Builds one SQL statement that inserts or updates `rows` rows with distinct keys. Two details make it fast:
+ * - Rows are addressed by row id, so SQLite need not search for their keys.
+ * - `OR FAIL` spares SQLite the journal for undoing a half-done statement. That is safe, because any error
+ *   rolls back the whole transaction.
  */
 function upsertOf(rows: number): string {
   const places = `(?, ${ROW_COLUMNS.map((column) => (column === 'value' ? 'CAST(? AS TEXT)' : '?')).join(', ')})`;

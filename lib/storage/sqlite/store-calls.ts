@@ -35,7 +35,10 @@ export interface StoreCalls {
   readonly exportSnapshot: { readonly request: { readonly path: string }; readonly result: ExportResult };
   /** Returns the SHA-256, in hex, of a file that `exportSnapshot` wrote. */
   readonly digestFile: { readonly request: { readonly path: string }; readonly result: string };
-  /** Opens a read transaction, so that later `digest` and `rowsAfter` calls see the table as it is now. */
+  /**
+   * Opens a read transaction and leaves it open. Later `digest` and `rowsAfter` calls to this thread then all
+   * see the table as it was at this call.
+   */
   readonly pin: { readonly request: undefined; readonly result: LogPoint };
   readonly digest: {
     readonly request: DigestRequest;
@@ -95,7 +98,10 @@ export interface OpenedTable extends AppliedRecord {
   readonly freeBytes: number;
 }
 
-/** The batches of one transaction, joined in shared memory so that they reach the writer without a copy. */
+/**
+ * Asks the writer thread to apply operations from the log in one SQLite transaction. The operations are in
+ * shared memory, so they cross to that thread without a copy.
+ */
 export interface ApplyRequest {
   /** The position that the database must have before this transaction. */
   readonly after: LogPoint;
@@ -141,8 +147,8 @@ export interface ExportResult extends AppliedRecord {
 
 export interface DigestRequest {
   /**
-   * A counter in shared memory, through which the main thread cancels the digest. The digest stops as soon as
-   * the counter differs from this request's `round`.
+   * A counter in shared memory for cancelling this computation of the table's checksum. The worker stops as
+   * soon as the counter differs from `round`. To cancel, the main thread increments it.
    */
   readonly currentRound: Int32Array;
   readonly round: number;

@@ -48,7 +48,11 @@ export class StoreThread {
     });
   }
 
-  /** @throws ShiplogError, or DiskFullError after which the same call may be made again. */
+  /**
+   * Sends a call to the worker thread, and resolves with its result.
+   * @throws DiskFullError if the disk is full. The call may then be retried.
+   * @throws ShiplogError for any other failure.
+   */
   call<Name extends StoreCallName>(
     name: Name,
     request: StoreCalls[Name]['request'],
@@ -106,7 +110,10 @@ export function errorOf(code: string, message: string, cause?: unknown): Error {
   return failure(`${message} (${code})`, cause);
 }
 
-/** SHMSIZE means that SQLite could not extend its shared index file, almost always for lack of space. */
+/**
+ * Returns true if an error code means that the disk is full. `SQLITE_IOERR_SHMSIZE` counts too: it means that
+ * SQLite could not extend its `-shm` file, almost always for lack of space.
+ */
 function isOutOfSpaceCode(code: string): boolean {
   return code === 'SQLITE_FULL' || code === 'SQLITE_IOERR_SHMSIZE' || code === 'ENOSPC' || code === 'EDQUOT';
 }

@@ -82,8 +82,8 @@ export class TableVacuum {
   }
 
   /**
-   * Applies a transaction to the new file, after it was applied to the old one. If that fails, the next
-   * `step` or `seal` throws the error.
+   * Repeats a transaction of the live database on the copy that is being built. An error is not thrown here,
+   * but by the next call of `step` or `seal`.
    */
   apply(request: ApplyRequest): void {
     if (this.#failure !== undefined) return;
@@ -128,15 +128,15 @@ export class TableVacuum {
     if (this.#failure !== undefined) throw this.#failure;
     this.#new.close();
     sync(vacuumPath(this.#path));
-    // The old file's WAL has been emptied. Sync it, or a power cut could bring its content back. SQLite would
-    // then apply that content to the new database file.
+    // Sync the emptied `-wal` file of the old database. Otherwise a power cut could bring its content back,
+    // and SQLite would apply those old pages to the new database file.
     sync(`${this.#path}-wal`);
   }
 
   /**
-   * Renames the vacuumed file over the old database file. Before the call:
-   * - The old WAL must be empty. SQLite finds a WAL by name, and would apply the old one to the new file.
-   * - Only this thread and the main thread's `PointReader` may have the old file open.
+   * Renames the rebuilt database file over the old one. The caller must ensure two things first:
+   * - The old file's WAL is empty. SQLite finds a WAL by name, and would apply it to the new file.
+   * - No connection has the old file open, except this thread's and the main thread's read connection.
    */
   replaceOldFile(): void {
     renameSync(vacuumPath(this.#path), this.#path);
