@@ -5,15 +5,15 @@
  * A large table gets larger transactions. Its keys are spread over many pages, so a small transaction would
  * write a whole page for each key. In a large transaction, several keys share a page.
  *
- * A transaction must not take too long, though. Key listings, expiry and a clean stop all wait for it.
+ * A transaction must not take too long, though. Listing keys, deleting expired keys and shutting down all
+ * have to wait for it.
  */
 import { LIMITS, MIB } from '../../base/limits.ts';
 
 export interface ApplyPlan {
   /**
-   * A higher factor makes transactions larger and rarer. A transaction starts when either is true:
-   * - `gatherFactor` buffers of operations are full.
-   * - The usual delay, multiplied by `gatherFactor`, has passed.
+   * A multiplier that makes SQLite transactions larger and rarer. Operations are collected in memory until
+   * they fill this many buffers, or until this many times the base delay has passed.
    */
   readonly gatherFactor: 1 | 2 | 4;
   /** One SQLite transaction applies at most this many buffers of operations (see `BUFFER_BYTES`). */
@@ -31,8 +31,8 @@ const TRANSACTION_BUFFERS_MAX = 8;
 const TRANSACTION_MS_MAX = 6_000;
 const TARGET_BYTES_MIN = 32 * MIB;
 /**
- * The backlog is the operations that SQLite has not applied yet. Under constant heavy load, the write
- * throttle aims for a backlog that would fill this many transactions.
+ * Under constant heavy load, writes are slowed down so that about this many transactions' worth of operations
+ * are waiting to be applied to SQLite.
  */
 const TRANSACTIONS_PER_TARGET = 2.5;
 const MARGIN_BYTES = LIMITS.unappliedBytesMax - 4 * TARGET_BYTES_MIN;
@@ -50,17 +50,17 @@ export function planApplying(tableBytes: number, bytesPerMs: number): ApplyPlan 
     gatherFactor: factorOf(Math.min(sizeFactor, buffersMax)),
     buffersMax,
     backlogTargetBytes: clamp(TRANSACTIONS_PER_TARGET * transactionBytes, TARGET_BYTES_MIN, targetBytesMax),
-    // Unlike `backlogTargetBytes`, this limit does not depend on the store's measured speed. If it did, one
-    // slow transaction could push the limit below the current backlog, and all commits would stall.
+    // Commits stall while more than this many bytes wait for SQLite, so keep the limit independent of
+    // SQLite's measured speed. Otherwise one slow transaction could lower the limit and stall all commits.
     backlogBytesMax: targetBytesMax + MARGIN_BYTES,
   };
 }
 
 /**
- * Rounds a ratio down to 1, 2 or 4. The result is the factor by which a node enlarges its transactions.
+ * Rounds a ratio down to 1, 2 or 4. A node multiplies the time between its SQLite transactions by the result.
  *
- * Two nodes can compare their tables only when both have ended a transaction at the same LSN. With powers of
- * two, that still happens from time to time if the nodes use different factors.
+ * With powers of two, nodes with different factors still end some transactions at the same LSN. Only there
+ * can they compare the checksums of their tables.
  */
 function factorOf(ratio: number): ApplyPlan['gatherFactor'] {
   return ratio < 2 ? 1 : ratio < 4 ? 2 : 4;

@@ -52,15 +52,15 @@ export class Checkpointer implements Backlog {
   #isStopped = false;
   readonly #diskFullWarning: LogOnce;
   /**
-   * True while the log may grow beyond its normal limit. This keeps writes going while a long reader, such as
-   * a table copy, blocks checkpoints. It requires spare disk space.
+   * True while a long read, such as a table copy, blocks checkpoints and the disk has space to spare. The log
+   * may then grow beyond its normal size limit, so that writes can continue.
    */
   #isHeldUp = false;
   /** Wakes the commits that wait in `waitForCapacity`, so that they check the log's size again. */
   readonly #progress = new Broadcast();
   /**
-   * The latest `disk-full` error from a checkpoint. `waitForCapacity` throws it only if that checkpoint
-   * failed while the caller was waiting.
+   * The error of the last checkpoint that failed on a full disk. Commits that were waiting for that
+   * checkpoint fail with this error. Commits that arrive later wait for another attempt.
    */
   #lastRefusal: ShiplogError | undefined;
 
@@ -142,28 +142,27 @@ export class Checkpointer implements Backlog {
       this.#checkpointedLsn = point.lsn;
       this.#options.onCheckpointed(point);
     }
-    // Wake the waiting commits only if they have a chance to proceed. Waking them in vain would cause a busy
-    // loop, since each would request another checkpoint at once.
+    // Wake the commits that wait for a checkpoint only if this one made progress or the log has room again.
+    // Otherwise each would request another checkpoint at once, in a busy loop.
     if (isFurther || this.#hasCapacity()) this.#progress.fire();
     this.#schedule(point === undefined ? RETRY_MS : this.#options.intervalMs);
   }
 
   /**
-   * Runs one checkpoint and returns its position. Returns undefined if a reader or a full disk blocked it;
-   * the log then keeps its records.
+   * Runs one checkpoint, and returns the log position up to which SQLite is durable. Returns undefined if a
+   * long read or a full disk prevented the checkpoint.
    */
   async #checkpoint(): Promise<LogPoint | undefined> {
     const { store, uncheckpointedBytes, freeBytes } = this.#options;
     try {
       const point = await store.checkpoint();
       this.#diskFullWarning.end();
-      // If a reader blocked the checkpoint, let the log grow beyond its normal limit, so that writes
-      // continue. Do not allow that when disk space is low: the reader may be copying the table, and the log
-      // must leave room for the copy.
+      // If a long read blocked the checkpoint, raise the log's size limit so that writes can continue. Keep
+      // the normal limit if disk space is low, because the read may be a table copy that needs the space.
       this.#isHeldUp = point === undefined && (await freeBytes()) >= LIMITS.diskFreeBytesMin;
-      // A table digest (a checksum of the whole table) blocks checkpoints while it reads. If the log reached
-      // its limit meanwhile, writes could stall for minutes. So cancel the running digests when the log is
-      // halfway there. They can be requested again later.
+      // Computing a checksum of the whole table blocks checkpoints, and without checkpoints the log grows. At
+      // the log's size limit, writes could stall for minutes. So cancel such computations when the log is
+      // halfway to that limit. They can be requested again later.
       if (point === undefined && uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2) {
         store.endDigests();
       }
@@ -171,11 +170,11 @@ export class Checkpointer implements Backlog {
     } catch (error) {
       if (!isDiskFull(error)) throw error;
       this.#diskFullWarning.note(error);
-      // Stop letting the log grow beyond its normal limit. It would use up space that the next checkpoint
-      // needs.
+      // The disk is full, so go back to the log's normal size limit. A larger log would use up the space that
+      // the next checkpoint needs.
       this.#isHeldUp = false;
-      // Turn the write throttle off: on a full disk, commits should fail at once instead of being slowed
-      // down. The throttle depends on how long checkpoints take, so a duration of 0 turns it off.
+      // On a full disk, commits should fail at once instead of being slowed down. Writes are throttled in
+      // proportion to how long a checkpoint takes, so record a duration of 0 to turn that off.
       this.#stepTimer.finish(0);
       this.#lastRefusal = new ShiplogError(
         'disk-full',

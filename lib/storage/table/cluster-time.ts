@@ -2,9 +2,10 @@
  * Cluster time is the clock by which keys expire on all nodes. It follows the primary's wall clock. A replica
  * learns the time from heartbeats, and uses its own monotonic clock between them.
  *
- * - Cluster time does not go back, even at a failover. (For a replica's exception, see `LATE_MS_MAX`.)
- * - If the primary's wall clock differs from it, cluster time runs 1 % faster or slower until they agree. So
- *   adjusting a clock or changing the primary never makes many keys expire at once.
+ * - Cluster time does not go back, even at a failover. Only a replica that is far ahead of the primary
+ *   corrects its time backwards (see `LATE_MS_MAX`).
+ * - If the primary's wall clock differs from cluster time, cluster time runs 1 % faster or slower until they
+ *   agree. So adjusting a clock or changing the primary never makes many keys expire at once.
  * - After the machine was suspended, cluster time jumps forward by the length of the suspend.
  */
 import { type SuspendClock, SuspendDetector } from '../../env/time/suspend-detector.ts';
@@ -13,24 +14,28 @@ export interface ClusterTimeOptions {
   readonly clock: SuspendClock;
   /** Returns true while this node is the primary. */
   readonly leads: () => boolean;
-  /** How far this node's wall clock was ahead of cluster time when the node last ran. Default: 0. */
+  /**
+   * How far this machine's clock was ahead of cluster time (the shared clock by which keys expire) when the
+   * node last ran. Default: 0.
+   */
   readonly clockAheadMs?: number | undefined;
 }
 
-/** The primary corrects cluster time towards its own wall clock by at most this share of the elapsed time. */
+/**
+ * When cluster time (the clock by which keys expire) differs from the primary's wall clock, cluster time runs
+ * this much faster or slower until the two agree. 0.01 is 1 %.
+ */
 const PRIMARY_SHARE = 0.01;
 /**
- * A replica's clock runs this much slower (0.05 is 5 %) while it is ahead of the primary's clock.
- *
- * The primary may be slowing its own clock too, by up to `PRIMARY_SHARE`. This value must be larger, or the
- * gap would not close.
+ * A replica that is ahead of the primary's time runs its clock this much slower (0.05 is 5 %) to close the
+ * gap. This must exceed `PRIMARY_SHARE`, because the primary may be slowing its own clock by that much.
  */
 const REPLICA_SHARE = 0.05;
 /**
  * If a replica's clock is at least this far ahead of the time in a heartbeat, the clock is set back at once.
  *
- * No heartbeat arrives this late: the replication stream would have timed out first. So the replica's clock
- * must be wrong. That can happen to a former primary that was cut off from the cluster.
+ * A smaller gap may just be a delayed heartbeat. A gap of this size can not be, because the connection would
+ * have timed out first. So the replica's clock is wrong, as can happen to a former primary that was cut off.
  */
 const LATE_MS_MAX = 15_000;
 
@@ -48,7 +53,8 @@ export class ClusterTime {
   /** False until this node has received a primary's time or has become the primary. */
   #isKnown = false;
   /**
-   * After the machine resumes from a suspend, stale heartbeats may still arrive until this monotonic time.
+   * Heartbeats that arrive before this monotonic time may not set the clock back. It is set when the machine
+   * wakes from sleep, because old heartbeats may still be waiting in a socket then.
    */
   #wakingUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -79,14 +85,14 @@ export class ClusterTime {
   syncTo(primaryMs: number): void {
     this.#advance();
     const isOwnGuess = !this.#isKnown;
-    // Just after a suspend, a heartbeat may be an old one that waited in a socket. Do not let it set the
-    // clock back, which would revive expired keys.
+    // Just after the machine wakes from sleep, it may read an old heartbeat that waited in a socket. Do not
+    // let such a heartbeat set the clock back, which would revive expired keys.
     const isWaking = this.#atMs < this.#wakingUntilMs;
     if (!isOwnGuess && isWaking && primaryMs < this.#ms) return;
     this.#isKnown = true;
     this.#aheadMs = Math.max(0, this.#ms - primaryMs);
-    // This node's clock is ahead of the heartbeat. If the gap is below `LATE_MS_MAX`, the heartbeat may just
-    // be late, so do not set the clock back. `#advance` slows the clock down until the gap has closed.
+    // If this node's clock is only a little ahead of the time in the heartbeat, the heartbeat may just be
+    // late. So do not set the clock back. `#advance` runs it slower instead, until the gap has closed.
     if (!isOwnGuess && this.#aheadMs > 0 && this.#aheadMs < LATE_MS_MAX) return;
     this.#ms = primaryMs;
     this.#aheadMs = 0;

@@ -42,8 +42,8 @@ export class PendingRows {
   #slots = new Uint32Array(SLOTS_AT_FIRST * SLOT_WORDS);
   #usedSlots = 0;
   /**
-   * A bitmap that marks the request ids of the pending idempotency records. It is allocated when the first
-   * record is added.
+   * A Bloom-style filter of the request ids that have an idempotency record in this buffer. It is allocated
+   * when the first such record is added.
    */
   #idBitmap: Uint8Array | undefined;
   #batches: PendingBatch[] = [];

@@ -4,7 +4,8 @@
  * adds the new one. Equal tables have equal digests. Different tables collide once in four billion times.
  *
  * The digest is kept in memory only, so a scan of the table computes it after each start. That first scan has
- * to trust the table. Only a comparison with the primary finds changes made while the node was stopped.
+ * nothing to compare with. Rows that were changed while the node was stopped are found only by comparing the
+ * digest with the primary's.
  *
  * Later scans compute the sum again. If it differs from the digest, another program or the disk has changed
  * rows.
@@ -75,7 +76,10 @@ export class RollingDigest {
     return this.#sums.all === undefined ? null : formatDigest(this.#sums.all);
   }
 
-  /** Records a change of a row; call it before writing the row. For a delete, `digest` is 0. */
+  /**
+   * Records how a write changes the table's checksum. Call it before the row is written, because it may have
+   * to read the old row. `digest` is the checksum of the new row, or 0 for a delete.
+   */
   note(rowId: number, digest: number, isNew: boolean): void {
     const isScanned = rowId <= this.#scannedRowId;
     // Ignore the change if the first scan has not reached this row yet. The row's old content was never added
@@ -98,7 +102,7 @@ export class RollingDigest {
     this.#scannedChange = 0;
   }
 
-  /** Discards the changes recorded by `note`. Call it after their transaction was rolled back. */
+  /** Discards the uncommitted changes to the table's checksum. Call it after a rollback. */
   forget(): void {
     this.#allChange = 0;
     this.#scannedChange = 0;
@@ -139,8 +143,8 @@ const PAGES_MAX = 4096;
 class RememberedRows {
   readonly #pages = new Map<number, Uint32Array>();
   /**
-   * The most recently used page of digests. Rows are written in row id order, so the next access usually
-   * needs the same page.
+   * The most recently used page of the cache. A page holds the checksums of rows with consecutive ids. Rows
+   * are written in id order, so the next access usually needs the same page.
    */
   #page: Uint32Array = new Uint32Array(PAGE_ROWS);
   #pageNumber = -1;

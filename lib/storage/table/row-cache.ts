@@ -20,7 +20,7 @@ import type { StoredRow } from '../../protocol/row.ts';
 import { hashOfKey, isSameKey } from './key-hash.ts';
 
 const ENTRY_HEADER_BYTES = 24;
-/** These are the word offsets of the fields in an entry's header. */
+/** The offsets of the fields in a cache entry's header, counted in 4-byte words. */
 const HASH = 0;
 const SIZES = 1;
 const LSN = 2;
@@ -82,7 +82,10 @@ export class RowCache {
   #head = 0;
   /** The ring buffer offset of the oldest entry, which is the next to be evicted. */
   #tail = 0;
-  /** The offset at which writing last wrapped around to 0. The entries from before that wrap end here. */
+  /**
+   * The offset in the ring buffer at which the older entries end. Writing stopped there when it last wrapped
+   * around to offset 0.
+   */
   #lapEnd = 0;
 
   /**

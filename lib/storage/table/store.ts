@@ -60,8 +60,8 @@ export interface TableCopy extends LogPoint {
   readonly history: EpochHistory;
   readonly rowCount: number;
   /**
-   * Rows whose keys begin with `prefix`, in the order of the keys' bytes. Memory is bounded by a page of
-   * rows.
+   * Yields the rows whose keys begin with `prefix`, ordered by their keys' bytes. Only one page of rows is in
+   * memory at a time.
    * @throws ShiplogError `store-failed`.
    */
   rows(prefix: string): AsyncIterable<KeyedRow>;
@@ -88,10 +88,11 @@ export interface KeyPageRequest extends ListedRange {
   /** The maximum total size of the page's values. A page of one entry may exceed it. */
   readonly bytesMax: number;
   /**
-   * The start of each key that is skipped when searching for `delimiter`. It is unused without a delimiter.
+   * `prefix` and `delimiter` group keys like directories. Keys that are equal up to the first delimiter after
+   * the prefix are listed as one entry. Without a delimiter, `prefix` is unused.
    *
-   * Keys that are equal up to the delimiter become one entry. For example, take the prefix `a/` and the
-   * delimiter `/`. The keys `a/b/1` and `a/b/2` then become the entry `a/b/`.
+   * For example, with the prefix `a/` and the delimiter `/`, the keys `a/b/1` and `a/b/2` are listed as
+   * `a/b/`.
    */
   readonly prefix: string;
   readonly delimiter: string | undefined;
@@ -102,7 +103,7 @@ export interface ListedKey {
   readonly lsn?: number;
   readonly expiresAtMs?: number | null;
   readonly value?: string;
-  /** If true, `key` is the common prefix of a group of keys, up to the delimiter. */
+  /** If true, this entry stands for all keys that start with `key`, like a directory in a file listing. */
   readonly isFolded?: true;
 }
 
@@ -119,14 +120,14 @@ export interface Store {
   readonly applied: AppliedState;
 
   /**
-   * The table's write level when it was opened. The level is a format version: it tells which kinds of writes
-   * a release must understand to read the table. See `protocol/write-level`.
+   * The format version that the table had when it was opened. Only a release that supports this version can
+   * read the table. See `protocol/write-level`.
    */
   readonly writeLevel: number;
 
   /**
-   * A checksum of all applied rows. Every write updates it. It is undefined until `checkRows` has scanned the
-   * whole table once.
+   * A checksum of all rows in the database, which every write keeps up to date. It is undefined until
+   * `checkRows` has scanned the whole table once.
    */
   readonly rollingDigest: DigestPoint | undefined;
 
@@ -182,17 +183,18 @@ export interface Store {
   exportSnapshot(path: string): Promise<SnapshotFile>;
 
   /**
-   * Starts computing a digest of the whole table, at exactly the position that is applied now.
+   * Starts computing a SHA-256 of all rows as they are at this moment. That takes about 20 s per million
+   * rows.
    *
-   * The caller must not call `apply` until `begun` resolves. From then on, a read transaction keeps the
-   * digest's view of the table fixed.
-   *
-   * Checkpoints can not advance past that position until the digest is done. A digest takes about 20 s for a
-   * million rows.
+   * The computation uses one read transaction. The caller must not call `apply` until `begun` resolves, which
+   * means that the transaction is open. While it is open, checkpoints can not cover later writes.
    */
   beginDigest(): { readonly begun: Promise<void>; readonly digest: Promise<TableDigest> };
 
-  /** Cancels the running digests. They reject with `overloaded`, unless they have already read all rows. */
+  /**
+   * Cancels the table checksums that `beginDigest` is computing. Their promises reject with `overloaded`,
+   * unless all rows have been read already.
+   */
   endDigests(): void;
 
   /** Returns the bytes in use in the database file, which is about the size of a snapshot. */
@@ -259,8 +261,8 @@ export interface Store {
   copyTable(path: string): Promise<TableCopy>;
 
   /**
-   * Closes the store once running work has finished. That can take minutes if a table copy or a digest is
-   * running. With `isProcessEnding`, copies and digests are aborted instead, and their callers get an error.
+   * Closes the store once running work has finished. That can take minutes if the whole table is being copied
+   * or checksummed. With `isProcessEnding`, such work is aborted instead, and its callers get an error.
    */
   close(options?: { readonly isProcessEnding: boolean }): Promise<void>;
 }

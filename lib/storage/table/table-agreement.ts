@@ -1,17 +1,17 @@
 /**
  * Checks whether this replica's table equals the primary's.
  *
- * Each node records a digest of its table after each transaction, and the primary sends its digests in
- * heartbeats. Only digests taken at the same LSN can be compared. The nodes end a transaction at the same LSN
- * every few seconds (see `VisibleTable.show`), and whenever writes pause.
+ * Each node records a checksum (digest) of its table after each SQLite transaction. The primary sends its
+ * checksums in heartbeats. Only checksums taken at the same LSN can be compared. So all nodes end a
+ * transaction at the same LSN every few seconds (see `VisibleTable.show`), and whenever writes pause.
  */
 import type { DigestPoint, TableFinding } from '../../protocol/digest-point.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 
 const POINTS_MAX = 32;
 /**
- * A heartbeat carries this many of the latest table digests. There is one digest per transaction, and a node
- * runs fewer transactions than this per second. So replicas miss no digest.
+ * A heartbeat carries this many of the latest table checksums. Each SQLite transaction yields one checksum,
+ * and fewer than this many transactions run between two heartbeats. So replicas miss none.
  */
 const SENT_POINTS_MAX = 4;
 
@@ -35,8 +35,9 @@ export class TableAgreement {
   }
 
   /**
-   * Forgets the former primary's digests, and whether this table matched them. An earlier mismatch does not
-   * prove that this table is damaged: the former primary's table may have been the damaged one.
+   * Call this when the primary changes. It discards the old primary's table checksums and the result of
+   * comparing with them. A mismatch with the old primary proves nothing, since its own table may have been
+   * damaged.
    */
   forgetPrimary(): void {
     this.#primaryPoints = [];
@@ -55,8 +56,8 @@ export class TableAgreement {
 
   /** Records digests that the primary of the epoch `epochId` has sent. */
   notePrimary(points: readonly DigestPoint[], epochId: string): void {
-    // If the epoch has changed, discard the former primary's digests. The new primary may start at a lower
-    // LSN. Its digests would then look outdated, and the filter below would drop them.
+    // Discard the stored checksums if they came from an earlier primary. The next line accepts only checksums
+    // with a higher LSN than the stored ones, but a new primary may continue at a lower LSN.
     const before = this.#primaryPoints.at(-1)?.epochId === epochId ? this.#primaryPoints : [];
     const added = points.filter(({ lsn }) => lsn > (before.at(-1)?.lsn ?? 0));
     if (added.length === 0) return;
@@ -77,8 +78,8 @@ export class TableAgreement {
   /**
    * Returns whether this node's history includes the operation at `lsn` in the epoch `epochId`.
    *
-   * A former primary may have written operations that this node's history does not include. Its digests at
-   * those LSNs must not be compared with this node's.
+   * A former primary may have written operations that were lost in the failover. This node has different
+   * operations at those LSNs, so the table checksums of the two nodes must not be compared there.
    */
   #isShared(lsn: number, epochId: string): boolean {
     const epoch = this.#history().find(epochId);

@@ -1,7 +1,7 @@
 /**
- * Decides when to vacuum the table. Database files from earlier releases do not shrink when rows are deleted.
- * A vacuum copies the table into a new file that does (see `sqlite/table-vacuum`). It starts once a tenth of
- * the old file is unused and the disk has room for the copy.
+ * Decides when to vacuum, which means rebuilding the database file with SQLite's auto-vacuum turned on (see
+ * `sqlite/table-vacuum`). Only files from earlier releases need this, because they do not shrink after
+ * deletes. A vacuum starts once a tenth of the file is unused and the disk has room for a copy.
  */
 import { messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';

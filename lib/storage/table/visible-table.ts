@@ -1,9 +1,11 @@
 /**
- * The table as reads see it: the store, plus the operations that are in the log but not yet in the store. An
- * operation is visible as soon as it is durable in the log. It stays in memory until the store has it.
+ * The table as reads see it: the rows in SQLite (the store), plus newer operations that are so far only in
+ * the log. An operation is visible as soon as it is durable in the log. It stays in memory until SQLite has
+ * it.
  *
- * Operations are collected and applied to the store in large transactions. Per row, that costs a third as
- * much as one transaction per write group. If a caller waits for the store, they are applied at once.
+ * Operations are collected and applied to SQLite in large transactions. Per row, that costs a third as much
+ * as a transaction for each commit. The collecting is cut short if a caller is waiting for SQLite to catch
+ * up.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
@@ -64,10 +66,11 @@ const CHARACTER_BYTES_MAX = 3;
  */
 const REST_MS_MAX = 2_000;
 /**
- * Transactions end at regular intervals of log time, and this is the base length of an interval.
+ * A node ends its SQLite transaction whenever the timestamps in the log cross a multiple of this interval. (A
+ * large table uses a longer interval.)
  *
- * All nodes see the same timestamps in the log, so they end their transactions at the same LSNs. Each node
- * takes a table digest after each transaction. `TableAgreement` can compare only digests of the same LSN.
+ * All nodes see the same timestamps, so they end their transactions at the same LSNs. That lets them compare
+ * the table checksums that they take after each transaction.
  */
 const COMMON_END_MS = 1_000;
 
@@ -85,8 +88,8 @@ export class VisibleTable implements Backlog {
   #appliedBytesPerMs = 0;
   #plan = planApplying(0, 0);
   /**
-   * The number of pending buffers that belong in the next transaction, or 0 if there is no fixed number. It
-   * is set to make all nodes end a transaction at the same LSN (see `COMMON_END_MS`).
+   * If not 0, the next SQLite transaction applies at most this many buffers of operations. That makes it end
+   * at the same LSN on all nodes, so that they can compare their tables there (see `COMMON_END_MS`).
    */
   #buffersToCommonEnd = 0;
   readonly #cache: RowCache;
@@ -105,7 +108,7 @@ export class VisibleTable implements Backlog {
   /** The timer that runs while operations accumulate for the next transaction. */
   #delay: Timer | undefined;
   #isDelayOver = false;
-  /** The number of running digests. Each reads the whole table in its own thread. */
+  /** How many checksums of the whole table are being computed, each in its own thread. */
   #digestsUnderWay = 0;
   #digestRequests: DigestRequest[] = [];
   #isApplying = false;
@@ -115,7 +118,7 @@ export class VisibleTable implements Backlog {
   #failure: Error | undefined;
   /** The error of the last transaction, while the store is out of disk space. */
   #fullDisk: ShiplogError | undefined;
-  /** Fires when the running series of transactions ends. */
+  /** Fires when the loop that applies logged operations to SQLite ends. `stop` waits for this. */
   readonly #idle = new Broadcast();
   /** Fires after each attempt at a transaction and on a stop, so that waiting callers check again. */
   readonly #progress = new Broadcast();
@@ -226,8 +229,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Returns keys that have expired according to the store, as `Store.dueKeys` does. Pending writes may have
-   * changed them since, so check each with `hasChanged`.
+   * Returns keys whose expiry time in SQLite has passed. A newer write to such a key may not have reached
+   * SQLite yet, so the caller must check each key with `hasChanged`.
    */
   expiredKeys(after: DueKey | undefined, countMax: number): readonly DueKey[] {
     return this.#options.store.dueKeys(this.nowMs(), after, countMax);
@@ -270,10 +273,9 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Returns whether the next transaction should end just before this batch.
-   *
-   * It should if the batch is the first of a new time interval (see `COMMON_END_MS`). The exception is a node
-   * that is catching up, because it needs large transactions.
+   * Returns true if the next SQLite transaction should end before this batch, because the batch's timestamp
+   * starts a new interval. All nodes then end a transaction at the same LSN, and can compare their tables. A
+   * node that is still busy with a transaction skips this, because larger transactions help it catch up.
    */
   #isCommonEnd({ wallMs }: Batch): boolean {
     if (this.#isApplying || this.#buffersToCommonEnd > 0 || this.#pending.at(-1)!.isEmpty) return false;
@@ -281,7 +283,9 @@ export class VisibleTable implements Backlog {
     return Math.floor(wallMs / intervalMs) !== Math.floor(this.#newestWallMs / intervalMs);
   }
 
-  /** Starts a new pending buffer, which closes the previous one to further batches. */
+  /**
+   * Starts a new buffer for operations that wait to be applied to SQLite. Later batches go into this buffer.
+   */
   #beginPending(): PendingRows {
     const rows = this.#spareBuffers.pop() ?? new PendingRows();
     this.#pending.push(rows);
@@ -316,7 +320,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Works like `appliedThrough`, but fails instead of waiting for disk space.
+   * Resolves once SQLite has applied the log up to `lsn`. Unlike `appliedThrough`, it fails on a full disk
+   * instead of waiting for space.
    * @throws ShiplogError `disk-full`.
    */
   async appliedOrFull(lsn: number, signal: AbortSignal): Promise<void> {
@@ -342,10 +347,10 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Computes a digest of the table as it is at `atLsn`.
+   * Computes a checksum of the whole table as it is at `atLsn`.
    *
-   * If `atLsn` is inside a batch, the digest is taken at the end of that batch. Batches end at the same LSNs
-   * on all nodes, so their digests can still be compared.
+   * A batch of operations is applied atomically. So if `atLsn` is inside a batch, the checksum is taken at
+   * the end of that batch, which is the same LSN on all nodes.
    * @throws the signal's reason, if the signal aborts before the table reaches `atLsn`.
    */
   digestAt(atLsn: number, signal?: AbortSignal): Promise<TableDigest> {
@@ -371,12 +376,15 @@ export class VisibleTable implements Backlog {
     });
   }
 
-  /** The number of digest requests whose LSN has not been applied yet. */
+  /** The number of `digestAt` calls that are waiting for the table to reach their LSN. */
   get waitingDigests(): number {
     return this.#digestRequests.length;
   }
 
-  /** Stops starting transactions, and rejects the commits that wait for capacity. */
+  /**
+   * Begins the shutdown: no further SQLite transaction starts. Commits that are waiting for SQLite to catch
+   * up are rejected.
+   */
   beginStop(): void {
     this.#isStopped = true;
     this.#stoppedAtMs ??= this.#options.clock.monotonicMs();
@@ -385,18 +393,18 @@ export class VisibleTable implements Backlog {
     this.#progress.fire();
   }
 
-  /** Lets the transaction that is under way finish and begins no other. */
+  /** Stops applying the log to SQLite, and resolves once the running transaction, if any, has finished. */
   async stop(): Promise<void> {
     this.beginStop();
     if (this.#isApplying) await this.#idle.next();
   }
 
   /**
-   * Applies the pending operations before the store closes. If time or disk space runs out, the next start
-   * replays the rest from the log.
+   * At shutdown, writes the operations that are so far only in the log to SQLite. If time or disk space runs
+   * out, the next start replays the rest from the log.
    *
-   * Applying them now helps to detect data loss. Suppose that the log loses its end while the node is
-   * stopped. The next start notices this only if the store has operations that the log lacks.
+   * This helps to detect a log that gets truncated while the node is stopped. The next start then finds
+   * operations in SQLite that the log lacks.
    */
   async applyRest(): Promise<void> {
     const { clock, store, logger } = this.#options;
@@ -488,8 +496,9 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Returns the batches that the next transaction may apply. If a digest has been requested at some LSN, they
-   * end with the batch that reaches that LSN. The table must pause there for the digest.
+   * Cuts the list of batches after the first one that reaches an LSN for which a table checksum was
+   * requested. The SQLite transaction then ends there, so that the checksum can be taken before later writes
+   * are applied.
    */
   #upToDigest(batches: readonly Batch[]): readonly Batch[] {
     const last = batches.findIndex(({ lastLsn }) =>
@@ -498,7 +507,10 @@ export class VisibleTable implements Backlog {
     return last === -1 ? batches : batches.slice(0, last + 1);
   }
 
-  /** Chooses the buffers that the next transaction applies. New batches no longer go into these buffers. */
+  /**
+   * Returns the oldest buffers of operations for the next SQLite transaction. Operations that arrive later go
+   * into another buffer.
+   */
   #closeBuffers(): readonly PendingRows[] {
     const count = Math.min(this.#buffersToCommonEnd || Infinity, this.#plan.buffersMax);
     this.#buffersToCommonEnd = 0;
@@ -538,8 +550,8 @@ export class VisibleTable implements Backlog {
       signal: this.#stopping.signal,
       attempt: async (isRetry) => {
         if (isRetry && this.#isStopped) return undefined;
-        // After a full disk, retry with only the oldest buffer. A smaller transaction may fit into the space
-        // left.
+        // If the last attempt failed on a full disk, apply only the oldest buffer of operations. A smaller
+        // transaction may fit into the remaining space.
         const taken = isRetry ? buffers.slice(0, 1) : buffers;
         const batches = this.#upToDigest(taken.flatMap((rows) => rows.unapplied));
         const startedMs = clock.monotonicMs();
@@ -580,8 +592,8 @@ export class VisibleTable implements Backlog {
     };
     digest.then(onEnd, onEnd);
     for (const request of due) request.resolve(digest);
-    // Wait until the digest has opened its read transaction. Ignore an error: the digest's requesters get it,
-    // and it must not stop the table.
+    // Apply no more writes until the checksum computation has opened its read transaction. Ignore an error
+    // here: the callers that requested the checksum receive it, and writes must go on.
     await begun.catch(() => {});
   }
 }
