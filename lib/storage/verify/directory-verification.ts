@@ -1,6 +1,7 @@
 /**
  * Verifies the data directory of a stopped node. It first checks the log and the database separately. Then it
- * checks that they agree on the applied position, the chain checksum, the epoch history and every row.
+ * checks that they agree on every row, on the epoch history, and on the last applied LSN and the log's
+ * checksum there.
  *
  * The files are verified in place, under the directory's lock. Verifying a copy of the database file would
  * not do: a killed node leaves part of its table in SQLite's -wal file.
@@ -80,7 +81,7 @@ export async function verifyDirectory(options: DirectoryVerificationOptions): Pr
 
 type Database = ReturnType<typeof openReader>;
 
-/** Verifies one generation. The caller must hold the directory's lock. */
+/** Verifies a database and its log. The caller must hold the lock on the data directory. */
 export async function verifyGeneration(
   options: VerificationOptions,
   generation: VerifiedGeneration,
@@ -130,11 +131,10 @@ export async function verifyGeneration(
 }
 
 /**
- * Returns the paths of the -wal and -shm files that SQLite will create when the database is opened. Returns
- * none if a -wal file exists already.
+ * Returns the temporary files that opening the database will create: SQLite's -wal and -shm files. If a -wal
+ * file exists already, it may hold data, so the result is empty.
  *
- * The caller removes these files afterwards, to leave the directory as it was. That is safe, because the
- * caller's lock on the directory keeps other processes out.
+ * The caller deletes the returned files after verifying. That is safe, because it holds the directory's lock.
  */
 async function filesOfReader(disk: Disk, databasePath: string): Promise<string[]> {
   if (await disk.exists(`${databasePath}-wal`)) return [];
@@ -205,8 +205,9 @@ function checkApplied(
   }
   const { atApplied, endState } = log;
   if (atApplied === undefined) {
-    // No frame in the log ends at the database's LSN. Report that only for an undamaged log: in a damaged one
-    // the frame may be unreadable, and the damage is already reported.
+    // The database's last applied LSN should be the end of a batch in the log, but no such batch was found.
+    // Report that only if the log is undamaged. Otherwise the batch may just be unreadable, which is already
+    // reported.
     if (endState.state !== 'damaged') {
       report(`the database has applied LSN ${applied.lsn}, which is not the end of a batch in the log`);
     }
@@ -237,8 +238,8 @@ function historyDifference(
   }
   for (const [index, epoch] of logged.entries()) {
     const own = stored.epochs[stored.epochs.length - logged.length + index];
-    // An epoch's first LSN can be compared exactly only if the epoch began within the log. The oldest epoch
-    // may have begun before the log starts.
+    // The log shows an epoch's first LSN only if the epoch began within the log. That holds for all epochs
+    // but the oldest, which may have begun before the oldest segment that still exists.
     const isBegunInLog = startLsn === 0 || index > 0;
     const isSame =
       own !== undefined &&

@@ -63,8 +63,9 @@ export async function readSegment(disk: Disk, path: string): Promise<Segment> {
 }
 
 /**
- * Looks for proof that the log was once durable beyond `lsn`. Returns the first valid mark that says so. The
- * search starts at `offset` and tries every byte position.
+ * Searches a segment for proof that the log was once durable beyond `lsn`. The proof is a "mark": a small
+ * record that states which LSN had been synced. Tries every byte position from `offset`, and returns the
+ * first such mark.
  */
 export async function findMarkAbove(
   file: DiskFile,

@@ -1,6 +1,6 @@
 /**
- * Verifies a whole log on disk without changing it. It checks every header, seal, frame, chain checksum and
- * mark. It also checks that the epochs follow each other correctly.
+ * Verifies a whole log on disk without changing it. It checks every segment header, every record and the
+ * running checksum over all records. It also checks that the epochs follow each other correctly.
  *
  * Invalid bytes at the end are either damage or a torn tail: an unfinished write that the next start drops.
  * Verification tells them apart as recovery does (FORMAT.md, "The end of the log").
@@ -41,11 +41,14 @@ export interface LogVerificationOptions {
 
 export interface LogVerification {
   readonly clusterId: string | undefined;
-  /** The readable segments, oldest first. Obsolete segments before a gap in the log are left out. */
+  /**
+   * The readable segments, oldest first. If the log has a gap that SQLite has already applied, the segments
+   * before the gap are obsolete and left out.
+   */
   readonly segments: readonly Segment[];
   /**
-   * The number of obsolete segments, which the node removes at its next start. A segment is obsolete if a
-   * harmless gap follows it. A gap is harmless if SQLite has applied all the missing operations.
+   * The number of obsolete segments, which the node removes at its next start. They come before a gap in the
+   * log, and are not needed because SQLite has applied everything up to the end of that gap.
    */
   readonly leftOverCount: number;
   readonly sizeBytes: number;
@@ -56,12 +59,15 @@ export interface LogVerification {
   /** The log position after the last valid operation. */
   readonly end: LogPoint;
   readonly endState: LogEndState;
-  /** The log's state at the table's applied LSN, or undefined if no frame ends at that LSN. */
+  /**
+   * The log's checksum and epoch history at the last LSN that SQLite has applied. Undefined if no batch in
+   * the log ends at that LSN.
+   */
   readonly atApplied: AppliedInLog | undefined;
 }
 
 export type LogEndState =
-  /** The log ends with a complete record. `isStopped` is true if that record is a clean-stop mark. */
+  /** The log ends with a complete record. `isStopped` is true if that is the record of a clean shutdown. */
   | { readonly state: 'clean'; readonly isStopped: boolean }
   /** The log ends with an incomplete, unacknowledged write group, as is normal after a crash. */
   | {
@@ -76,9 +82,8 @@ export type LogEndState =
 export interface AppliedInLog {
   readonly chain: number;
   /**
-   * The epoch history according to the log. It is undefined if the frames' epoch could not be identified.
-   *
-   * If the oldest epoch began before the log starts, its `firstLsn` is only a placeholder.
+   * The epoch history as read from the log, or undefined if the id of the log's first epoch is unknown. If
+   * that epoch began before the log starts, its `firstLsn` is only a placeholder.
    */
   readonly history: EpochHistory | undefined;
 }
@@ -153,8 +158,8 @@ class LogVerifier {
   }
 
   /**
-   * Leaves out the segments before a harmless gap in the log. A gap is harmless if SQLite has applied all the
-   * missing operations. Recovery would delete those segments, so they are not reported as damage.
+   * Drops the segments that come before a gap in the log, if SQLite has applied everything up to the end of
+   * the gap. The next start would delete those segments, so such a gap is not damage.
    */
   async #withoutLeftOvers(files: readonly FoundSegment[]): Promise<readonly FoundSegment[]> {
     const { applied, disk } = this.#options;
@@ -285,8 +290,8 @@ class LogVerifier {
     const { lsn } = reader.point;
     const reason = reader.badReason!;
     const mark = isLast ? await findMarkAbove(file, segment, offset, lsn) : undefined;
-    // A running node may have been writing these bytes while they were read. A later mark shows that any such
-    // write has finished by now. So read the bytes again, and report damage only if they are still invalid.
+    // The bytes may have looked invalid only because a running node was still writing them. A later sync
+    // record (`mark`) proves that the write has finished. So read them again before reporting damage.
     if (
       mark !== undefined &&
       (await new SegmentReader(file, segment, reader, sizeBytes).next()) !== undefined
@@ -310,9 +315,9 @@ class LogVerifier {
   }
 
   /**
-   * Checks that the log starts and ends where it should:
-   * - If it starts at the LSN of `base`, it must have the same chain checksum there.
-   * - It must include the position up to which the table has applied it.
+   * Checks that the log covers the range that it should:
+   * - If it starts at the position recorded at its creation (`base`), the checksums there must match.
+   * - It must include the last LSN that SQLite has applied.
    */
   #checkReach(start: LogPoint, end: LogPoint, fileCount: number): void {
     const { applied, base, directory } = this.#options;
@@ -372,13 +377,11 @@ class LogVerifier {
   }
 
   /**
-   * Builds the epoch history at the start of the log.
+   * Builds the epoch history at the start of the log, which may be in the middle of an epoch.
    *
-   * The log may start in the middle of an epoch. Its first frame then has the epoch's number, but not the
-   * epoch's id. The id is looked up by that number in the segment header, and then in the database.
-   *
-   * The header alone is not enough. It can name a different epoch if the segment was created for a write that
-   * never happened.
+   * A log record carries only its epoch's number, so the epoch's id has to be looked up. The segment header
+   * has the id, unless it names another epoch because the segment was created for a write that never
+   * happened. In that case the id comes from the database.
    */
   #seededHistory(
     segment: Segment,

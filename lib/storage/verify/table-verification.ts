@@ -50,8 +50,8 @@ export interface TableVerificationOptions {
   /**
    * Whether the values of rows are compared. LSNs and expiry times are always compared.
    *
-   * False is enough for checking a copy of a directory. Copying may capture rows from the wrong point in
-   * time, which their LSNs reveal. It does not corrupt values.
+   * False is enough to check a data directory that was copied while in use. Such a copy may hold rows from
+   * different moments, which their LSNs reveal, but it has no corrupted values.
    */
   readonly comparesValues: boolean;
   readonly operationsPerPassMax?: number;
