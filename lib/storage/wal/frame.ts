@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes frames. A frame holds one batch, and a chain checksum that covers the frame and all
- * frames before it. FORMAT.md shows the layout.
+ * Encodes and decodes frames, the log's records. A frame holds one atomic batch of operations. It also holds
+ * the "chain": a running checksum over this frame and all earlier ones. FORMAT.md shows the layout.
  */
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/errors.ts';
@@ -18,13 +18,13 @@ export interface FrameHeader {
   readonly operationCount: number;
   readonly epochNumber: number;
   readonly wallMs: number;
-  /** The chain checksum of the log up to and including this frame. */
+  /** A running CRC-32 over all frames of the log, up to and including this one. */
   readonly chain: number;
 }
 
 /**
- * Returns the CRC-32 of a segment's salt, which is the initial value for the segment's header checksums.
- * Callers compute it once per segment or stream.
+ * Converts a log segment's random salt to the initial CRC-32 value for the checksums of its record headers.
+ * Callers compute it once per segment or replication stream.
  */
 export function saltSeed(salt: Uint8Array): number {
   return crc32(salt);
@@ -44,8 +44,8 @@ export interface FrameContent {
 }
 
 /**
- * Writes a frame into `target` at `offset`.
- * @returns the offset after the frame, and the log's chain checksum including the frame.
+ * Encodes a batch of operations as one log record (a frame), and writes it into `target` at `offset`.
+ * @returns the offset after the frame, and the log's running checksum including the frame.
  */
 export function encodeFrame(
   frame: FrameContent,
@@ -74,8 +74,8 @@ export function encodeFrame(
 }
 
 /**
- * Writes the checksum of a frame header. The checksum depends on the segment's random salt, so it is the only
- * field of a frame that differs between nodes.
+ * Computes a frame header's checksum and writes it into the header. `seed` comes from a random salt that each
+ * segment file has. So this checksum differs between nodes, while the rest of the frame is identical.
  */
 export function sealFrameHeader(target: Buffer, offset: number, seed: number): void {
   target.writeUInt32LE(crc32(target.subarray(offset, offset + CHECKED_BYTES), seed), offset + CHECKED_BYTES);
@@ -110,14 +110,17 @@ export function decodeFrameHeader(source: Buffer, offset: number, seed: number):
   return isWithinBounds ? header : undefined;
 }
 
-/** Returns the chain checksum after a complete frame, given as header and payload in one buffer. */
+/**
+ * Extends the log's running checksum (`chainBefore`) over one frame. `frame` holds the header and the
+ * payload.
+ */
 export function chainOfFrame(frame: Buffer, chainBefore: number): number {
   return crc32(frame.subarray(FRAME_HEADER_BYTES), chainOverHeader(frame, 0, chainBefore));
 }
 
 /**
- * Extends the log's chain checksum over a frame's header. The caller extends the result over the payload with
- * `crc32(payload, …)`.
+ * Extends the log's running checksum (`chainBefore`) over a frame's header only. The caller must add the
+ * payload with `crc32(payload, result)`.
  */
 export function chainOverHeader(source: Buffer, offset: number, chainBefore: number): number {
   return crc32(source.subarray(offset, offset + CHAINED_BYTES), chainBefore);

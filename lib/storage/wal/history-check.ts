@@ -4,11 +4,10 @@ import { ShiplogError } from '../../base/errors.ts';
 import type { ControlOperation, EpochEndOperation } from '../../protocol/operation.ts';
 
 /**
- * Returns the epoch history after a frame.
+ * Returns the epoch history after one more log record (a frame).
  *
- * An epoch-begin record states where the previous epoch ended. This function checks that statement:
- * - The LSN must be the one just before the frame.
- * - The chain checksum must equal `frame.chainBefore`, if that is given.
+ * If the frame begins an epoch, it states where the previous epoch ended. That must be the LSN just before
+ * the frame. The log checksum that it states must equal `frame.chainBefore`, if that is given.
  * @param control the epoch-begin or epoch-end record in the frame, if any.
  * @throws ShiplogError `history-diverged` if the frame's epoch does not continue the history.
  */
@@ -47,13 +46,13 @@ export function historyAfter(
 }
 
 /**
- * Checks that a frame obeys the rules for ending an epoch. They apply to local frames and to a peer's frames:
+ * Checks the order of the log records that end and begin epochs. There are two rules:
  * - After an epoch-end record, the next record must be an epoch-begin record.
- * - An epoch that begins with a switchover must directly follow an epoch-end record.
+ * - If an epoch begins with a planned handover (switchover), the previous record must be an epoch-end record.
  * @param ended the previous record, if that is an epoch-end record.
  * @param isBeforeKnown false if the previous record is unknown. The second rule is then not checked.
- * @returns the epoch-end record in this frame, if any.
- * @throws ShiplogError `history-diverged` if the frame breaks a rule.
+ * @returns the current record (`control`) if it is an epoch-end record.
+ * @throws ShiplogError `history-diverged` if a rule is broken.
  */
 export function endAfter(
   ended: EpochEndOperation | undefined,

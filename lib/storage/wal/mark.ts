@@ -1,6 +1,7 @@
 /**
- * A mark is a record between the frames of the log. It states which LSN was durable when the mark was
- * written. Marks are not replicated. FORMAT.md shows the layout.
+ * A mark is a small log record that holds no data. It states up to which LSN the log had been synced when the
+ * mark was written. Recovery uses marks to tell damage from an unfinished write. They are not replicated.
+ * FORMAT.md shows the layout.
  */
 import { crc32 } from 'node:zlib';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
@@ -16,13 +17,14 @@ const KINDS: readonly (MarkKind | undefined)[] = [undefined, 'sync', 'clean-stop
 
 export interface Mark {
   readonly kind: MarkKind;
-  /** The log was synced up to this point before the mark was written. */
+  /** The position up to which the log had been synced when this record was written. */
   readonly durable: LogPoint;
 }
 
 /**
- * Writes a mark at `offset` in `target`, and returns the offset after it.
- * @param position the mark's offset in its segment file.
+ * Encodes a mark (a record that states how far the log is synced) into `target` at `offset`.
+ * @param position the offset that the mark will have in its segment file.
+ * @returns the offset in `target` after the mark.
  */
 export function encodeMark(
   mark: Mark,
@@ -54,7 +56,10 @@ export function decodeMark(source: Buffer, offset: number, position: number, see
   return { kind, durable: { lsn, chain: source.readUInt32LE(offset + 16) } };
 }
 
-/** Yields every valid mark in `source`, at any alignment. `start` is the offset of `source` in its file. */
+/**
+ * Searches `source` at every byte position for marks, the records that state how far the log was synced.
+ * @param start the file offset from which `source` was read.
+ */
 export function* findMarks(
   source: Buffer,
   start: number,

@@ -4,7 +4,10 @@ import { MARK_BYTES, decodeMark } from './mark.ts';
 import { SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import type { Segment } from './segment.ts';
 
-/** Returns the log position in the seal mark that ends a segment, or undefined if there is no valid seal. */
+/**
+ * Reads the "seal", the record that ends every finished log segment. Returns the log position at which the
+ * segment ends, or undefined if it has no valid seal.
+ */
 export async function readSeal(disk: Disk, segment: Segment): Promise<LogPoint | undefined> {
   const offset = segment.sizeBytes - MARK_BYTES;
   if (offset < SEGMENT_HEADER_BYTES) return undefined;

@@ -16,7 +16,8 @@ const ZEROS = Buffer.alloc(1 * MIB);
 /** One preallocation adds at most this fraction of the segment size to the file. */
 const ZEROS_SHARE = 1 / 16;
 /**
- * After a write larger than this, only `FEW_ZEROS_BYTES` are preallocated.
+ * The log preallocates file space by writing zeros. After a write larger than this, it preallocates only a
+ * little (`FEW_ZEROS_BYTES`).
  *
  * Preallocating writes every byte twice: first zeros, then data. For large writes, that is slower than
  * extending the file. A little space is still preallocated, so that deletes can be logged on a full disk.
@@ -41,8 +42,9 @@ export class SegmentFile {
   }
 
   /**
-   * Writes at the end of the log, and preallocates more zeros if the write goes past the existing ones.
-   * @throws DiskFullError, after which the caller must call `cut`.
+   * Writes `bytes` at `offset`, the end of the log. If that uses up the file's preallocated (zero-filled)
+   * space, more is preallocated.
+   * @throws DiskFullError. The caller must then remove the partial write with `cut`.
    */
   async append(offset: number, bytes: Uint8Array): Promise<void> {
     const end = offset + bytes.length;
@@ -70,8 +72,8 @@ export class SegmentFile {
   }
 
   /**
-   * Removes the preallocated zeros and writes `bytes` as the last bytes of the file.
-   * @throws DiskFullError, after which the caller must call `cut`.
+   * Writes the file's last record at `offset`, and removes the unused preallocated space.
+   * @throws DiskFullError. The caller must then remove the partial write with `cut`.
    */
   async appendLast(offset: number, bytes: Uint8Array): Promise<void> {
     if (offset < this.#sizeBytes) await this.cut(offset);

@@ -14,16 +14,16 @@ const CHECKED_BYTES = 124;
 export interface SegmentHeader {
   readonly clusterId: string;
   /**
-   * The epoch of the frame that this segment was created for. A crash may have kept that frame from being
-   * written.
+   * The epoch of the write for which this segment was created. The segment may not contain that write, if the
+   * node crashed first.
    */
   readonly epoch: EpochRef;
   /** The log position at which the previous segment ends. This segment's first LSN is `before.lsn + 1`. */
   readonly before: LogPoint;
   readonly createdMs: number;
   /**
-   * The salt for the checksums of the frame headers. It is sent to followers, which need it to verify the
-   * headers.
+   * A random salt for the checksums of this segment's record (frame) headers. Replicas receive it along with
+   * the records, so that they can verify them.
    */
   readonly frameSalt: Buffer;
   /**

@@ -1,7 +1,7 @@
 /**
- * Reads the records of one segment in order, and verifies each one's header checksum, LSN and chain checksum.
- * The reader stops at the first bytes that are not the next valid record, and reports the offset and the
- * reason. The caller decides whether those bytes are a torn tail or damage.
+ * Reads the records of one log segment in order, and verifies their checksums and LSNs. It stops at the first
+ * invalid bytes, and reports their offset and what is wrong. The caller decides whether they are damage or
+ * just a write that a crash interrupted.
  */
 import { crc32 } from 'node:zlib';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
@@ -84,8 +84,8 @@ export class SegmentReader {
   }
 
   /**
-   * Returns true if only zeros follow the current offset. In the last segment such zeros are preallocated
-   * space. In any other segment they are damage.
+   * Returns true if the rest of the file is all zeros. That is normal in the log's newest segment, whose
+   * space is preallocated with zeros. In an older segment it means damage.
    */
   async hasOnlyZerosLeft(): Promise<boolean> {
     const window = Buffer.allocUnsafe(Math.min(READ_BYTES, this.#endOffset - this.#offset));

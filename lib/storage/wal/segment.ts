@@ -18,7 +18,7 @@ export class Segment {
   readonly header: SegmentHeader;
   readonly frameSeed: number;
   readonly markSeed: number;
-  /** The durable size of the segment, including its header and marks. */
+  /** The number of bytes of the segment file that are written and synced, including the header. */
   sizeBytes: number;
   /**
    * When the segment was created. Retention computes the ages of segments from this time. Changes to the
@@ -41,14 +41,20 @@ export class Segment {
     return this.header.before.lsn + 1;
   }
 
-  /** Adds a frame boundary to the sparse index, unless the previous entry is too close. */
+  /**
+   * Remembers the file offset at which a record ends, so that readers can later seek to an LSN. To keep this
+   * index small, it stores at most one entry per MiB.
+   */
   noteBoundary(point: LogPoint, offset: number): void {
     if (offset - this.#boundaries.at(-1)!.offset >= BOUNDARY_DISTANCE_BYTES) {
       this.#boundaries.push({ point, offset });
     }
   }
 
-  /** Returns the last indexed frame boundary at or before `lsn`. */
+  /**
+   * Returns the point from which to read in order to reach `lsn`: the last remembered record boundary at or
+   * before that LSN.
+   */
   boundaryBefore(lsn: number): SegmentBoundary {
     let low = 0;
     let high = this.#boundaries.length - 1;

@@ -1,6 +1,7 @@
 /**
- * Reads the log from a frame boundary up to its durable end, and continues as the log grows. It yields the
- * bytes of frames in chunks, and skips the marks between frames.
+ * Reads the log from a given LSN up to its durable end, and continues as the log grows. It yields the raw
+ * bytes of the data records (frames) in chunks. It skips marks, which are local records of how far the log is
+ * synced.
  *
  * Recent bytes come from memory and older bytes from the file. Both are addressed by their offset in a
  * segment, so the same code reads both. A stalled reader keeps at most one chunk in memory.
@@ -21,11 +22,17 @@ import type { Wal } from './wal.ts';
 export interface WalChunk {
   /** Frame bytes, at most `LIMITS.streamChunkBytes` of them. */
   readonly bytes: Buffer;
-  /** The frame salt of the segment that the bytes come from. */
+  /**
+   * The random salt of the log segment that the bytes come from. It is needed to verify their header
+   * checksums.
+   */
   readonly salt: Buffer;
-  /** True if the chunk ends at a frame boundary, which is where the sender may insert a control message. */
+  /**
+   * True if the chunk ends with a complete log record. Only then may the sender insert another message, such
+   * as a heartbeat, into the stream.
+   */
   readonly endsFrame: boolean;
-  /** The LSN up to which the reader has complete frames once it has received this chunk. */
+  /** The last LSN of the last record that is complete in this chunk or an earlier one. */
   readonly throughLsn: number;
 }
 
@@ -38,7 +45,7 @@ export class WalCursor {
   #offset: number;
   /** The end of the last complete frame that the cursor has read. */
   #point: LogPoint;
-  /** The state of a partly read frame, or undefined at a frame boundary. */
+  /** The progress through a log record that is only partly read. Undefined between records. */
   #frame: { remainingBytes: number; chain: number; readonly expected: LogPoint } | undefined;
   #file: DiskFile | undefined;
 
@@ -58,9 +65,9 @@ export class WalCursor {
   }
 
   /**
-   * Opens a cursor after `afterLsn`, which must be the last LSN of a frame.
-   * @throws ShiplogError `position-gone` if the log begins later.
-   * @throws ShiplogError `chain-mismatch` if `afterLsn` is above the durable end or inside a frame.
+   * Opens a cursor that reads the log after `afterLsn`. That LSN must be the last one of a batch.
+   * @throws ShiplogError `position-gone` if the log no longer reaches back to `afterLsn`.
+   * @throws ShiplogError `chain-mismatch` if `afterLsn` is beyond the log's durable end or inside a batch.
    */
   static async open(
     wal: Wal,
@@ -137,8 +144,8 @@ export class WalCursor {
     let size = 0;
     while (size < this.#chunkBytes) {
       if (this.#segment === undefined || this.#offset === this.#segment.sizeBytes) {
-        // End the chunk at the end of a segment. A chunk carries one salt for checking its frame headers, and
-        // the next segment has a different salt.
+        // A chunk must not span two segments. Each segment salts its checksums differently, and a chunk
+        // carries only one salt.
         if (size > 0 || !(await this.#enterNextSegment())) break;
         continue;
       }
@@ -148,13 +155,14 @@ export class WalCursor {
       const available = cached ?? (await this.#readFile(this.#segment));
       const offsetBefore = this.#offset;
       size += this.#take(available, this.#chunkBytes - size, this.#segment, parts);
-      // The cursor did not advance, so the chunk has no room for the next frame header. End the chunk here.
+      // Nothing was added, which means that the next record's header does not fit into this chunk. End the
+      // chunk.
       if (this.#offset === offsetBefore) break;
     }
     if (size === 0) return undefined;
     return {
-      // Bytes from the cache of recent writes must be copied, because a later append may overwrite that
-      // cache.
+      // Copy the bytes if they point into the log's cache of recent writes (`isBorrowed`). A later append may
+      // overwrite that memory.
       bytes: isBorrowed ? Buffer.concat(parts) : joined(parts, this.#chunkBytes),
       salt: this.#segment!.header.frameSalt,
       endsFrame: this.#frame === undefined,
@@ -209,7 +217,8 @@ export class WalCursor {
   }
 
   /**
-   * Appends the frame bytes in `available` to `parts`. Marks between the frames are skipped.
+   * Moves the cursor through `available`, and adds the bytes of data records (frames) to `parts`. It skips
+   * the log's bookkeeping records (marks).
    * @param available the segment's bytes from the cursor's offset on.
    * @returns the number of bytes added to `parts`.
    */
@@ -238,8 +247,8 @@ export class WalCursor {
         partStart = at;
         continue;
       }
-      // Never split a frame header. Stop if only part of it has been read, or if the chunk has no room for
-      // all of it. A later call reads the whole header.
+      // A record's header must not be split between two chunks. So stop if the header is only partly read, or
+      // if it does not fit into this chunk. A later call starts again at the header.
       if (
         (left < FRAME_HEADER_BYTES && this.#offset + available.length < segment.sizeBytes) ||
         bytesMax - added < FRAME_HEADER_BYTES
@@ -302,8 +311,8 @@ export class WalCursor {
 }
 
 /**
- * Joins the parts into one buffer. A single part is returned without copying, unless it is a slice of a
- * buffer larger than a chunk. A stalled reader that held such a slice would keep the whole buffer in memory.
+ * Joins the parts into one buffer. A single part needs no copy, unless it is a slice of a buffer larger than
+ * `chunkBytes`. Such a slice is copied, so that a slow consumer does not keep the large buffer in memory.
  */
 function joined(parts: readonly Buffer[], chunkBytes: number): Buffer {
   const only = parts.length === 1 ? parts[0]! : undefined;

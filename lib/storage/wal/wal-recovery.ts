@@ -3,13 +3,13 @@
  *
  * 1. Remove the `*.spare` files: any half-created segment, and the file that reserves disk space.
  * 2. Verify every segment header. Check that each segment starts where the previous one ends.
- * 3. Read and verify the frames. Start with the segment that holds the store's applied position.
+ * 3. Read and verify the records. Start with the segment that holds the last LSN that SQLite has applied.
  * 4. Stop at the first bytes that are not a valid record. Preallocated zeros and an unfinished write are
  *    fine, but anything else is damage. FORMAT.md defines the difference.
  * 5. Truncate the file there.
- * 6. Write the last group of frames again, and sync it.
+ * 6. Write the records of the last append again, and sync them.
  *
- * Step 6 is needed because that group's sync may have failed just before the crash. After a failed sync,
+ * Step 6 is needed because that append's sync may have failed just before the crash. After a failed sync,
  * Linux treats the pages as written. Another sync alone would report success without writing them.
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
@@ -47,7 +47,10 @@ export interface RecoveredLog {
   readonly segments: readonly Segment[];
   readonly end: LogPoint;
   readonly history: EpochHistory;
-  /** True if the node crashed after sealing the last segment and before creating the next one. */
+  /**
+   * True if the last segment already has its closing record, so that the next append must start a new
+   * segment. This happens if the node crashed between closing one segment and creating the next.
+   */
   readonly isSealed: boolean;
   /** The epoch-end record at the end of the log, if any. */
   readonly ended: EpochEndOperation | undefined;
@@ -118,9 +121,9 @@ async function openSegments(options: RecoveryOptions): Promise<Segment[]> {
 }
 
 /**
- * Returns the newest run of segments that has no gap.
+ * Checks that each segment starts where the previous one ends, and returns the segments to keep.
  *
- * A gap is harmless if SQLite has applied all the missing operations. The segments before the gap are then
+ * A gap is tolerated if SQLite has applied everything up to its end. The segments before the gap are then
  * deleted. Any other gap is reported as damage.
  */
 async function joinedSegments(options: RecoveryOptions, segments: readonly Segment[]): Promise<Segment[]> {
@@ -182,8 +185,8 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
         }
         checkApplied(segment.path, record.offset, record.end, applied, record.header.firstLsn);
         const { firstLsn, operationCount } = record.header;
-        // Decode a frame only if SQLite has not applied it, or if it may be an epoch-begin or epoch-end
-        // record. Such a record is always the only operation of its frame.
+        // Skip decoding a batch that SQLite has already applied, unless it may begin or end an epoch. Only a
+        // batch of exactly one operation can do that.
         if (firstLsn > applied.lsn || operationCount === 1) {
           const control = controlOf(segment, record);
           const endedBefore = ended;
@@ -217,8 +220,8 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
     );
   }
   await disk.syncDirectory(options.directory);
-  // A crash right after creating a segment leaves it without frames. The log's last record is then in the
-  // previous segment, so look there for an epoch-end record.
+  // Find out whether the log's last record ends an epoch. If the newest segment is empty, as after a crash
+  // just after its creation, that record is in the previous segment.
   if (!hasFrames && start > 0) ended = await endOfSegment(disk, segments[start - 1]!);
   return { segments, end, history, isSealed, ended };
 }
@@ -247,8 +250,9 @@ async function endOfSegment(disk: Disk, segment: Segment): Promise<EpochEndOpera
 }
 
 /**
- * Checks that the store's applied position is the end of a frame with the same chain checksum. Otherwise the
- * log and the store do not belong together.
+ * Checks one log record against the last LSN that SQLite has applied. If the record contains that LSN, it
+ * must end there and have the log checksum that SQLite stored. Otherwise log and database do not belong
+ * together.
  */
 function checkApplied(
   path: string,
@@ -269,12 +273,15 @@ function checkApplied(
   );
 }
 
-/** Validates a frame's operations and returns its control record, if it holds one. */
+/** Validates a log record's operations. Returns the one that begins or ends an epoch, if any. */
 function controlOf(segment: Segment, record: FrameRecord): ControlOperation | undefined {
   return checkFrame(segment, record, () => checkOperations(record.payload, record.header.operationCount));
 }
 
-/** Runs a check on a frame with valid checksums, and reports a failure as damage with file and offset. */
+/**
+ * Runs `check` on the content of a log record. If the content is invalid, throws a `log-damaged` error that
+ * names the file and offset.
+ */
 function checkFrame<Value>(segment: Segment, record: FrameRecord, check: () => Value): Value {
   try {
     return check();
@@ -294,11 +301,11 @@ interface BadBytes {
 }
 
 /**
- * Throws `log-damaged` unless the invalid bytes at the reader's offset are an unfinished write. Such a write
- * is safe to drop, but bytes that were once durable are not. The bytes were durable if:
- * - another segment follows, or
- * - a later mark says that the log was durable beyond the last valid frame, or
- * - SQLite has applied operations beyond the last valid frame.
+ * Throws `log-damaged` unless the invalid bytes at the reader's offset are a write that a crash interrupted.
+ * Such a write was never synced, so it is safe to drop. Any of these proves that the bytes had been synced:
+ * - Another segment follows.
+ * - A record further on in the file says that the log was synced beyond the last valid LSN.
+ * - SQLite has applied operations beyond the last valid LSN.
  */
 async function refuseUnlessTorn(options: RecoveryOptions, bad: BadBytes): Promise<void> {
   const { segment, reader } = bad;

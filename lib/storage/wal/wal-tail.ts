@@ -1,10 +1,10 @@
 /**
- * Caches the newest write groups in memory, byte for byte as they are in their segment. Followers near the
- * end of the log read from here instead of from the disk. They all share this one bounded cache.
+ * Caches the log's most recent appends in memory, byte for byte as they are on disk. All replicas that are
+ * nearly caught up are served from this one bounded cache instead of from the disk.
  *
- * All groups are encoded into one ring buffer. A new buffer for each group would be simpler but slow. V8 runs
- * a full garbage collection after every 10 MB of new buffers. With large values, that would happen ten times
- * a second.
+ * The cache is one ring buffer, and the bytes of one append are called a "group". A new buffer for each group
+ * would be slow: V8 runs a full garbage collection after every 10 MB of new buffers. With large values, that
+ * would happen ten times a second.
  */
 import { KIB } from '../../base/limits.ts';
 import type { Segment } from './segment.ts';
@@ -45,7 +45,8 @@ export class WalTail {
   }
 
   /**
-   * Returns uninitialized memory in which to encode the next group, and evicts the groups that occupied it.
+   * Returns uninitialized space in the ring buffer for encoding the next log append. Evicts the cached bytes
+   * that were there.
    */
   allocate(sizeBytes: number): Buffer {
     if (sizeBytes > this.#bytesMax) return Buffer.allocUnsafe(sizeBytes);
@@ -63,8 +64,8 @@ export class WalTail {
    * durable.
    */
   add(segment: Segment, offset: number, sizeBytes: number): void {
-    // A group larger than the whole cache is not cached. Drop the older groups too. They would help little,
-    // because their readers must switch to the file when they reach this group.
+    // An append larger than the whole cache is not cached. Clear the cache too: a reader of the older entries
+    // would have to switch to the file at this append anyway.
     if (sizeBytes > this.#bytesMax) return this.#dropBefore(Infinity);
     this.#groups.push({ segment, offset, sizeBytes, at: this.#head });
     this.#head += sizeBytes;

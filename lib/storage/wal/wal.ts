@@ -2,11 +2,11 @@
  * The write-ahead log of one node, stored in segment files. A primary appends new operations, and a replica
  * appends the frames that it receives.
  *
- * Frames are appended one group at a time:
+ * Each append writes a group of records (frames), each of which holds one batch of operations:
  * 1. Start a new segment if needed.
- * 2. Encode the group in the cache of recent writes (the "tail").
+ * 2. Encode the group in the in-memory cache of recent writes.
  * 3. Write and sync it.
- * 4. Advance `durable`, which lets readers see the group.
+ * 4. Advance the `durable` LSN, which lets readers see the group.
  *
  * A failed sync "poisons" the log: it refuses all further appends. The kernel may have dropped the data, and
  * the next sync could still report success ("fsyncgate").
@@ -51,7 +51,10 @@ const RESERVE_NAME = 'reserve.spare';
  */
 const RESERVE_BYTES = 64 * KIB;
 
-/** The input for one frame: the operations of a primary's batch, or a frame that a peer sent. */
+/**
+ * The input for one log record (a frame). A primary passes operations that are yet to be framed. A replica
+ * passes a finished frame that it has received.
+ */
 export type FrameSource =
   | {
       readonly type: 'operations';
@@ -135,8 +138,8 @@ export class Wal {
   #ended: EpochEndOperation | undefined;
   #checkpointedLsn: number;
   /**
-   * The number of unusable segments at the start of the log. A damaged segment makes all older segments
-   * unusable too.
+   * The number of oldest segments that are not served to readers. It covers the newest damaged segment and
+   * all before it, because a reader could not get past the damage.
    */
   #damagedCount = 0;
   #isActiveDamaged = false;
@@ -228,7 +231,10 @@ export class Wal {
     return this.#segments.reduce((sum, segment) => sum + segment.sizeBytes, 0);
   }
 
-  /** Estimates the size of the log after `lsn`, to within about a MiB. Do not use it as a file offset. */
+  /**
+   * Estimates how many bytes of log follow `lsn`. The result can be about a MiB too high, so do not compute
+   * file offsets from it.
+   */
   bytesAfter(lsn: number): number {
     if (lsn >= this.#end.lsn) return 0;
     let bytes = 0;
@@ -284,8 +290,9 @@ export class Wal {
     if (!this.#needsRotation()) return this.#appendGroup(sources);
     await this.#rotate(sources[0]!);
     const batches = await this.#appendGroup(sources);
-    // Recreate the reserve file if it is missing. It sets disk space aside for epoch records. This comes
-    // after the append, so that the reserve can not take space that the appended frames need.
+    // Recreate the reserve file if it is missing. That file holds disk space, so that an epoch can begin or
+    // end even on a full disk. Create it after the append, so that it can not take space that the append
+    // needs.
     await this.#keepReserve();
     return batches;
   }
@@ -337,8 +344,8 @@ export class Wal {
         source.bytes.copy(bytes, offset);
         sealFrameHeader(bytes, offset, segment.frameSeed);
       }
-      // A switchover must directly follow an epoch-end record. That can not be checked for the first frame
-      // after a snapshot, because the previous record is not in the log. The last argument is false then.
+      // Check the order of epoch-end and epoch-begin records. The last argument says whether the previous
+      // record is in this log. It is not if the log is still empty, as just after installing a snapshot.
       ended = endAfter(ended, firstLsn, source.control, end.lsn > this.start.lsn);
       history = historyAfter(history, { firstLsn, epochNumber, chainBefore: end.chain }, source.control);
       end = { lsn: firstLsn + operationCount - 1, chain: frame.chain };
@@ -367,11 +374,11 @@ export class Wal {
       await file.cut(offset).catch((cause: unknown) => {
         throw this.#poisoned('cutting back after a full disk', cause);
       });
-      // Sync the truncation. Otherwise a power cut could bring back parts of the group that failed.
+      // Sync the truncation. Otherwise a power cut could bring back parts of the failed write.
       //
-      // The failed write may have made the kernel drop the pages that it touched. The first of those pages
-      // also holds the end of the previous group. That group is still safe: the truncation rewrites the page,
-      // and this sync makes it durable. If this sync fails, the log refuses all further appends.
+      // The sync also protects the previous write, whose end may share a page with the failed one. The kernel
+      // may have dropped that page, but the truncation rewrites it. If the sync fails, the log refuses all
+      // appends.
       await this.#sync(file);
       throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
         cause: error,
@@ -413,9 +420,11 @@ export class Wal {
   }
 
   /**
-   * Ends the active segment with a seal mark, and creates the next segment. Two steps make this crash-safe:
+   * Ends the active segment with a closing record, and creates the next segment. Two steps make this
+   * crash-safe:
    * - The new file gets its final name only after its header is synced. So every segment has a header.
-   * - The directory is synced before any frame is written. So a crash can not lose a file with frames.
+   * - The directory is synced before any record is written. So a crash can not lose a file that holds
+   *   records.
    */
   async #rotate(next: FrameSource): Promise<void> {
     const { disk, random, clock } = this.#options;
@@ -435,8 +444,8 @@ export class Wal {
       await disk.remove(sparePath);
       file = await disk.open(sparePath, { mode: 'create', dataSync: true });
       await writeFully(file, 0, encodeSegmentHeader(header));
-      // The rename can fail with a full disk too, if the directory has to grow. It then changes nothing, so
-      // the append can be retried.
+      // A rename can fail on a full disk if the directory has to grow. A failed rename changes nothing, so
+      // the caller can safely retry later.
       await disk.rename(sparePath, path);
     } catch (error) {
       await file?.close();
@@ -468,8 +477,8 @@ export class Wal {
   }
 
   /**
-   * Writes the mark that ends a file: `seal` for a finished segment, or `clean-stop` at shutdown. The
-   * preallocated zeros are truncated, so that the mark is the last thing in the file.
+   * Writes the record that ends a segment file: `seal` if the segment is finished, or `clean-stop` at
+   * shutdown. The file's unused preallocated space is removed, so that the record is the last thing in it.
    */
   async #writeLastMark(kind: Exclude<MarkKind, 'sync'>): Promise<void> {
     const segment = this.#segments.at(-1)!;
@@ -499,7 +508,8 @@ export class Wal {
       this.#isReserveHeld = true;
     } catch (error) {
       logger.warn('no disk space is held back for control records', { path, reason: messageOf(error) });
-      // Remove a partly written reserve, which would take the last free space from the log.
+      // Remove the partly written file. It was meant to set disk space aside, but would only take the last
+      // free space from the log.
       await disk
         .remove(path)
         .catch((cause: unknown) =>
@@ -518,8 +528,8 @@ export class Wal {
   /** Yields the batches after `afterLsn` that are durable at the time of the call, oldest first. */
   async *readBatches(afterLsn: number): AsyncGenerator<Batch> {
     const throughLsn = this.#end.lsn;
-    // Return early if no batch follows `afterLsn`. The loop below could read older frames on its way to that
-    // LSN, and would fail needlessly if one of them is damaged.
+    // Return early if there is nothing to read. The loop below starts a little before `afterLsn`, and would
+    // fail needlessly if an older record is damaged.
     if (afterLsn >= throughLsn) return;
     for (const segment of [...this.#segments]) {
       const next = this.#segments[this.#segments.indexOf(segment) + 1];
@@ -556,20 +566,20 @@ export class Wal {
   }
 
   /**
-   * Records that a frame in `segment` is damaged. Followers that need this segment then get HTTP 410 and
-   * fetch a snapshot.
+   * Records that `segment` is damaged. Replicas that need this segment then get HTTP 410 and fetch a
+   * snapshot.
    *
-   * The node keeps running, because stopping could lose data. Until SQLite's next checkpoint, the only intact
-   * copy of the frame's operations on this node may be in memory.
+   * The node keeps running, because stopping could lose data: until SQLite's next checkpoint, this node may
+   * have the damaged operations only in memory.
    *
-   * If the damaged segment is the last one, the next write starts a new segment. Until then, the node can not
-   * restart. Recovery always reads the last segment, to learn whether the last epoch has ended.
+   * If the damaged segment is the last one, the next write starts a new segment. A restart before that write
+   * fails, because recovery always reads the last segment.
    */
   noteDamage(segment: Segment, error: Error): void {
     const index = this.#segments.indexOf(segment);
     if (index === -1) return;
-    // If the damaged segment is the last one, make the next append start a new segment. Recovery always reads
-    // the last segment in full, so it would fail as long as the damaged one is last.
+    // If the damaged segment is the last one, make the next append start a new segment. A restart always
+    // reads the whole last segment, and would fail on the damage.
     if (index === this.#segments.length - 1) this.#isActiveDamaged = true;
     this.#damagedCount = Math.max(this.#damagedCount, index + 1);
     this.#options.logger.error(
@@ -631,19 +641,19 @@ export class Wal {
   }
 
   /**
-   * Closes the log, and ends it with a clean-stop mark. The mark tells the next start that everything before
-   * it was durable.
+   * Closes the log. It first appends a clean-shutdown record, which tells the next start that everything
+   * before that record was synced.
    */
   async close(): Promise<void> {
-    // Wait for the append in progress. Otherwise the clean-stop mark and that append would write to the same
-    // offset.
+    // Wait for the append in progress. Otherwise the clean-shutdown record below would be written at the same
+    // file offset as that append.
     await this.#appending;
     if (this.#activeFile === undefined) return;
     try {
       if (this.#poison === undefined && !this.#isActiveSealed) await this.#writeLastMark('clean-stop');
     } catch (error) {
-      // Ignore a full disk. Without the clean-stop mark the next start recovers as after a crash, which loses
-      // nothing.
+      // Ignore a full disk. Without the clean-shutdown record, the next start recovers as after a crash,
+      // which loses nothing.
       if (!isDiskFull(error)) throw error;
     } finally {
       await this.#activeFile.close();
@@ -659,7 +669,10 @@ function frameSize(source: FrameSource): number {
   return size;
 }
 
-/** Returns the chain checksum after a received frame. Throws unless the frame directly follows `before`. */
+/**
+ * Checks that a record (frame) from a peer directly continues this log, which ends at `before`. Returns the
+ * log's running checksum including that record.
+ */
 function checkedChain(header: FrameHeader, bytes: Buffer, before: LogPoint): number {
   if (header.firstLsn !== before.lsn + 1) {
     throw new ShiplogError(
@@ -669,8 +682,9 @@ function checkedChain(header: FrameHeader, bytes: Buffer, before: LogPoint): num
   }
   const chain = chainOfFrame(bytes, before.chain);
   if (chain !== header.chain) {
-    // The frame's chain checksum is wrong. Either the logs have diverged, or a bit flipped in transit. Report
-    // a protocol error, because reconnecting repairs a flipped bit.
+    // The received record's checksum does not continue this log's running checksum. The logs may have
+    // diverged, but a bit may also have flipped in transit. Throw a protocol error, so that the replica
+    // reconnects and retries.
     throw new ShiplogError(
       'peer-protocol',
       `the frame at LSN ${header.firstLsn} has chain ${header.chain}, ` +
