@@ -1,9 +1,9 @@
 /**
- * Every change to a node's data passes through the committer: first into the log, then into the table that
- * reads see. Commits never overlap. They come from one of these callers:
- * - the group commit, on a primary
- * - the log receiver, on a replica
- * - a role change that ends or opens an epoch
+ * Every change to a node's data passes through the committer. It writes the change to the log, and then makes
+ * it visible to reads. Commits never overlap. They have three sources:
+ * - clients' writes, on a primary
+ * - operations received through replication, on a replica
+ * - the records that end or begin an epoch, when the primary changes
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import { type ShiplogError, assert, isShiplogError, isDiskFull } from '../base/errors.ts';
@@ -29,7 +29,10 @@ export interface CommitterOptions {
   readonly onDiskFull: () => void;
 }
 
-/** Receives a write group. The payloads are valid only during the call, so copy what you keep. */
+/**
+ * Receives the batches of operations that one commit wrote to the log. Their payload buffers are reused after
+ * the call, so a listener must copy any bytes that it keeps.
+ */
 export type CommitListener = (batches: readonly Batch[]) => void;
 
 export class Committer {
@@ -43,7 +46,7 @@ export class Committer {
     this.#options = options;
   }
 
-  /** True while a group is being appended and synced. False while a commit only waits for capacity. */
+  /** True while a commit is writing and syncing the log. False while it only waits for SQLite to catch up. */
   get isWriting(): boolean {
     return this.#isWriting;
   }
@@ -70,7 +73,8 @@ export class Committer {
   }
 
   /**
-   * Appends one write group, syncs it and makes it visible. See `Wal.append` for the errors.
+   * Appends batches of operations to the log with one sync, and then makes them visible to reads. See
+   * `Wal.append` for the errors.
    * @returns the batches with their LSNs.
    */
   async commit(sources: readonly FrameSource[]): Promise<readonly Batch[]> {

@@ -35,10 +35,8 @@ export class DiskReserve {
 
   /**
    * Checks whether the disk is so full that only deletes may be written.
-   * @returns undefined at once if there is plenty of space. Otherwise it measures the space, and returns a
-   * promise of:
-   * - the error with which to refuse other writes, if the space is too low
-   * - undefined, if the space is enough
+   * @returns a `disk-full` error with which to refuse other writes, or undefined if there is enough space.
+   * The result is a promise only if space may be low, because the free space must then be measured again.
    */
   refusal(): Promise<ShiplogError | undefined> | undefined {
     return this.#leftOf(this.#options.store.freeBytes) >= DELETES_BYTES ? undefined : this.#measure();
@@ -46,7 +44,7 @@ export class DiskReserve {
 
   async #measure(): Promise<ShiplogError | undefined> {
     const { store, freeBytes, onRefused } = this.#options;
-    // Never reserve more than the table's size. That much space is enough to delete every row.
+    // Reserve no more space for deletes than the size of the table, which is enough to delete every row.
     const keptBytes = Math.min(DELETES_BYTES, store.sizeBytes());
     // The next checkpoint will extend the database file, so do not count that space as free. The checkpoint
     // must not fail: without it, neither the log nor SQLite's WAL can shrink.

@@ -59,8 +59,8 @@ export interface EngineOptions {
    */
   readonly freeBytes: () => Promise<number>;
   /**
-   * Returns true while old log segments must not be deleted. They may hold the only copy of writes that have
-   * yet to be saved to a salvage file.
+   * Returns true while old log segments must not be deleted. After a failover, they may hold writes that the
+   * new primary lacks, and that have yet to be exported to a file for the operator.
    */
   readonly keepsLog: () => boolean;
   /**
@@ -78,8 +78,8 @@ export interface EngineOptions {
 
 const RETENTION_INTERVAL_MS = 60_000;
 /**
- * The log replay pauses when this many bytes are waiting for the store. This equals the largest backlog of a
- * running node, which can accept one more write group when it is just below `unappliedBytesMax`.
+ * During the log replay at startup, at most this many bytes may wait in memory to be applied to SQLite. A
+ * running node can reach the same amount: `unappliedBytesMax` plus one more commit of the largest size.
  */
 const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.batchBytesMax + LIMITS.framePayloadBytesMax;
 
@@ -178,8 +178,8 @@ export class Engine implements HotReads {
   }
 
   /**
-   * Opens the generation that the CURRENT file names. The store opens first, because its position says where
-   * the replay starts. Then the log opens, and its records after that position become visible again.
+   * Opens the node's database and log, and replays the operations that the database lacks. The database opens
+   * first, because it stores the LSN at which the replay starts.
    * @throws ShiplogError `log-damaged`, `store-failed`, `data-directory-invalid`.
    */
   static async open(options: EngineOptions): Promise<Engine> {
@@ -227,8 +227,8 @@ export class Engine implements HotReads {
       await this.#waitToReplay();
       this.table.show([batch]);
     }
-    // Apply the replayed records to the store without the usual delay. If the store is broken, the error then
-    // appears during the start.
+    // Start writing the replayed operations to SQLite at once, instead of waiting to collect more. A broken
+    // database then shows its error during startup.
     void this.table.appliedThrough(this.wal.end.lsn);
     if (this.wal.end.lsn > fromLsn) {
       this.#options.node.logger.info('replayed the log', {
@@ -239,8 +239,9 @@ export class Engine implements HotReads {
   }
 
   /**
-   * Waits until the table has room for the next batch of the log replay. On a full disk it keeps retrying
-   * instead of throwing: the node is still starting, so there is no client to receive the error.
+   * Pauses the log replay while too many replayed operations are still waiting to be written to SQLite. On a
+   * full disk it keeps retrying instead of throwing, because no client could receive the error during
+   * startup.
    */
   #waitToReplay(): Promise<void> {
     return retryWhileDiskFull({
@@ -313,8 +314,8 @@ export class Engine implements HotReads {
   }
 
   /**
-   * Starts the shutdown by rejecting the commits that wait for the store or for a checkpoint. They have
-   * written nothing yet, and might otherwise wait forever.
+   * Starts the shutdown. Rejects the commits that are waiting for SQLite to catch up with the log, because
+   * they might otherwise wait forever. Those commits have written nothing yet.
    */
   beginClose(): void {
     this.#isClosed = true;

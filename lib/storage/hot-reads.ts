@@ -2,15 +2,15 @@
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 
 /**
- * Finds cached rows by the bytes of their keys. `find` returns a "place", a number that locates one row in
- * the cache. A place is valid only until the next `find`, and only in the current turn of the event loop.
+ * Read access to the row cache. `find` returns a row's offset in the cache (its "place"), which the other
+ * methods take. The offset is valid only until the next `find` or the end of this event loop turn.
  */
 export interface CachedRows {
   /** This buffer holds the cached keys and values as UTF-8. */
   readonly bytes: Buffer;
   /**
-   * Looks up the key in `source`, from `start` up to but excluding `end`.
-   * @returns the row's place in the cache, or undefined on a cache miss.
+   * Looks up a key whose bytes are in `source`, from `start` up to but excluding `end`.
+   * @returns the row's offset in the cache, or undefined on a cache miss.
    */
   find(source: Uint8Array, start: number, end: number): number | undefined;
   /**
@@ -29,7 +29,7 @@ export interface CachedRows {
   valueEndAt(place: number): number;
 }
 
-/** Provides all that a GET needs to respond from the row cache. */
+/** The parts of the storage engine that a GET handler needs in order to respond from the row cache. */
 export interface HotReads {
   readonly rows: CachedRows;
   readonly history: EpochHistory;

@@ -15,8 +15,8 @@ export interface StoreProvider {
   open(path: string): Promise<Store>;
   newVerifier(): Verifier;
   /**
-   * Returns a fingerprint (the "mark") of a cleanly closed database file. Any earlier or later state of the
-   * file has a different one. Returns undefined if the file was not closed cleanly.
+   * Returns a fingerprint of a cleanly closed database file, which changes whenever the file is written.
+   * Returns undefined if the file was not closed cleanly.
    */
   markOf(path: string): string | undefined;
   isAsClosed(path: string, mark: string): boolean;
@@ -60,9 +60,8 @@ export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvid
       { disk, comparesValues: false },
       { ...generation, clusterId, base },
     );
-    // Check that the log reaches back to the LSN stored in the database file. A file that was copied from a
-    // running node may mix old and new pages, and only the log records after that LSN can reveal this. If
-    // some of them are gone, the file can't be trusted, so report it as damaged.
+    // A database file that was copied from a running node may mix old and new pages. Detecting that takes all
+    // log records after the LSN stored in the file. If the log starts later, report the file as damaged.
     const fileLsn = lsnOfFileAlone(generation.databasePath);
     if (findings.length === 0 && fileLsn !== undefined && fileLsn < log.start.lsn) {
       return `store.sqlite is of LSN ${fileLsn}, the log begins after LSN ${log.start.lsn}`;

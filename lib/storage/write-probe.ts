@@ -3,7 +3,7 @@
  * watchdog can detect.
  *
  * If a commit has finished since the last probe, the disk works. Otherwise the probe writes and syncs a few
- * bytes itself. They go to an unlinked file on the log's disk, so that the log does not grow.
+ * bytes itself. It uses a temporary file on the log's disk, so that an idle node's log does not grow.
  */
 import { isDiskFull } from '../base/errors.ts';
 import type { Committer } from './committer.ts';

@@ -1,9 +1,9 @@
 /**
  * Slows commits down smoothly when SQLite falls behind the log, so that they do not stall at a hard limit.
  *
- * The work that SQLite has yet to do is the "backlog". The bytes by which it may still grow are its
- * "headroom". A backlog shrinks only at the end of a "step", which is a transaction or a checkpoint. So the
- * headroom has to last for one step:
+ * SQLite catches up only when a transaction or a checkpoint (a "step") finishes. Until then, its unfinished
+ * work (the "backlog") grows. The bytes by which the backlog may still grow (the "headroom") have to last for
+ * one step:
  *
  *   allowed write rate = headroom / duration of a step
  *
@@ -20,15 +20,15 @@ export interface Backlog {
   /** The bytes left until the backlog reaches its target size. Negative if it is above the target. */
   readonly headroomBytes: number;
   /**
-   * How long one transaction or checkpoint takes. The value 0 turns throttling off for this backlog. Use it
-   * when slowing commits down would not help the background task.
+   * How long the transaction or checkpoint that reduces this backlog takes. With 0, this backlog does not
+   * slow commits down.
    */
   readonly stepMs: number;
 }
 
 /**
- * The least headroom that is used to compute the allowed write rate. Without this minimum, the rate would
- * fall to zero when a backlog reaches its target size. The throttle should slow commits, but never stop them.
+ * The allowed write rate is proportional to the bytes by which SQLite may still fall behind the log. That
+ * number counts as at least this much, so that the throttle slows commits down but never stops them.
  */
 const HEADROOM_BYTES_MIN = 8 * MIB;
 /**
@@ -55,10 +55,11 @@ export class WriteThrottle {
   }
 
   /**
-   * Admits a commit of `bytes`. Returns a promise if the commit has to wait first, and otherwise undefined.
+   * Counts a commit of `bytes` against the allowed write rate. Returns a promise if the commit has to wait
+   * first, and otherwise undefined.
    *
-   * The wait is limited to the time that `2 * bytes` take at the allowed rate. So a small write does not wait
-   * long just because a large batch came before it.
+   * A commit waits at most as long as writing twice its own size takes at that rate. So a small write is not
+   * held up for long by a large one before it.
    */
   admit(bytes: number): Promise<void> | undefined {
     this.#settle();
@@ -69,8 +70,9 @@ export class WriteThrottle {
   }
 
   /**
-   * Returns a promise if earlier commits have exceeded the allowed write rate. Bulk work, such as an import,
-   * awaits it before queueing each batch. Waiting inside the write queue would hold up other writes.
+   * Returns a promise to await if recent commits have exceeded the allowed write rate. Bulk work, such as an
+   * import, calls this before it queues each batch. That way it waits without blocking other clients' writes
+   * in the queue.
    */
   waitForBulk(): Promise<void> | undefined {
     return this.#waitForDebt(0);
@@ -83,7 +85,7 @@ export class WriteThrottle {
   }
 
   /**
-   * Reduces `#debtBytes` by the bytes that could have been written at the allowed rate since the last call.
+   * Updates `#debtBytes`, the bytes written in excess of the allowed rate, for the time since the last call.
    * @returns the current allowed rate, in milliseconds per byte.
    */
   #settle(): number {
