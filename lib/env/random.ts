@@ -5,7 +5,7 @@ export interface Random {
   uniform(): number;
 }
 
-/** 128 random bits as 32 hex digits: node ids, cluster ids, epoch ids, stream ids. */
+/** Returns 128 random bits as 32 hex digits. Nodes, clusters, epochs and streams get such ids. */
 export function randomId(random: Random): string {
   return random.bytes(16).toString('hex');
 }

@@ -7,7 +7,7 @@ import type { TlsCredentials } from './network/tls-credentials.ts';
 
 export interface RealEnvironmentOptions {
   readonly connectTimeoutMs?: number;
-  /** Returns the TLS credentials for outgoing connections: see `RealTransportOptions`. */
+  /** Returns the TLS credentials for outgoing connections. It is called for each https:// request. */
   readonly tls?: () => TlsCredentials;
 }
 

@@ -23,7 +23,7 @@ class DescriptorReserve {
     try {
       while (!this.isFull) this.#held.push(openSync('/dev/null', 'r'));
     } catch {
-      // No descriptor is free now. A later call fills the reserve.
+      // The process has no free descriptor, so the reserve stays short. A later call to `fill` tops it up.
     }
   }
 

@@ -11,8 +11,8 @@ export interface DiskFullRetry<Result> {
    */
   readonly onDiskFull: (error: ShiplogError, isFirst: boolean) => void;
   /**
-   * Once this signal aborts, there are no more pauses between attempts. The retries themselves continue. To
-   * avoid a busy loop, `attempt` must not throw `disk-full` after the abort.
+   * Aborting this signal skips the pauses between attempts, but does not stop the retries. After the abort,
+   * `attempt` must stop throwing `disk-full`, or the retries become a busy loop.
    */
   readonly signal?: AbortSignal;
 }

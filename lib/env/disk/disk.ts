@@ -24,7 +24,10 @@ export interface Disk {
    * that the caller can detect an input that is too large.
    */
   readAll(path: string, bytesMax: number): Promise<Buffer>;
-  /** Creates a directory and its parents; the caller syncs the parent. */
+  /**
+   * Creates a directory and any missing parents. To make a new directory survive a crash, call
+   * `syncDirectory` on its parent.
+   */
   makeDirectory(path: string): Promise<void>;
   /** Removes a file, or a directory with its contents. A missing path is not an error. */
   remove(path: string): Promise<void>;
@@ -66,8 +69,8 @@ export interface DiskFile {
   readAt(offset: number, into: Uint8Array): Promise<number>;
   size(): Promise<number>;
   /**
-   * A performance hint: the given range will get many writes of about `writeBytes` each. The range lies past
-   * the end of the file. As a side effect, the file may grow by zeros that are not synced. Never rejects.
+   * Prepares a range past the end of the file for many writes of about `writeBytes` each, so that syncing
+   * them is cheaper. This may extend the file with zeros, which are not synced. It never rejects.
    */
   prepareSmallWrites?(offset: number, length: number, writeBytes: number): Promise<void>;
   truncate(sizeBytes: number): Promise<void>;

@@ -35,7 +35,10 @@ export class RealDiskLock implements DiskLock {
     this.#pin = setInterval(() => this.#database, PIN_INTERVAL_MS).unref();
   }
 
-  /** @throws ShiplogError `data-directory-in-use` if this or another process already holds the lock. */
+  /**
+   * Locks the file at `path`, and creates the file if it is missing.
+   * @throws ShiplogError `data-directory-in-use` if this or another process already holds the lock.
+   */
   static async take(path: string): Promise<RealDiskLock> {
     await makeFile(path);
     let database: Database.Database | undefined;
@@ -91,8 +94,8 @@ interface FileNames {
 /** Returns the identifiers of the lock file. It must not open the file, as closing it would drop the lock. */
 async function namesOf(path: string): Promise<FileNames> {
   const { dev, ino, birthtimeNs } = await stat(path, { bigint: true });
-  // A copy of the file must get a different `fileMark`. So use the birth time, which copying can't preserve.
-  // If the file system records no birth times, use the inode number.
+  // `fileMark` lets a node detect that its data directory is a copy. It is the file's creation time, which
+  // copying can't preserve. If the file system records no creation times, it is the inode number.
   return { fileId: `${dev}-${ino}`, fileMark: birthtimeNs > 0n ? `born-${birthtimeNs}` : `inode-${ino}` };
 }
 

@@ -181,11 +181,10 @@ class RealDiskFile implements DiskFile {
   }
 
   /**
-   * Makes later small syncs cheaper, by filling the range with zeros in small writes.
+   * Fills a range with zeros, in small pieces, so that later small writes to it are cheaper to sync.
    *
-   * Linux caches a file in pieces called folios. Each folio is as large as the write that first filled it.
-   * Changing one byte marks the whole folio dirty, so a sync must scan all of it. Small writes keep the
-   * folios small.
+   * Linux caches a file in blocks ("folios"), each as large as the write that first filled it. After a change
+   * of one byte, a sync has to scan that whole block. So small blocks make syncs cheaper.
    *
    * The zeros need not be durable, so they go through a second descriptor without O_DSYNC.
    */
@@ -280,7 +279,7 @@ async function makeOneDirectory(path: string): Promise<void> {
   }
 }
 
-/** The verb for each open mode in an error message of the form "can not … PATH". */
+/** The verb that an error message uses when opening a file fails, as in "can not read PATH". */
 const ACTIONS = { read: 'read', write: 'write', create: 'make' } as const;
 
 function flagsOf({ mode, dataSync = false }: OpenOptions): number {

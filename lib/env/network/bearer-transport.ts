@@ -9,7 +9,10 @@ import { type Transport, type TransportRequest, type TransportResponse, readBody
 export class BearerTransport implements Transport {
   readonly #transport: Transport;
   readonly #tokens: () => readonly string[];
-  /** Counts the 401 responses from each peer. The count selects the access token to send to that peer. */
+  /**
+   * Counts the 401 responses from each peer URL. The count, modulo the number of access tokens, is the index
+   * of the token to send. So each 401 moves that peer on to the next token.
+   */
   readonly #refusals = new Map<string, number>();
 
   /**
@@ -35,7 +38,8 @@ export class BearerTransport implements Transport {
         headers: { ...request.headers, authorization },
       });
       if (response.status !== 401) return response;
-      // Bound the map, because a peer can announce any number of addresses.
+      // Keep the map of 401 counts from growing without limit. Its keys are peer URLs, and a peer can
+      // announce any number of those.
       if (this.#refusals.size >= LIMITS.membersMax) this.#refusals.clear();
       this.#refusals.set(baseUrl, refusals + 1);
       if (tries === triesMax) return response;

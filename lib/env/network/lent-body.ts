@@ -19,14 +19,18 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   #filling: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   #lent: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   #filledBytes = 0;
-  /** The number of body bytes that have not arrived yet. Undefined until `take` has taken over the body. */
+  /**
+   * The number of body bytes that have not arrived yet. It is undefined until this class takes over the
+   * socket's input from node:http.
+   */
   #missingBytes: number | undefined;
   #isPaused = false;
   #lost: Error | undefined;
   readonly #progress = new Broadcast();
 
   /**
-   * Opens the socket for a request. Incoming bytes go to node:http until `take` is called for the response.
+   * Opens the socket for a request. Incoming bytes go to node:http at first, so that it parses the response
+   * head. Once `take` is called, this class collects them itself.
    */
   connect(options: NetConnectOpts): Socket {
     const socket: Socket = connect({
@@ -35,7 +39,8 @@ export class LentBody implements AsyncIterator<Uint8Array> {
         buffer: this.#read,
         callback: (count): boolean => {
           const bytes = this.#read.subarray(0, count);
-          // Copy the bytes, because node:http keeps the buffer that it gets.
+          // The response head is still arriving, so pass the bytes to node:http. Pass a copy, because
+          // node:http holds on to it, and the next read overwrites our buffer.
           if (this.#missingBytes === undefined) return socket.push(Buffer.from(bytes));
           return this.#take(bytes);
         },
@@ -54,8 +59,8 @@ export class LentBody implements AsyncIterator<Uint8Array> {
     const length = message.headers['content-length'];
     if (length === undefined) return false;
     this.#missingBytes = Number(length);
-    // Collect any body bytes that node:http received together with the head. It emits them before the socket
-    // is read again, so all bytes stay in order.
+    // The first body bytes may have arrived together with the head, and so have gone to node:http. Collect
+    // them from there. They stay in order, because node:http emits them before the next socket read.
     message.on('data', (bytes: Buffer) => void this.#take(bytes));
     message.once('error', (error) => this.#end(error));
     message.once('close', () =>
@@ -67,8 +72,8 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   async next(): Promise<IteratorResult<Uint8Array>> {
     while (this.#filledBytes === 0) {
       if (this.#missingBytes === 0) {
-        // The body is complete. Close the socket: node:http did not see the body, so it can't reuse the
-        // connection.
+        // The body is complete, so close the socket. node:http can't reuse it for another request: we read
+        // the body directly from the socket, so node:http never saw the response end.
         this.#socket?.destroy();
         return { done: true, value: undefined };
       }
@@ -86,8 +91,8 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   }
 
   /**
-   * Appends bytes to the buffer that is being filled. Returns false, which pauses the socket, if the buffer
-   * has no room for another full read.
+   * Appends received bytes to the next chunk of the body. Returns false to pause the socket if that chunk has
+   * no room for the bytes of another socket read.
    */
   #take(bytes: Buffer): boolean {
     assert(this.#filledBytes + bytes.length <= CHUNK_BYTES, 'a paused connection was read');

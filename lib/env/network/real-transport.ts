@@ -28,11 +28,10 @@ import {
 /** The most idle keep-alive connections that are kept open to each peer. */
 const IDLE_CONNECTIONS_MAX = 16;
 /**
- * The client closes a connection that has been idle for this long. Servers do so only after 75 s. So the
- * client never sends a write on a connection that the server is just closing.
+ * This client closes a connection that has been idle for this long. That is sooner than the server's 75 s, so
+ * that no write is sent on a connection that the server is just closing.
  *
- * Setting a timeout has a second purpose: without one, the Node.js agent ignores the server's Keep-Alive
- * header.
+ * Without any such timeout, the Node.js agent would also ignore the server's Keep-Alive header.
  */
 const IDLE_MS_MAX = 60_000;
 
@@ -63,8 +62,8 @@ export class RealTransport implements Transport {
   readonly #tls: () => TlsCredentials;
   readonly #agent = new http.Agent(AGENT_OPTIONS);
   /**
-   * The agent for requests that set `leavesUnread`. Its sockets pause after each read. Further response bytes
-   * stay in the kernel until the caller asks for them.
+   * An HTTP agent that does not read ahead. Response bytes stay in the kernel until the caller asks for them.
+   * Requests choose this agent with the option `leavesUnread`.
    */
   readonly #unbufferedAgent = new http.Agent({ ...AGENT_OPTIONS, readableHighWaterMark: 1 } as AgentOptions);
   /** The HTTPS agent, and the credentials that it was created with. */
@@ -84,8 +83,8 @@ export class RealTransport implements Transport {
     if (request.signal?.aborted === true) throw notSent(baseUrl, label, request.signal.reason);
 
     const isSecure = baseUrl.startsWith('https:');
-    // `LentBody` reads the response into reused buffers, to save allocations. That gains nothing over TLS,
-    // because decrypting allocates anyway.
+    // If the caller allows it, read the response into reused buffers, to save allocations. Skip this over
+    // TLS, where decrypting allocates new buffers anyway.
     const lent = request.borrowsBody === true && !isSecure ? new LentBody() : undefined;
     const agent = isSecure
       ? this.#agentOf(this.#tls())
@@ -251,7 +250,8 @@ class Exchange {
   describe(error: unknown): TransportError {
     const cause = this.#abortReason ?? error;
     const isWithoutAnswer = this.#isWithoutAnswer(cause);
-    // The request may have arrived only if the socket connected. Node.js sends nothing before that.
+    // If the socket never connected, the peer can't have received the request. The error tells the caller so
+    // through `mayHaveArrived`.
     return new TransportError(`${this.#label}: ${isWithoutAnswer ? WITHOUT_ANSWER : reasonOf(cause)}`, {
       cause,
       mayHaveArrived: this.#isConnected,

@@ -17,8 +17,9 @@ export interface TransportRequest {
    */
   readonly borrowsBody?: true;
   /**
-   * Turns off reading ahead. Response bytes collect in the kernel until the caller asks for the next chunk,
-   * and one system call then reads them all. Use this for responses that arrive in many small pieces.
+   * Makes the transport read from the socket only when the caller asks for the next chunk. Use this for a
+   * response that arrives in many small pieces. They collect in the kernel, and one system call reads them
+   * all.
    */
   readonly leavesUnread?: true;
 }
@@ -61,7 +62,10 @@ export type TransportHandler = (request: TransportRequest) => Promise<TransportR
 export class TransportError extends Error {
   /** True if the peer may have received the request. If false, no byte of the request has left this node. */
   readonly mayHaveArrived: boolean;
-  /** True if the request used TLS, or if the peer behaved like a TLS server that received plain HTTP. */
+  /**
+   * True if the failure may be a TLS problem. Either the request used TLS, or it used plain HTTP and the
+   * server hung up without a byte, as a TLS server would.
+   */
   readonly involvesTls: boolean;
 
   constructor(message: string, options: { cause?: unknown; mayHaveArrived: boolean; involvesTls?: boolean }) {

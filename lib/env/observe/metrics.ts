@@ -60,8 +60,8 @@ export interface RequestCounts {
   readonly fastRequests: number;
   readonly koaRequests: number;
   /**
-   * Counts the connections that Shiplog's own HTTP parser has handed over to Koa, grouped by reason. There
-   * are only a few reasons, so they are safe to use as metric labels.
+   * Counts, by reason, how often Shiplog's own fast HTTP parser could not serve a request and passed the
+   * connection to Koa. There are only a few reasons, so they are safe to use as metric labels.
    */
   readonly handOvers: ReadonlyMap<string, number>;
   /** The connections closed at once because of a connection limit or a lack of file descriptors. */
@@ -85,22 +85,23 @@ export interface NodeGauges {
   readonly keyCount: number | null;
   readonly tableBytes: number;
   readonly salvageFileCount: number;
-  /** The bytes that the table and the log use. */
+  /** The disk space that the SQLite database and the write-ahead log use together. */
   readonly diskUsedBytes: number;
   /** The free disk space, or null if it could not be measured. */
   readonly diskFreeBytes: number | null;
   readonly requestBodyBytes: number;
   /**
-   * True if the last check found that the table matches the log, false if it is damaged. Null until a check
-   * has finished.
+   * The result of the last integrity check of the SQLite table: true if its rows match the write-ahead log,
+   * false if it is damaged. Null until a check has finished.
    */
   readonly isTableSound: boolean | null;
   /**
-   * True if reads on this node show every write that was acknowledged at `ack=step`. Null if this guarantee
-   * does not apply to the node.
+   * True if reads on this node are up to date. That means they show every write that was acknowledged with
+   * `ack=step`, the mode in which a write waits until replicas can serve it. Null if the node does not use
+   * that mode.
    */
   readonly isInStep: boolean | null;
-  /** On a replica: how many operations it lags behind the primary, as of the primary's last heartbeat. */
+  /** How many operations this replica lags behind the primary, as of the primary's last heartbeat. */
   readonly upstreamLagOperations: number | null;
   readonly upstreamLagSeconds: number | null;
   /** The gauges of each follower. They are labelled by node name, so the number of series is bounded. */

@@ -5,7 +5,7 @@
  * wall clock provides timestamps.
  */
 export interface Clock {
-  /** Milliseconds, fractional, since some fixed moment; never goes back. */
+  /** Returns the milliseconds, with fractions, since an arbitrary fixed moment. The value never decreases. */
   monotonicMs(): number;
   /** Unix time in whole milliseconds; may jump. */
   wallMs(): number;

@@ -9,8 +9,8 @@ export class Notifier implements TimedWaiter {
   deadlineMs = 0;
   readonly #clock: Clock;
   /**
-   * The timer for the timeout of `next`. It keeps running after a notification, so that the next wait can
-   * reuse it. Setting a new timer for each wait would be expensive.
+   * This timer ends a wait whose timeout has passed. It keeps running if a notification ends the wait first.
+   * The next wait then reuses it, which is cheaper than setting a new timer.
    */
   readonly #timer: SharedTimer<Notifier>;
   #wake: ((isNotified: boolean) => void) | undefined;

@@ -1,6 +1,7 @@
 /**
- * One timer for the deadlines of many waiters, most of which finish in time. It is set for the earliest
- * deadline, and keeps running when a waiter finishes. So most waiters neither set nor cancel a timer.
+ * Lets many waiting operations share one timer for their timeouts. The timer is set for the earliest
+ * deadline, and is not cancelled when an operation finishes in time. This is much cheaper than setting and
+ * cancelling a timer for each operation.
  */
 import type { Clock, Timer } from './clock.ts';
 

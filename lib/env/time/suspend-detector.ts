@@ -20,9 +20,12 @@ const SUSPEND_MS_MIN = 2_000;
 
 export class SuspendDetector {
   readonly #clock: SuspendClock;
-  /** Wall time minus monotonic time. Updated whenever the detector reads the time since boot. */
+  /**
+   * Wall time minus monotonic time, as last recorded. The difference changes when the machine is suspended or
+   * its clock is set.
+   */
   #wallOffsetMs: number;
-  /** Time since boot minus monotonic time. Updated whenever the detector reads the time since boot. */
+  /** Time since boot minus monotonic time, as last recorded. A suspend makes the difference grow. */
   #bootOffsetMs: number;
 
   constructor(clock: SuspendClock) {
@@ -42,15 +45,16 @@ export class SuspendDetector {
     if (Math.abs(wallGapMs) < SUSPEND_MS_MIN) return 0;
 
     const sinceBootMs = this.#clock.sinceBootMs();
-    // Read the monotonic clock again instead of using `monotonicMs`. The process may have been paused (as by
-    // SIGSTOP) since the caller took that reading. With the old reading, the pause would look like a suspend.
+    // Compare the time since boot with a fresh reading of the monotonic clock, not with `monotonicMs`. If the
+    // process was stopped (as by SIGSTOP) between the two readings, that gap would look like a suspend of the
+    // machine.
     const bootGapMs = sinceBootMs - this.#clock.monotonicMs() - this.#bootOffsetMs;
     this.#wallOffsetMs = wallMs - monotonicMs;
     this.#bootOffsetMs = sinceBootMs - monotonicMs;
 
-    // A real suspend makes two clocks jump ahead of the monotonic clock: the wall clock and the time since
-    // boot. Count only the smaller jump, because either clock can also jump alone. For example, the time
-    // since boot jumps when a container moves to another machine.
+    // A suspend makes both the wall clock and the time since boot jump ahead of the monotonic clock. If only
+    // one of them jumps, it was no suspend, so take the smaller jump. For example, the time since boot alone
+    // jumps when a container moves to another machine.
     const suspendedMs = Math.min(wallGapMs, bootGapMs);
     return suspendedMs < SUSPEND_MS_MIN ? 0 : suspendedMs;
   }
