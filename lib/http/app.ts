@@ -1,10 +1,11 @@
 /**
  * The Koa application. It translates between HTTP and the node, which makes all decisions about data.
  *
- *   answers ▶ admission ▶ router ▶ one route
- *      │          │           └─ no route: unrouted (404, 405)
- *      │          └─ checks target, Host, Expect, certificate, access token and the origin of writes
- *      └─ turns errors into problem documents; closes the connection if a body is left unread
+ * A request passes through these middleware, in order:
+ * - `answers` turns errors into JSON error responses, and closes the connection if a body is left unread.
+ * - `admission` checks the URL, the Host and Expect headers, the client certificate, the access token, and
+ *   the origin of a write.
+ * - The router runs the matching route. If there is none, `unrouted` responds with 404 or 405.
  */
 import { createRequire } from 'node:module';
 import type * as KoaRouter from '@koa/router';

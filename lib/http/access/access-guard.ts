@@ -20,7 +20,10 @@ export class AccessGuard {
     this.#tokens = tokens === undefined ? undefined : Map.groupBy(tokens, ({ secret }) => digestOf(secret));
   }
 
-  /** @throws ShiplogError `token-required` or `scope-required`. */
+  /**
+   * Checks that the Authorization header has a known token that grants the scope `needed`.
+   * @throws ShiplogError `token-required` or `scope-required`.
+   */
   check(authorization: string | undefined, needed: Scope | 'open'): void {
     if (this.#tokens === undefined || needed === 'open') return;
     const secret = /^Bearer +([\x21-\x7e]+)$/i.exec(authorization ?? '')?.[1];
@@ -42,10 +45,10 @@ export class AccessGuard {
   }
 
   /**
-   * Returns whether the token of a running request is still accepted.
+   * Returns whether the access token of a running request is still accepted.
    *
-   * The request must have passed the admission middleware, which shortens `url` to the route (such as
-   * `/get/`).
+   * The request's `url` must be just its route, such as `/get/` without the key. middleware/admission.ts
+   * shortens it that way before any route runs.
    */
   allowsStill({ method, url, headers }: IncomingMessage): boolean {
     try {

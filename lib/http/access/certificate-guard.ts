@@ -23,7 +23,10 @@ export class CertificateGuard {
     this.#clock = clock;
   }
 
-  /** @throws ShiplogError `certificate-required`. */
+  /**
+   * Checks that the connection's client certificate allows the scope `needed`.
+   * @throws ShiplogError `certificate-required`.
+   */
   check(socket: Socket, needed: Scope | 'open'): void {
     if (this.allows(socket, needed)) return;
     throw new ShiplogError(

@@ -4,7 +4,7 @@ import type { Router } from '@koa/router';
 import type { Scope } from '../../protocol/access-token.ts';
 import { assert } from '../../base/errors.ts';
 
-/** Keys are a method and a `RequestTarget.route`. GET also covers HEAD. */
+/** Maps each method and route to the token scope that it needs. An entry for GET also covers HEAD. */
 export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /': 'client-read',
   'GET /get/': 'client-read',
@@ -12,7 +12,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /keys': 'client-read',
   'GET /watch': 'client-read',
   'GET /export': 'client-read',
-  // A snapshot has the same rows as an export, so a backup needs only read access.
+  // Downloading a snapshot, as a backup does, needs only read access. It has the same rows as `/export`.
   'GET /snapshot': 'client-read',
 
   // These routes describe the node and its cluster, and reveal no keys or values.

@@ -22,13 +22,15 @@ const ETAG_BEGINNING = `\r\n${ETAG_HEADER}: "`;
 export class AnswerBuffer {
   readonly #keepAliveS: number;
   /**
-   * Holds the serialized responses. The next response always fits:
-   * - Before it is added, the buffer holds less than `FULL_BYTES`, because it is flushed at that size.
-   * - Its head adds less than `LARGE_ANSWER_BYTES`, and so does its body. Anything larger bypasses the
-   *   buffer.
+   * Holds the serialized responses until they are sent. It can't overflow, because it is emptied once it
+   * holds `FULL_BYTES`, and one response adds less than twice `LARGE_ANSWER_BYTES`. A head or a body of
+   * `LARGE_ANSWER_BYTES` or more goes directly to the socket instead.
    */
   readonly #writer = new ByteWriter(Buffer.allocUnsafeSlow(2 * FULL_BYTES + 2 * LARGE_ANSWER_BYTES));
-  /** Which part of the buffer goes to which connection. Each piece ends where the next one starts. */
+  /**
+   * Records which part of the shared output buffer goes to which connection. Each part runs from its `start`
+   * to the `start` of the next one.
+   */
   #pieces: { readonly outlet: Outlet; readonly start: number }[] = [];
   #second = Number.NaN;
   /**

@@ -6,10 +6,10 @@ const DOT = 0x2e;
 const DASH = 0x2d;
 
 /**
- * Writes responses into a buffer without creating strings.
+ * Writes the text and numbers of a response into a buffer, without creating strings.
  *
- * This saves memory. When V8 converts a number to a string, it caches the string. Each write has a new LSN,
- * so converting LSNs would fill that cache with strings that are no longer needed.
+ * This saves memory. V8 caches the strings that it makes from numbers. Every write's response has a new LSN,
+ * so formatting LSNs as strings would fill that cache with garbage.
  */
 export class ByteWriter implements ByteRange {
   readonly bytes: Buffer;

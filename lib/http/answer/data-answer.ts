@@ -52,14 +52,15 @@ export interface AnswerKind {
   readonly status: number;
   readonly format: ValueFormat;
   /**
-   * The headers that are the same in every response of this kind. Content-Length is not among them. They are
-   * sent after the position, ETag and expiry headers. If they lack Content-Type, the response has no body.
+   * The headers that every response of this kind has, apart from Content-Length. If there is no Content-Type
+   * among them, the response has no body. They are sent after the headers that vary (log position, ETag and
+   * expiry).
    */
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * The constant parts of the response head, already serialized:
-   * - `beginning` is the status line, followed by `Shiplog-Position: `.
-   * - `end` is the lines of `headers`, followed by `Content-Length: ` if the response has a body.
+   * The fixed text of the response head, serialized in advance. The parts that vary go in between.
+   * - `beginning` is the status line, and then the header name `Shiplog-Position: `.
+   * - `end` is the fixed headers, and then `Content-Length: ` if the response has a body.
    */
   readonly beginning: Buffer;
   readonly end: Buffer;
@@ -134,12 +135,11 @@ export class UsualAnswer implements DataAnswer {
 /**
  * Returns the log position to report in the response to a write.
  *
- * Normally this is the write's own position, even if later writes are already visible. Suppose we reported a
- * later position, and a failover lost only the later writes. The client would then get `position-lost`,
- * although its own write survived.
+ * This is the write's own position, even if the log has grown since. The client may ask later reads to wait
+ * for the position. If we reported a later one and a failover lost it, those reads would fail with
+ * `position-lost`, although the client's write survived.
  *
- * A write that is not synced has no position yet. For such a write, the result is `visible`: the latest
- * position that reads see.
+ * A write that is not synced has no position yet. It gets `visible`, the latest position that reads see.
  */
 export function positionAfterWrite(
   { position }: { readonly position: Position | null },

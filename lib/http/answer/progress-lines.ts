@@ -67,17 +67,17 @@ export class ProgressLines {
   /**
    * Writes one JSON line.
    *
-   * A line's `step` field warns the client if a failover may lose the writes. Other responses use the
-   * `Shiplog-Step` header for that warning. Here a header is not enough, because the primary may lose contact
-   * with its replicas after the headers are sent.
+   * If the primary has lost contact with its replicas, a failover may lose the writes. The line then warns
+   * the client in its `step` field. A response header can't do that, because the contact may be lost after
+   * the headers are sent.
    */
   #write(progress: Progress): Promise<unknown> {
     const { node, request } = this.#options;
     const position = formatPosition(progress.position);
     const document = { ...progress, position, step: stepStamp(request, node.step) };
     if (!this.hasBegun) {
-      // Set the position header only if this first line is also the final one. Before that, the position of
-      // the operation's last write is not known.
+      // The position header must give the log position of the operation's last write. So set it only if the
+      // operation has already finished when its first line is sent.
       if (progress['type'] !== 'progress') this.#ctx.set(POSITION_HEADER, position);
       this.#ctx.set('Content-Type', NDJSON_TYPE);
       this.#ctx.status = 200;

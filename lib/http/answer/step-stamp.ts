@@ -12,13 +12,13 @@ import type { StepReadsApi } from '../../cluster/step/step-reads-api.ts';
 export interface StampedRequest {
   readonly isRead: boolean;
   /**
-   * True if this `read=step` request is known to have read up-to-date data. It is set after the read, once
-   * this node has confirmed that it has every acknowledged write.
+   * True if the client demanded up-to-date data (`read=step`), and this node confirmed after the read that it
+   * has every acknowledged write. The response then needs no warning of stale data.
    */
   isVerified: boolean;
   /**
-   * Why this node may have been missing acknowledged writes when it executed the request, or undefined. The
-   * response warns of this even if the node has caught up since.
+   * Set if this node may have been missing acknowledged writes when it executed the request. The value is the
+   * reason, such as replica lag. The response warns the client even if the node has caught up since.
    */
   earlierDoubt: StepDoubt | undefined;
 }
@@ -27,8 +27,8 @@ export interface StampedRequest {
 export function stepStamp(request: StampedRequest, step: StepReadsApi): StepDoubt | undefined {
   if (request.isVerified) return undefined;
   const doubt = request.earlierDoubt ?? step.doubt;
-  // `behind` means that this replica lags. That does not matter for a write, which the primary executes, so
-  // leave the warning out.
+  // Do not warn of replica lag (`behind`) in the response to a write. The primary executes the write, so this
+  // replica's lag does not affect it.
   return doubt === 'behind' && !request.isRead ? undefined : doubt;
 }
 

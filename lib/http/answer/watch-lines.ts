@@ -9,7 +9,7 @@ import { NDJSON_TYPE } from './progress-lines.ts';
 export interface WatchFormat {
   readonly contentType: string;
   readonly event: (json: string, position: string | undefined) => string;
-  /** Formats an error. `line` is a problem document with its trailing newline. */
+  /** Formats an error for the watch stream. `line` is the error as one line of JSON, with its newline. */
   readonly problem: (line: string) => string;
 }
 

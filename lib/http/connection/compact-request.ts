@@ -7,7 +7,8 @@ import { http } from '../../env/network/node-http.ts';
 const SMALL_BYTES = 1 * KIB;
 const CAPACITY_MIN = 256;
 /**
- * For backpressure, every chunk counts as at least this many bytes, because even a tiny one costs CPU time.
+ * When deciding whether to pause the socket, each buffered chunk counts as at least this many bytes. Even a
+ * tiny chunk costs CPU time, so a flood of them has to pause the socket early.
  */
 const CHUNK_COST_BYTES = 256;
 
@@ -27,8 +28,8 @@ export class CompactRequest extends http.IncomingMessage {
    * @returns false to pause the input.
    */
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
-    // Hold a small chunk back, to merge it with the next ones. Held chunks are delivered when the consumer
-    // calls `read`. So hold one back only if the stream has unread data, which guarantees such a call.
+    // Set a small chunk aside, to merge it with the following ones. The next `read` call delivers the result.
+    // Do this only while the stream has unread data, because otherwise that call might never come.
     if (chunk !== null && chunk.length < SMALL_BYTES && this.readableLength > 0) {
       this.#gather(chunk);
       return (
@@ -41,8 +42,8 @@ export class CompactRequest extends http.IncomingMessage {
   }
 
   override read(size?: number): unknown {
-    // Push the merged chunks into the stream, so that the caller can read them. Skip this for `read(0)`,
-    // which consumes nothing.
+    // Move the small chunks that `push` has merged into the stream, so that this call can return them. Skip
+    // this for `read(0)`, which consumes nothing.
     if (size !== 0) this.#flush();
     return super.read(size);
   }

@@ -1,11 +1,11 @@
 /**
- * One connection on the fast path.
+ * Serves one client connection directly from its socket, without node:http and Koa (the "fast path").
  *
- *   bytes ─▶ RequestReader ─▶ DataCalls ─▶ responses, in the order of the requests
- *                      └───▶ any other request: node:http, once all earlier requests are answered
+ * It handles data requests such as `/get` and `/set`, and responds in request order. For any other request,
+ * it first answers all earlier ones, and then passes the connection to node:http.
  *
- * A connection's memory is bounded: it reads only while the kernel accepts its responses and fewer than
- * `PENDING_MAX` requests are waiting.
+ * To bound its memory, the connection stops reading while the client does not read its responses, or while
+ * `PENDING_MAX` requests are unanswered.
  */
 import type { Socket } from 'node:net';
 
@@ -61,8 +61,8 @@ export class FastConnection implements Requester {
   readonly #host: FastPathHost;
   readonly #reader: RequestReader;
   /**
-   * Call this to stop reading into the buffer that all connections share. Input then goes to the socket's own
-   * stream again.
+   * Detaches the socket from the read buffer that all connections share. After this call, the socket delivers
+   * its input through ordinary `data` events again.
    */
   readonly #endInput: () => void;
   readonly #outlet: SocketOutlet;
@@ -80,7 +80,7 @@ export class FastConnection implements Requester {
    * - 0 if its head is incomplete, so that its size is not known yet.
    */
   #wantedBytes: number | undefined;
-  /** The request that is still arriving, if we have already reserved memory for its body. */
+  /** The request whose body is still arriving, and already counts against the memory budget. */
   #reservedFor: DataRequest | undefined;
   /** The requests whose responses have not been sent yet, in order of arrival. */
   readonly #pending: DataRequest[] = [];
@@ -120,8 +120,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * True if the client has disconnected or has closed its sending side. node:http treats both alike too.
-   * After that, only requests that have already started are answered. The others are dropped.
+   * True if the client has disconnected or has closed its sending side. As in node:http, both count as gone.
+   * Requests that have not started by then are dropped.
    */
   get isGone(): boolean {
     return this.#isGone || this.#hasEnded;
@@ -162,9 +162,9 @@ export class FastConnection implements Requester {
   close(): void {
     this.#isClosing = true;
     this.#socket.pause();
-    // Responses that are still waiting to be sent already say `Connection: keep-alive`, so the client may
-    // send more requests. If there are such responses, hand over to node:http, which handles those requests
-    // and then closes the connection.
+    // Responses that are still in the socket's send buffer say `Connection: keep-alive`, so the client may
+    // send more requests. If there are such responses, let node:http serve those requests and then close the
+    // connection.
     if (this.#outlet.isBusy && !this.#isDiscardingInput) this.#requestHandOver('closing');
     else this.#proceed();
   }
@@ -177,20 +177,26 @@ export class FastConnection implements Requester {
     return this.#pending.length > 0;
   }
 
-  /** Returns whether received bytes are waiting because the connection cannot accept another request yet. */
+  /**
+   * Returns whether the connection has received input that it can't process yet, for example a pipelined
+   * request that must wait for an earlier one.
+   */
   #hasBlockedInput(): boolean {
     return this.#rest.length > 0 && this.#wantedBytes === undefined;
   }
 
-  /** The timeout of a connection that has no request in progress. */
+  /**
+   * How long the connection may stay idle. It is the keep-alive timeout, or the timeout for request headers
+   * if the client has not sent anything yet.
+   */
   get #timeoutMs(): number {
     const { headersTimeoutMs, keepAliveTimeoutMs } = this.#host.limits;
     return this.#hasSentData ? keepAliveTimeoutMs + KEEP_ALIVE_EXTRA_MS : headersTimeoutMs;
   }
 
   /**
-   * Handles input. `chunk` is valid only until this returns. Responses are sent at the end of the event-loop
-   * turn.
+   * Parses the bytes that the socket has received, and starts the requests in them. `chunk` may be
+   * overwritten once this function returns. Responses are sent at the end of the event-loop turn.
    */
   readonly #onData = (chunk: Buffer): void => {
     if (this.#isDiscardingInput) return;
@@ -204,8 +210,8 @@ export class FastConnection implements Requester {
   };
 
   /**
-   * Appends `chunk` to the unconsumed input, and returns the result. If a buffer was allocated for the whole
-   * request, the chunk goes into that buffer. This way, each chunk of a long body is copied only once.
+   * Appends `chunk` to the input that is not consumed yet, and returns the result. If the request's size is
+   * known, the chunks are collected in one buffer of that size, so that each is copied only once.
    */
   #joined(chunk: Buffer): Buffer {
     const length = this.#rest.length + chunk.length;
@@ -215,7 +221,7 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Saves the bytes that are not consumed yet, for later.
+   * Stores `rest`, the received bytes that can't be processed yet, until the connection can continue.
    * @param isOwn true if nothing will overwrite `rest` after this call. It can then be kept without a copy.
    */
   #keep(rest: Buffer, isOwn: boolean): void {
@@ -300,7 +306,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Advances the connection: accepts waiting requests, then resumes reading, pauses, hands over or closes.
+   * Starts the requests that were waiting, and then decides what the connection does next. It may resume
+   * reading, pause, close, or be passed to node:http.
    */
   #proceed(): void {
     if (this.#isGone || this.#isEnding || this.#socket.destroyed) return;
@@ -365,13 +372,13 @@ export class FastConnection implements Requester {
       return undefined;
     }
     const { calls, isFull } = this.#host;
-    // A pipelined request must see the effects of earlier requests, so it waits until they are answered.
-    // Consecutive unconditional sets need not wait for each other, because they commit in order anyway.
+    // Make a pipelined request wait until the earlier ones are answered, so that it sees their effects. The
+    // exception is a run of unconditional `/set` requests, which commit in order anyway.
     if (this.#isBusy() && !(this.#pending.at(-1)!.isQueued && calls.mayQueue(request))) return undefined;
     const isWhole = request.end <= bytes.length;
     this.#handOverReason = isFull() ? 'overload' : this.#reserve(request) ? undefined : 'memory';
-    // The body is incomplete, and the request may be refused anyway. Hand it to node:http, which can send the
-    // refusal without waiting for the rest of the body.
+    // If the body is still arriving and the request looks likely to be refused, pass the connection to
+    // node:http. It can send the refusal without waiting for the rest of the body.
     if (!isWhole && !calls.takesBody(request)) this.#handOverReason ??= 'refused';
     if (this.#handOverReason !== undefined) return undefined;
     if (!isWhole) {
@@ -382,9 +389,9 @@ export class FastConnection implements Requester {
     this.#reservedFor = undefined;
     this.#pending.push(request);
     this.#path.noteRequest();
-    // If this is a `/get` that is not pipelined, delay it until the end of this event-loop turn. It is faster
-    // to look up the keys of many requests together.
-    // Start any other request now. A write must not be delayed, or it could miss this turn's group commit.
+    // Delay a `/get` that is not pipelined until the end of this event-loop turn, because looking up many
+    // keys together is faster. Start any other request now. A delayed write could miss the disk sync that the
+    // writes of this turn share.
     if (
       request.head.route === '/get/' &&
       this.#rest.length === 0 &&
@@ -415,17 +422,17 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Receives a request's response. Responses are sent in request order, so this one may have to wait.
+   * Receives the response to a request, and sends it once all earlier responses have been sent.
    *
-   * A waiting response is not copied, although most response bodies may be overwritten after this call. That
-   * is safe because only responses to pipelined writes ever wait, and their bodies are never overwritten.
+   * A response that has to wait is kept without a copy of its body. That is safe because only responses to
+   * writes ever wait. Unlike those to reads, their bodies are not in a buffer that gets reused.
    */
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void {
-    // Release the request body's memory reservation. This can't be done earlier, even if the client has
-    // disconnected, because the body stays in memory until the request finishes.
+    // Stop counting the request's body against the memory budget. The body stays in memory until the request
+    // finishes, so this must not happen earlier, even if the client has disconnected.
     this.#releaseBody(request);
     if (this.#isGone) return answer?.memory?.release();
-    // There is no response if the client left while the request was waiting.
+    // An undefined `answer` means that the request was dropped because its client left. Close the socket.
     if (answer === undefined) return void this.#socket.destroy();
     request.answer = answer;
     while (this.#isBusy() && this.#pending[0]!.answer !== undefined) {

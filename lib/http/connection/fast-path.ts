@@ -28,7 +28,10 @@ export class FastPath implements ConnectionOwner {
   readonly heads: KnownHeads = new Map();
   readonly handOvers = new Map<HandOverReason, number>(HAND_OVER_REASONS.map((reason) => [reason, 0]));
   readonly #connections = new Set<FastConnection>();
-  /** The sockets that were handed over to node:http. Each maps to a function that tries to take it back. */
+  /**
+   * The sockets that node:http is serving for now. Each maps to a function that tries to detach the socket
+   * from node:http, so that this class can serve it again.
+   */
   readonly #lent = new WeakMap<Socket, () => boolean>();
   #isTurnPlanned = false;
   #requestCount = 0;
@@ -75,8 +78,8 @@ export class FastPath implements ConnectionOwner {
   noteRequest(): void {
     this.#requestCount += 1;
     this.#pendingCount += 1;
-    // Schedule the end-of-turn callback, which sends the buffered responses, before this request starts. The
-    // request may defer slow work of its own. Deferred callbacks run in order, so the responses go out first.
+    // Schedule the sending of buffered responses now, before the new request starts. Scheduled callbacks run
+    // in order, so any slow work that the request schedules can't delay those responses.
     this.#planEndOfTurn();
   }
 
@@ -86,8 +89,9 @@ export class FastPath implements ConnectionOwner {
   }
 
   /**
-   * Schedules two steps for the end of this event-loop turn: execute the collected `/get` requests, then send
-   * all buffered responses. Sending them together lets a client with many connections handle them in one go.
+   * Schedules two steps for the end of this event-loop turn: execute the `/get` requests that arrived during
+   * the turn, then send all buffered responses. A client with many connections then receives its responses
+   * together, and can process them in one go.
    */
   #planEndOfTurn(): void {
     if (this.#isTurnPlanned) return;
@@ -120,8 +124,8 @@ export class FastPath implements ConnectionOwner {
     if (!hasEnded && rest.length > 0) socket.unshift(rest);
     this.#lent.set(socket, lend(socket, this.host.accept));
     if (hasEnded) {
-      // Pass the unconsumed bytes to node:http by emitting `data` and `end` ourselves. `unshift` does not
-      // work on a socket that has already ended.
+      // The client has already closed its sending side, so `socket.unshift` can't put the unparsed bytes
+      // back. Pass them to node:http by emitting the `data` and `end` events ourselves.
       socket.emit('data', rest);
       socket.emit('end');
     } else {
@@ -147,9 +151,8 @@ export class FastPath implements ConnectionOwner {
   }
 
   /**
-   * Checks the connections for timeouts, a few in each event-loop turn. A connection that has timed out is
-   * closed or handed to node:http, and both are slow. So after one such connection, the rest wait for the
-   * next turn.
+   * Checks all connections for timeouts, a few in each event-loop turn. Dealing with a connection that has
+   * timed out is slow. So at most one is dealt with in each turn, and other clients are not held up.
    */
   #tick(connections: Iterator<FastConnection>): void {
     const nowMs = this.host.clock.monotonicMs();

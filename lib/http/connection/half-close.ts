@@ -4,10 +4,12 @@
  *
  * The server normally finishes the request. In three cases it closes the connection instead:
  *
- * - The response is a stream that may be silent for a long time. If the client has left, the stream would
- *   count against the request limit until a send finally fails.
- * - The request is a forwarded write. A replica closes the connection only when it has given up on the write.
- * - The request has to wait before it starts. It could be executed long after its client has given up.
+ * - The response is a stream, such as `/watch`, that may be silent for a long time. If the client has left,
+ *   the stream would count against the limit on open requests until a send finally fails.
+ * - The request is a write that a replica has forwarded. A replica closes the connection only when it has
+ *   given up on the write.
+ * - The request can't start yet, for example because there is no primary. It could otherwise be executed long
+ *   after its client has given up.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
@@ -34,10 +36,10 @@ export function handleHalfClose(res: ServerResponse, node: DataNode | undefined)
   const onEnd = (): void => {
     if (needsClient({ method, url, headers }, node)) socket.end();
   };
-  // If the client has already closed its sending side, act now, but only if the request is complete. If it is
-  // incomplete, the connection must stay open. There are two cases:
-  // - The fast path is still passing buffered input to node:http. It will emit `end` again when it is done.
-  // - The client sent only part of the request. It should still get its 400 response.
+  // If the client has already closed its sending side, handle that now, but only for a complete request. An
+  // incomplete request needs the connection to stay open, for one of two reasons:
+  // - The rest is in our own buffer, and fast-path.ts is about to pass it on and emit `end` again.
+  // - The client never sent the rest, and should still get its 400 response.
   if (socket.readableEnded && res.req.complete) return onEnd();
   socket.once('end', onEnd);
   res.once('close', () => socket.off('end', onEnd));
@@ -63,7 +65,8 @@ function needsClient({ method, url, headers }: ReceivedHead, node: DataNode | un
 function isAwaitingPrimary(node: DataNode): boolean {
   const route = node.routing.writeRoute();
   if (!(route instanceof Promise)) return false;
-  // Ignore a rejection here. The request's handler asks for the write route again, and reports any failure.
+  // We only wanted to know whether a write would have to wait for a primary, so ignore a failure of that
+  // wait. The request's handler makes the same call later, and reports the error.
   route.catch(() => {});
   return true;
 }

@@ -1,17 +1,20 @@
-/** The reasons why the fast path hands a connection over to node:http. Metrics count each of them. */
+/**
+ * Lists the reasons why Shiplog's own HTTP parser (the "fast path") passes a connection to node:http instead
+ * of serving it. The metrics have a counter for each reason.
+ */
 import { FOREIGN_REASONS, type ForeignReason } from '../request/request-reader.ts';
 
 const OWN_REASONS = [
-  /** Too many requests are waiting. The listener sends the refusal through node:http. */
+  /** The server has too many unanswered requests. The new one goes to node:http to be refused. */
   'overload',
-  /** The memory budget for request bodies is exhausted. */
+  /** The request's body does not fit in the memory that is set aside for request bodies. */
   'memory',
   /**
    * The body has not fully arrived, and the request may be refused. node:http can send a refusal without
    * waiting for the body.
    */
   'refused',
-  /** The request arrives slowly or in many chunks. */
+  /** The client stalls in the middle of a request, or sends its headers in too many small chunks. */
   'slow',
   'half-closed',
   'closing',

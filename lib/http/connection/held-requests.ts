@@ -17,8 +17,8 @@ import { announcesBody } from '../request/request-body.ts';
  */
 const COUNT_MAX = 256;
 /**
- * When too many requests wait across all connections, one connection is closed. A connection with no more
- * waiting requests than this is always spared.
+ * When too many pipelined requests wait in total, the connection with the most is closed. A connection is
+ * never closed for that reason if it has at most this many waiting.
  */
 const GUARANTEED_COUNT = 16;
 /** The estimated heap size of one header name or value. */
@@ -26,18 +26,18 @@ const HEADER_PART_BYTES = 64;
 
 interface Held {
   count: number;
-  /** How many of the requests in `count` did not fit in the memory budget. */
+  /** How many of this connection's waiting requests did not fit in the memory budget. */
   overBudgetCount: number;
 }
 
 export class HeldRequests {
   readonly #totalMax: number;
   /**
-   * The memory budget for waiting pipelined requests. If a request does not fit, its connection is paused,
-   * not closed.
+   * Limits the memory of pipelined requests that wait for their turn. If one does not fit, its connection is
+   * paused.
    *
-   * Request bodies have a different budget. Waiting requests are not authorized yet, so they must not take
-   * memory from authorized ones.
+   * These requests are not authorized yet. They have a budget of their own, so that a client without a token
+   * can't use up the memory for the bodies of authorized requests.
    */
   readonly #memory: BodyBudget;
   /** How many requests wait on each connection. An entry is not removed when its count drops to zero. */
@@ -79,8 +79,8 @@ export class HeldRequests {
   }
 
   /**
-   * Stops counting a connection's waiting requests, and resumes reading from it. Use this only if all its
-   * further input is discarded.
+   * Lifts the limits on a connection's pipelined requests, and resumes reading from it. The caller must
+   * discard all further input of the connection, or its requests could pile up without limit.
    */
   release(socket: Socket): void {
     const held = this.#bySocket.get(socket);
@@ -108,7 +108,8 @@ export class HeldRequests {
       if (count > countMax) [largest, countMax] = [socket, count];
     }
     if (largest === undefined) return;
-    // Subtract this connection's requests from the total now. Its `close` event would do that only later.
+    // Subtract this connection's waiting requests from the total right away. Its `close` event comes later,
+    // and until then the total would still look too high.
     this.#forget(largest);
     largest.destroy();
   }

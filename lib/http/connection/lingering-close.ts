@@ -1,8 +1,11 @@
 /**
- * Closes a connection safely after responding to a request that has not fully arrived. Closing a socket with
- * unread input makes the kernel send a reset, and the client's kernel then discards the unread response. So
- * the server responds, closes its sending side, discards input for a while, and only then closes (RFC 9112,
- * 9.6). Requests pipelined behind that response never start.
+ * Closes a connection after responding to a request that has not fully arrived.
+ *
+ * Closing a socket that has unread input causes a TCP reset, and the client may then lose the response. So
+ * the server closes in stages (RFC 9112, 9.6):
+ * - It sends the response and closes its sending side.
+ * - It reads and discards input for a while, including any pipelined requests.
+ * - It closes the socket.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';

@@ -75,7 +75,10 @@ export class HttpListener {
   readonly #rawSockets = new Set<Socket>();
   readonly #options: ListenerOptions;
   readonly #limits: ListenerLimits;
-  /** Spreads out the timeouts of slow clients, so that many at once do not block the event loop. */
+  /**
+   * A clock that fires at most one timer in each event-loop turn. It keeps the event loop responsive when
+   * many slow clients time out at once.
+   */
   readonly #pacedClock: PacedClock;
   readonly #inFlight = new InFlightRequests();
   readonly #held: HeldRequests;
@@ -212,8 +215,8 @@ export class HttpListener {
     // Set `Connection: close` only on the last pending response of each connection. On an earlier response,
     // it would drop the requests that are pipelined behind it.
     for (const res of this.#inFlight.queues.map((queue) => queue.at(-1)!)) {
-      // It is too late to add `Connection: close` if the headers are already sent. The connection's next
-      // response will get that header instead.
+      // Skip a response whose headers are already sent. If its client sends another request, the next
+      // response gets `Connection: close`.
       if (!res.headersSent) this.#makeLast(res);
     }
 
@@ -255,8 +258,8 @@ export class HttpListener {
     });
     const { certificates } = this.#options;
     this.#server.removeAllListeners(event).on(event, (socket: Socket) => {
-      // The fast path does not check the client certificate for each request. So it gets only connections
-      // that may make every data call. These are the ones whose certificate allows `client-write`.
+      // The fast path (our own HTTP parser) does not check client certificates. So give it a connection only
+      // if the certificate allows both reads and writes, as `client-write` does. node:http gets the others.
       if (certificates?.allows(socket, 'client-write') ?? true) fast.take(socket);
       else accept!.call(this.#server, socket);
     });
@@ -276,8 +279,8 @@ export class HttpListener {
   }
 
   #handle(req: IncomingMessage, res: ServerResponse): void {
-    // Ignore the request if the connection will close before its turn. That happens after a response with
-    // `Connection: close`, and after a request head has timed out.
+    // Ignore this request if its connection is already set to close. That is the case once an earlier
+    // response has `Connection: close`, or the client has sent an invalid or too slow request.
     if (this.#inFlight.isGivenUp(req.socket)) {
       // Stop parsing, but keep reading and discarding input. Unread input would cause a TCP reset, and the
       // client could lose its last responses.
@@ -342,9 +345,9 @@ export class HttpListener {
       endWait();
       if (!req.socket.destroyed) this.#begin(req, res);
     };
-    // If this request has no body, start it in a later event-loop turn. Such a request can finish
-    // immediately, which starts the next one, and so on. A thousand pipelined requests could otherwise run in
-    // one turn and delay other clients.
+    // Start this request when the previous response is done. If it has no body, wait one more event-loop
+    // turn. Such requests can finish synchronously, so a thousand pipelined ones could otherwise run back to
+    // back and delay other clients.
     before.once('close', () => (announcesBody(req) ? proceed() : this.#options.clock.defer(proceed)));
   }
 
@@ -361,12 +364,12 @@ export class HttpListener {
   }
 
   /**
-   * Returns whether every request still in progress is a read-only stream. Requests that are pipelined behind
-   * such a stream are ignored.
+   * Returns whether only read-only streams, such as `/watch`, are still being served. Requests that are
+   * pipelined behind such a stream do not count.
    */
   #hasOnlyStreams(): boolean {
-    // Any connection that is still on the fast path has a request to answer, because shutdown has already
-    // closed the idle ones.
+    // Connections that bypass node:http (the "fast path") are closed at shutdown as soon as they are idle. So
+    // if one is left, it still has a request to answer.
     if (this.#fast !== undefined && this.#fast.connectionCount > 0) return false;
     return this.#inFlight.queues.every(
       ([res]) => this.#options.streams.has(res!) && !this.#options.streams.hasWrites(res!),

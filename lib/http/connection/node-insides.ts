@@ -29,13 +29,13 @@ export function descriptorOf(socket: Socket): number {
   return internalsOf(socket)._handle?.fd ?? -1;
 }
 
-// ——— reading ———
+// ——— Reading from sockets into a shared buffer ———
 
 /** The size of the shared read buffer, which matches libuv's default read size. */
 const SIZE_BYTES = 64 * KIB;
 /**
- * `InputBuffer` caches the subarrays that it makes of its buffer, but only up to this length. Requests are
- * rarely longer.
+ * For socket reads of up to this length, the `Buffer` view of the received bytes is cached and reused.
+ * Requests are rarely longer.
  */
 const KEPT_VIEW_BYTES_MAX = 4 * KIB;
 
@@ -108,12 +108,16 @@ function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } |
   return buffer === undefined || onRead === undefined ? undefined : { buffer, onRead };
 }
 
-// ——— writing ———
+// ——— Writing directly to a socket's file descriptor ———
 
 /**
- * Writes directly to a socket's file descriptor, because the bookkeeping of the Node.js stream is a tenth of
- * the cost of a short request. Bytes that the kernel does not accept at once are copied to the stream, as are
- * all later writes until the stream has drained. With TLS, and on Windows, all writes use the stream.
+ * Writes responses directly to a socket's file descriptor. This skips the socket's Node.js stream, which
+ * accounts for a tenth of the cost of a short request.
+ *
+ * The stream is still used in these cases:
+ * - The kernel does not accept all bytes at once. The rest, and all later writes, then go through the stream
+ *   until it has drained.
+ * - The socket uses TLS, or the system is Windows.
  */
 export class SocketOutlet implements Outlet {
   readonly #socket: Socket;
@@ -152,8 +156,8 @@ export class SocketOutlet implements Outlet {
     const taken = isIdle && this.#descriptor >= 0 ? this.#writeAtOnce(bytes, start, end) : 0;
     if (start + taken === end) return;
     const rest = bytes.subarray(start + taken, end);
-    // The caller reuses `bytes`, so the stream normally needs a copy. A TLS stream with nothing queued does
-    // not, because it encrypts the bytes before `write` returns.
+    // Give the socket a copy, because the caller will overwrite `bytes`. A TLS socket with nothing queued
+    // needs no copy, because it encrypts the bytes before `write` returns.
     socket.write(isIdle && this.#isEncrypted ? rest : Buffer.from(rest), this.#onWritten);
   }
 
@@ -168,7 +172,7 @@ export class SocketOutlet implements Outlet {
   }
 }
 
-// ——— node:http ———
+// ——— Controlling how node:http treats a connection ———
 
 /** Makes the server finish its responses when a client closes its sending side. By default it drops them. */
 export function allowHalfOpen(server: Server): void {
@@ -178,10 +182,9 @@ export function allowHalfOpen(server: Server): void {
 /**
  * Gives a connection to a node:http server, as if the server had accepted it.
  *
- * Returns a function that takes the connection back between two requests. That function returns false and
- * changes nothing if, for example:
- * - another request has begun;
- * - this version of Node.js does not expose its HTTP parser.
+ * Returns a function that detaches the connection from that server again, between two requests. The function
+ * returns false and changes nothing if that is not possible. For example, another request may have begun, or
+ * this version of Node.js may not expose its HTTP parser.
  */
 export function lend(socket: Socket, accept: (socket: Socket) => void): () => boolean {
   const before = listenersOf(socket);
@@ -192,8 +195,8 @@ export function lend(socket: Socket, accept: (socket: Socket) => void): () => bo
   return () => {
     const { parser, _httpMessage: answer } = internalsOf(socket);
     if (parser?.finish === undefined || answer != null || !socket.readable || !socket.writable) return false;
-    // `finish` returns an error if another request has partly arrived. The connection must then stay with
-    // node:http. The failed call does no harm, because the parser keeps working.
+    // Leave the connection with node:http if its parser is in the middle of another request. `finish` returns
+    // an error in that case, and the parser can still continue afterwards.
     if (parser.finish() !== undefined) return false;
     for (const [event, listener] of added) socket.off(event, listener);
     // Pretend to node:http that the socket has closed, so that node:http frees the socket's parser.

@@ -12,8 +12,8 @@ import { ClientGoneError } from '../request/request-chunks.ts';
  */
 export class OpenStreams {
   /**
-   * Called when a response turns into a stream. At shutdown, the listener waits for ordinary responses but
-   * not for streams. This callback tells it that there is one response fewer to wait for.
+   * Called when a response becomes a long-lived stream, such as `/watch`. A server that is shutting down
+   * waits only for ordinary responses, so it needs to know that this one no longer counts.
    */
   onOpened: () => void = () => {};
   /**
@@ -44,8 +44,8 @@ export class OpenStreams {
   /** Registers `res` as a stream until it closes, and returns the signal that tells it to end. */
   open(res: ServerResponse, { hasWrites = false }: { readonly hasWrites?: boolean } = {}): AbortSignal {
     const controller = new AbortController();
-    // Check access again: the request's token may have been revoked while the request waited for this node to
-    // reach its `min` log position.
+    // Check the access token again. The request may have waited for this node to catch up with the log, and
+    // the token may have been revoked meanwhile.
     if (!this.#isAllowed(res.req)) res.destroy();
     // Do not register a destroyed response: its `close` event may have passed, so its entry would never be
     // removed.
@@ -63,7 +63,10 @@ export class OpenStreams {
     return controller.signal;
   }
 
-  /** Destroys every stream whose request fails `isAllowed`. Streams that open later must pass it too. */
+  /**
+   * Destroys every open stream whose request fails the access check `isAllowed`, for example because its
+   * token was revoked. Streams that open later get the same check.
+   */
   cutUnless(isAllowed: (request: IncomingMessage) => boolean): void {
     this.#isAllowed = isAllowed;
     for (const res of this.responses()) if (!isAllowed(res.req)) res.destroy();

@@ -26,8 +26,8 @@ export class UnreadableRequests {
   readonly #options: UnreadableRequestsOptions;
   readonly #refused = new WeakSet<Socket>();
   /**
-   * A timer for each socket whose client was given extra time to send a request head. That happens if the
-   * head timed out while this server had paused the socket.
+   * The timers of clients that get extra time to send their request headers. A client gets it if the headers
+   * timed out while this server had stopped reading from the socket.
    */
   readonly #lateHeads = new WeakMap<Socket, Timer>();
 
@@ -52,9 +52,8 @@ export class UnreadableRequests {
     }
     this.#refused.add(socket);
     const { inFlight, pacedClock } = this.#options;
-    // Ignore the parse error if it can't affect any request that we will answer. Two things must hold:
-    // - The connection is about to close, so it takes no new requests.
-    // - The requests in flight have fully arrived, so the invalid bytes are not part of them.
+    // Ignore the parse error if the invalid bytes come after the last request that we will answer. That is so
+    // if the connection is already set to close, and all requests in progress have fully arrived.
     if (inFlight.isGivenUp(socket) && inFlight.over(socket).every((res) => res.req.complete)) return;
     inFlight.giveUp(socket);
     // Node.js reports timeouts in a batch, once a second. Answer each one in its own event-loop turn, so that
@@ -87,7 +86,8 @@ export class UnreadableRequests {
       return;
     }
     if (!socket.writable) {
-      // The last response is already sent (see lingering-close.ts). Give the client time to read it.
+      // Our sending side is already closed, so no error can be sent. Keep the socket open a little longer, so
+      // that the client can read the previous response.
       destroyAfter(socket, this.#options.pacedClock, LINGER_MS);
       return;
     }

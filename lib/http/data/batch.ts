@@ -86,8 +86,9 @@ function answerTo(
 
 const WRITTEN = Buffer.from('{"outcome":"written","position":');
 /**
- * The most bytes that one operation's result takes as JSON, not counting its position and counter value. The
- * JSON around the list of results also fits in this many bytes, not counting the batch's position.
+ * An upper bound on the JSON size of one operation's result, apart from the digits of its log position and
+ * counter value. It is used to size the response buffer. The same bound covers the JSON that encloses the
+ * list of results.
  */
 const FIXED_BYTES_MAX = 52;
 
@@ -100,8 +101,8 @@ function documentOf({
   ack,
   results,
 }: Extract<BatchResult, { readonly outcome: 'written' }>): ByteRange {
-  // Each result may include a log position. The batch's own position is the highest, so none of them is
-  // longer as text.
+  // Allow room for one log position in each result. No operation has a higher position than the batch itself,
+  // so the text of the batch's position is the longest.
   const bytesEach = FIXED_BYTES_MAX + (position === null ? 0 : formatPosition(position).length);
   const json = new ByteWriter(
     Buffer.allocUnsafe(

@@ -1,13 +1,12 @@
 /**
- * Executes data calls. A request comes in as plain data and a response goes out; this folder knows neither
- * Koa nor sockets.
+ * Executes requests that read or write keys ("data calls"). This folder knows neither Koa nor sockets:
+ * requests and responses are plain objects.
  *
  *   node:http ─▶ Koa ─▶ routes/data ─┐               ┌─▶ get, mget, keys ─▶ node.reads
  *                                    ├─▶ DataCalls ──┤
  *   socket ─▶ fast-connection ───────┘               └─▶ set, touch, del, incr, batch ─▶ write-call
  *
- * write-call continues with `node.writes.execute` on the primary, and with `node.routing.forward` on a
- * replica.
+ * On the primary, write-call.ts executes the write. On a replica, it forwards the write to the primary.
  */
 import { BodyBudget } from '../../base/body-budget.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -128,9 +127,10 @@ export class DataCalls implements CallContext {
   }
 
   /**
-   * Returns whether it is worth waiting for the request's body. Returns false in two cases:
-   * - The head is invalid.
-   * - The request is a write that this node can't execute itself right now.
+   * Returns whether this node expects to execute the request itself, so that its body is worth receiving.
+   * Returns false in two cases:
+   * - The request's URL or headers are invalid.
+   * - The request is a write, and this node is not a primary that accepts writes right now.
    */
   takesBody(request: DataRequest): boolean {
     try {
@@ -163,8 +163,8 @@ export class DataCalls implements CallContext {
   /**
    * Executes several requests for the same route.
    *
-   * To measure latency, it times the whole group once. That duration is recorded for every request that is
-   * answered before this method returns.
+   * The latency metric is measured once for the whole group. Every request that is answered before this
+   * method returns is recorded with that duration.
    */
   executeAll(requests: readonly DataRequest[]): void {
     const beganMs = this.clock.monotonicMs();

@@ -52,8 +52,8 @@ export interface DataCall {
   /** Lists the query parameters that this call takes in addition to the common ones. */
   readonly parameters?: readonly string[];
   /**
-   * Returns whether this kind of request can be queued. When two such requests follow each other on a
-   * connection, the second need not wait for the response to the first (see `DataRequest.isQueued`).
+   * Returns whether this request may overlap with others on its connection. If that is true of two pipelined
+   * requests in a row, the second starts before the first is answered.
    */
   readonly mayQueue?: (head: RequestHead) => boolean;
 }
@@ -103,8 +103,8 @@ export class DataRequest implements WaitingRequest {
    */
   idempotencyKey: string | undefined;
   /**
-   * True if this write is sure to commit before any later write from the same connection. The connection may
-   * then start further unconditional sets without waiting for this write's response.
+   * True once this write is queued for commit, so that no later write can overtake it. Its connection may
+   * then start the next unconditional `/set` without waiting for this write's response.
    */
   isQueued = false;
   isVerified = false;

@@ -42,8 +42,9 @@ export function forwardedWriteOf(
 export function relayedAnswer({ status, headers, body }: ForwardedResponse, visible: Position): DataAnswer {
   const position = parsePosition(headers['shiplog-position'] ?? '');
   const ack = headers['shiplog-ack'] ?? '';
-  // Most responses are a plain OK, so build those from a cached template. The cache has one template per ack
-  // level. Accept only levels of up to four digits, so that a peer can't grow the cache without bound.
+  // If the primary responded with a plain OK, as it usually does, build the response from a cached template.
+  // There is one template for each value of the `Shiplog-Ack` header. Numbers in that header are limited to
+  // four digits, so that a faulty primary can't grow the cache without bound.
   if (
     status === 200 &&
     position !== undefined &&

@@ -12,7 +12,9 @@ const READS_MAX = 64;
 export class GatheredReads {
   readonly #calls: DataCalls;
   readonly #requests: DataRequest[] = [];
-  /** This buffer holds the keys of the waiting requests, back to back. */
+  /**
+   * Holds the keys of the collected `/get` requests, one after another, until they are looked up together.
+   */
   readonly #keys = Buffer.allocUnsafeSlow(2 * LIMITS.requestHeadBytesMax);
   readonly #keyEnds = new Uint32Array(1 + READS_MAX);
 

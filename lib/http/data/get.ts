@@ -35,10 +35,10 @@ export function get(request: DataRequest, calls: CallContext): Answering {
 }
 
 /**
- * Reads the key once `waiting` resolves. The value is read as a string, because the row cache's bytes could
- * be overwritten before the response is sent.
- * @param hasTurn true if `waiting` comes from `untilTurn`, which gives the request an event-loop turn to
- * itself. A large value can then be encoded without another wait.
+ * Waits for `waiting`, then reads the key and builds the response. It reads the value as a string, because
+ * bytes in the row cache could be overwritten before the response is sent.
+ * @param hasTurn true if the wait gives this request an event-loop turn to itself. Encoding a large value is
+ * slow, and is done only in such a turn.
  */
 async function readAfter(
   waiting: Promise<void>,
@@ -52,8 +52,8 @@ async function readAfter(
 }
 
 /**
- * Responds with `row`, but only once it is visible on every node that promises up-to-date reads. Without this
- * wait, a client could read the new value here, and then an older value on one of those nodes.
+ * Responds with `row`, but first waits until all nodes that serve up-to-date reads have applied the write
+ * that produced it. Otherwise a client could read the new value here, and then the old one on another node.
  */
 function whenEverywhere(
   row: Row | undefined,
@@ -61,9 +61,9 @@ function whenEverywhere(
   calls: CallContext,
   hasTurn: boolean,
 ): Answering {
-  // Take the log position for the response now, because the key may change during the wait. A position taken
-  // afterwards could include that change, although `row` does not. A client that starts a watch from such a
-  // position would never see the change.
+  // Take the log position for the response before any wait, so that it matches `row`. If the key changed
+  // during the wait, a later position would cover a change that the client has not seen. A client that then
+  // watches for changes after that position would miss it.
   const visible = calls.node.reads.visiblePosition();
   const waiting = untilEverywhere(request, calls.node, row?.position.lsn, request.key);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);

@@ -1,5 +1,6 @@
 /**
- * `GET /keys` lists keys, a page at a time. The cursor is a key, so it works on any node and never expires.
+ * `GET /keys` lists keys, a page at a time. The next page is requested by naming the key to continue after,
+ * so paging works across nodes and never expires.
  */
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -78,8 +79,8 @@ function documentOf({ entries }: KeyList, { delimiter }: KeyListRequest, next: s
 }
 
 function nextTarget(asked: Query, after: string): string {
-  // The link to the next page repeats the query with a new `after`. It leaves out `min` and `wait`. They are
-  // no longer needed, because this node has already reached the log position `min`.
+  // Build the URL of the next page from the same query, with a new `after` key. Drop `min` and `wait`, which
+  // make a request wait until this node reaches a log position. The node has already reached it.
   const kept = [...asked].filter(([name]) => name !== 'after' && name !== 'min' && name !== 'wait');
   return `/keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKeepingSlashes(value)}`).join('&')}`;
 }

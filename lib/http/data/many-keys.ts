@@ -5,10 +5,10 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 
 /**
- * The JSON parser refuses a body with too many entries (array elements and object fields). Its limit is this
- * number times the maximum length of the list.
+ * Limits how many array elements and object fields a JSON body may have in total. The limit is this number
+ * times the most keys or operations that the request may list.
  *
- * The factor is generous on purpose. A list that is slightly too long still parses, and so gets the clearer
+ * The number is generous on purpose. A list that is slightly too long still parses, and so gets the clearer
  * error `batch-too-large`.
  */
 export const ENTRIES_PER_ITEM = 16;

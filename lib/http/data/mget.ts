@@ -24,8 +24,8 @@ export async function mget(request: DataRequest, calls: CallContext): Promise<Da
 /**
  * Reads the keys and builds the response. The values and the log position are read in the same event-loop
  * turn, so no write can come between them.
- * @param hasTurn true if the request has already waited for an event-loop turn to itself (`untilTurn`). A
- * large response is built only in such a turn.
+ * @param hasTurn true if this request has the current event-loop turn to itself. A large response is slow to
+ * build, so it waits for such a turn first.
  */
 function answerWith(
   keys: readonly string[],

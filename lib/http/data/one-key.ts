@@ -24,8 +24,8 @@ import type { ParsedWrite, WriteCall } from './write-call.ts';
  */
 export function admitWrite(request: DataRequest): void {
   const { head } = request;
-  // Refuse a question mark without parameters. It was probably meant as part of the key, so ignoring it would
-  // write a different key.
+  // Refuse a URL that ends in a bare question mark, such as `/set/why?`. The client probably means the key
+  // `why?`, but the write would go to the key `why`.
   if (head.search !== '' && head.query.size === 0) {
     throw new ShiplogError(
       'unknown-parameter',
@@ -53,10 +53,10 @@ export function refuseBody({ headers }: RequestHead, hint: string): void {
 }
 
 /**
- * Returns the body size limit for a route that takes no body.
- * - A chunked request gets a limit of zero. Only reading its body shows whether the body is empty.
- * - Any other request gets undefined, because its headers already show whether it has a body.
- * @param hint tells the client where to put the content instead.
+ * Returns the size limit with which to check that a request has no body. For a chunked request the limit is
+ * zero, because only reading the body shows whether it is empty. For other requests it returns undefined,
+ * because Content-Length already tells.
+ * @param hint text for the error message, which tells the client where to put the content instead.
  */
 export function emptyBodyBounds({ headers }: RequestHead, hint: string): BodyBounds | undefined {
   if (headers['transfer-encoding'] === undefined) return undefined;
@@ -94,8 +94,8 @@ function answerTo(result: WriteResult, operation: RequestedOperation, call: Writ
         ? writtenAnswer(result, isPut, visible)
         : countedAnswer(result, result.count, call.request.head.format, visible);
     case 'precondition-failed':
-      // A failed condition gives 412, except for a delete of a missing key, which gives 404. A condition is
-      // ignored if the request would fail anyway (RFC 9110, 13.2.1).
+      // A failed `If-Match` or `If-None-Match` gives 412. But deleting a missing key gives 404, because HTTP
+      // ignores the condition of a request that would fail anyway (RFC 9110, 13.2.1).
       if (result.current !== null || isPut) return preconditionFailed(result.current, 'text', visible);
       return problemAnswer(noSuchKey(operation.key), visible);
     case 'absent':

@@ -15,8 +15,8 @@ export function isShown(node: ReadingNode, position: Position): boolean {
 }
 
 /**
- * Returns whether this node can serve the request without waiting. It must have reached the position `min`,
- * and for `read=step` it must show every acknowledged write.
+ * Returns whether this node's data is recent enough for the request. The node must have reached the log
+ * position `min`, if one is given. If `isSure` is set, it must also have every acknowledged write.
  */
 export function isFresh(node: ReadingNode, { min, isSure }: Freshness): boolean {
   return (min === undefined || isShown(node, min)) && (!isSure || node.step.isSure);
@@ -62,11 +62,12 @@ async function waitUntilFresh(
 }
 
 /**
- * Call this after reading a key. It waits until the result is also visible on every other node that promises
- * up-to-date reads. Returns undefined if no wait is needed.
+ * Delays the response to a read until all nodes that serve up-to-date reads have applied the write that it
+ * saw. Otherwise a client could read the new value here, and then the old one on another node.
  * @param lsn the LSN of the key's last write, or undefined if the key is missing.
- * @throws ShiplogError `not-in-step` if the request has `read=step` and this node may now be missing
- * acknowledged writes.
+ * @returns undefined if no wait is needed.
+ * @throws ShiplogError `not-in-step` if the client demanded up-to-date data (`read=step`) and this node may
+ * be missing acknowledged writes.
  */
 export function untilEverywhere(
   request: WaitingRequest,
@@ -81,8 +82,8 @@ export function untilEverywhere(
 }
 
 /**
- * For a request with `read=step`, checks that this node still shows every acknowledged write. Call it after
- * the data is read.
+ * If the client demanded up-to-date data (`read=step`), checks that this node still has every acknowledged
+ * write. Call this after the data is read.
  * @throws ShiplogError `not-in-step` if the check fails.
  */
 export function verifyStep(request: WaitingRequest, node: ReadingNode): void {

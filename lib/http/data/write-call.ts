@@ -28,9 +28,9 @@ export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => Parse
 
 /**
  * A parsed write, in one of two forms:
- * - An unconditional set, as bytes.
- * - A function that builds the write. Building may involve hashing the request, so it is put off until the
- *   write is executed. A replica that only forwards the write never calls the function.
+ * - For a `/set` without a condition or similar options, the key and value as bytes.
+ * - For any other write, a function that builds it. Building may need a hash of the request. A replica that
+ *   only forwards the write never calls the function, and so saves that work.
  */
 export type ParsedWrite = PlainSet | (() => WriteRequest);
 
@@ -63,13 +63,16 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     checkForwarded(head, route, this.#calls.node);
     const body = bounds && (request.body(bounds) as ByteRange);
     this.#parsed = parse(this, body);
-    // Allow the connection's next write to overlap with this one only if this node executes the writes.
-    // Overlapping forwarded writes could be reordered if the connection to the primary broke.
+    // Let the connection start its next write before this one is answered, but only on the primary. A replica
+    // must forward them one at a time, or a broken connection to the primary could reorder them.
     request.isQueued = route.kind === 'local' && call.mayQueue?.(head) === true;
     this.#dispatch(route, body);
   }
 
-  /** Starts a write that has to wait for its body, for its `min` position, or for a new primary. */
+  /**
+   * Starts a write that has to wait first. It may wait for its body, for a new primary, or for this node to
+   * reach the log position that the client gave in `min`.
+   */
   async #beginAsync(parse: ParseWrite, bounds: BodyBounds | undefined): Promise<void> {
     const { request } = this;
     const { node } = this.#calls;

@@ -16,10 +16,9 @@ import { CLUSTER_HEADER, FORWARDED_HEADER } from './forwarded-write.ts';
 type RoutingNode = Pick<NodeApi, 'clusterId' | 'reads' | 'routing'>;
 
 /**
- * Returns where a write goes (execute here, forward or redirect), without waiting. Returns undefined in two
- * cases:
- * - The route is not known yet. `routeOfWrite` waits for it.
- * - The write must be refused. `routeOfWrite` throws the error.
+ * Returns whether to execute a write here, forward it or redirect the client, if that is known right now.
+ * Returns undefined if the decision needs a wait, or if the write must be refused. The caller then uses
+ * `routeOfWrite`, which waits or throws the error.
  */
 export function routeAtOnce(node: RoutingNode): WriteRoute | undefined {
   try {
@@ -43,10 +42,10 @@ export async function routeOfWrite(
 ): Promise<WriteRoute> {
   const known = routeAtOnce(node);
   const route = known ?? (await node.routing.writeRoute());
-  // If the sender seems to have disconnected, drop the write. The exception is a write that comes directly
-  // from a client and that this node can execute without waiting. That client may have closed only its
-  // sending side, and may still want the response.
-  // A forwarded write is always dropped. The replica has given up on it, and has told its own client so.
+  // Drop the write if its sender seems to have disconnected, with one exception. A client may have closed
+  // only its sending side and still want the response. So keep a client's write if this node can execute it
+  // without waiting. The exception does not cover a write that a replica has forwarded: that replica has
+  // given up on it, and has told its own client so.
   if (requester.isGone && (known?.kind !== 'local' || head.headers[FORWARDED_HEADER] !== undefined)) {
     throw new ClientGoneError();
   }

@@ -1,12 +1,12 @@
 /**
- * Extracts the value from a body with the content type of a form. curl sends every `-d` body with that type,
- * whether it is URL-encoded or typed by hand:
+ * Extracts the value to store from an `application/x-www-form-urlencoded` body. curl sends every `-d` body
+ * with that type, even if it is not URL-encoded. So the content decides how it is read:
  *
- *   value=a+b%26c          an encoded form with one field, which is decoded
- *   value=10:00+01:00      typed by hand, because encoders escape a colon; the plus stays a plus
- *   hello                  typed by hand, and stored as it is
- *   a%20b                  stored as it is, because it lacks `value=`
- *   value=10\nname=x\n     refused, because it may be a form or a file that happens to begin like one
+ *   value=a+b%26c          is decoded to `a b&c`
+ *   value=10:00+01:00      gives `10:00+01:00`; it is not decoded, as an encoder would have escaped `:`
+ *   hello                  is stored unchanged, because it does not start with `value=`
+ *   a%20b                  is stored unchanged, for the same reason
+ *   value=10\nname=x\n     is refused, because it could be a form or a file that begins like one
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { percentDecode } from './percent.ts';
@@ -18,8 +18,9 @@ import { percentDecode } from './percent.ts';
 export function textInForm(body: Buffer): Buffer {
   if (body.toString('latin1', 0, FIELD.length) !== FIELD) return body;
   const field = body.subarray(FIELD.length);
-  // Refuse a body that ends with a newline, because it is probably a raw file and not a form. A form rarely
-  // ends that way: a shell strips the final newline from $(…), and `curl -d @FILE` strips all newlines.
+  // Refuse a body that starts with `value=` but ends with a newline. It is probably a raw file, and reading
+  // it as a form would change its content. Real forms rarely end in a newline, because both the shell's $(…)
+  // and `curl -d @FILE` strip it.
   if (LINE_ENDS.includes(field.at(-1))) {
     throw badForm(
       'the body begins with value= as a form does, ' +
@@ -50,8 +51,8 @@ export function textInForm(body: Buffer): Buffer {
 const FIELD = 'value=';
 const LINE_ENDS: readonly (number | undefined)[] = [0x0a, 0x0d];
 /**
- * Matches a character that never appears in a URL-encoded field, such as a space or a colon. A field with
- * such a character must have been typed by hand, so it is stored without decoding.
+ * Matches a character that URL encoding would have escaped, such as a space or a colon. A form value that
+ * contains one was not URL-encoded, so it is stored without decoding.
  */
 const NOT_OF_ENCODERS = /[^\w.~*!'()%+-]/;
 

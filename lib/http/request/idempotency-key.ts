@@ -1,16 +1,14 @@
 /**
- * Handles `Idempotency-Key`, which lets a client retry a write without executing it twice. A request with
- * this header gets three hashes:
+ * Handles the `Idempotency-Key` header, which lets a client retry a write without executing it twice.
  *
- * - The request id is a hash of the idempotency key, exactly as sent. The log stores it, so that a retry is
- *   recognized.
+ * A client may send the header's value bare (abc) or quoted ("abc", as in RFC 8941), and both mean the same.
+ * Three hashes are computed for such a request:
+ *
+ * - The request id is a hash of the value exactly as sent. The log stores it, so that a retry is recognized.
+ *   The value is not normalized first, because the ids that releases up to 0.10.2 stored must still match.
+ * - The alias is a hash of the value with its quotes added or removed. It lets a retry use either form.
  * - The fingerprint is a hash of everything that determines what is written. It detects a different request
- *   that reuses the key. It leaves out the ack level, which a retry may change.
- * - The alias is the id that the request would have if its key were spelled the other way.
- *
- * A key has two spellings that mean the same: bare (abc) and quoted ("abc", an RFC 8941 String). The alias
- * lets a retry use either. We can't simply normalize the key before hashing, because releases up to 0.10.2
- * hash it as sent.
+ *   that reuses the value. It leaves out the requested durability (`ack`), which a retry may change.
  */
 import { createHash, hash } from 'node:crypto';
 import { ShiplogError } from '../../base/errors.ts';
@@ -30,7 +28,10 @@ interface KeyedRequest {
   readonly head: { readonly method: string; readonly terms: string };
 }
 
-/** @throws ShiplogError `bad-request`. */
+/**
+ * Checks that the `Idempotency-Key` header, if there is one, has a valid length and characters.
+ * @throws ShiplogError `bad-request`.
+ */
 export function checkIdempotencyKey({ idempotencyKey: key }: Pick<KeyedRequest, 'idempotencyKey'>): void {
   if (key === undefined || BARE_KEY.test(key) || QUOTED_KEY.test(key)) return;
   const got = `${key.length} characters or one that is no visible ASCII`;
@@ -61,14 +62,14 @@ export function idempotentRequestOf(
 }
 
 /**
- * Adds quotes to a bare idempotency key, or removes them from a quoted one. The JSON functions can do this,
- * because JSON quotes printable ASCII just as RFC 8941 does.
+ * Turns the idempotency key abc into "abc" with quotes, or the reverse. The header's quoting rules (RFC 8941)
+ * match JSON's for printable ASCII, so `JSON.stringify` and `JSON.parse` can do the work.
  */
 function otherSpellingOf(key: string): string | undefined {
   if (!QUOTED_KEY.test(key)) return JSON.stringify(key);
   const bare = JSON.parse(key) as string;
-  // If the result still has quotes, the key has no bare form. For example, unquoting "\"abc\"" gives "abc". A
-  // client that sends "abc" means the key abc, which is a different key.
+  // A key whose own text is in quotes, such as "\"abc\"", can't be sent without outer quotes. It would then
+  // read "abc", which means the different key abc. Return undefined for such a key.
   return QUOTED_KEY.test(bare) ? undefined : bare;
 }
 

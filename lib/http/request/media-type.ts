@@ -1,8 +1,8 @@
 /** Parses the `Content-Type` and `Accept` headers. */
 
 /**
- * Returns `type/subtype` in lower case, and the charset if there is one. A malformed header is not an error;
- * its `essence` just matches no known type.
+ * Parses a Content-Type header into its lower-case `type/subtype` (`essence`) and its charset, if any. A
+ * malformed header is not an error: the result just matches no known type.
  */
 export function parseMediaType(header: string): {
   readonly essence: string;

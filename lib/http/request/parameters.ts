@@ -20,7 +20,7 @@ export interface DataParameters extends Freshness {
   readonly durability: WriteDurability;
 }
 
-/** The query parameters that every read accepts. The next list has those that every write accepts. */
+/** The query parameters that every read accepts, and those that every write accepts. */
 export const READ_PARAMETERS = ['min', 'wait', 'read'];
 export const WRITE_PARAMETERS = ['min', 'wait', 'ack', 'timeout'];
 
@@ -74,7 +74,10 @@ function unknownParameter(name: string): ShiplogError {
   );
 }
 
-/** @throws ShiplogError `bad-request`. */
+/**
+ * Parses a log position such as `1.c04d-42`. `name` identifies the parameter in the error message.
+ * @throws ShiplogError `bad-request`.
+ */
 export function positionOf(name: string, text: string): Position {
   const position = parsePosition(text);
   if (position === undefined) {

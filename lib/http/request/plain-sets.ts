@@ -43,8 +43,8 @@ export function plainSetsIn(body: ByteRange): EncodedPuts | undefined {
 class Scanner {
   readonly #body: ByteRange;
   /**
-   * The output buffer, which holds the puts encoded in the log's format. It needs to be only as large as the
-   * request body, because an encoded put is shorter than its JSON.
+   * The output buffer, which receives the batch's sets in the log's binary format. That format is shorter
+   * than the JSON, so a buffer as large as the request body is always enough.
    */
   readonly #payload: Buffer;
   #index: number;

@@ -15,15 +15,15 @@ export interface RequestBodyOptions {
   readonly reservation: BodyReservation;
   readonly clock: Clock;
   /**
-   * The time that the client has to send each portion of the body. A portion is the announced length divided
-   * by `PERIODS_MAX`, but at least 1 KiB. The last portion may be smaller.
+   * The client must send the next portion of the body within this time, or the request times out. A portion
+   * is Content-Length divided by `PERIODS_MAX`, but at least 1 KiB. The last one may be smaller.
    */
   readonly idleMs: number;
 }
 
 /**
- * A body of known length may take about this many periods of `idleMs` to arrive. The limit keeps a slow
- * client from tying up the memory that is reserved for its body.
+ * A body with a Content-Length must arrive within about this many times the idle timeout (`idleMs`).
+ * Otherwise a client that sends very slowly could tie up the memory that is reserved for its body.
  */
 const PERIODS_MAX = 60;
 

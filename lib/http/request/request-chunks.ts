@@ -1,4 +1,7 @@
-/** Reads a request body chunk by chunk. The socket is paused between reads, which makes the client wait. */
+/**
+ * Reads a request body chunk by chunk. The socket is paused until the caller asks for the next chunk, so a
+ * client can't send faster than the server consumes.
+ */
 import type { IncomingMessage } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';

@@ -30,7 +30,7 @@ export class RequestHead {
   /** True if the request has `Connection: close`. */
   readonly isLast: boolean;
   readonly idempotencyKey: string | undefined;
-  /** The names of the query parameters that are specific to this call. */
+  /** The names of the query parameters that this route takes in addition to the common ones. */
   readonly #ownParameters: readonly string[];
   #query: Query | undefined;
   #reading: DataParameters | undefined;
@@ -43,9 +43,9 @@ export class RequestHead {
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
   /**
-   * The guards that last accepted this head: `#admittedBy` for the token, and `#allowedBy` for Host and
-   * Origin. A check is skipped while its guard stays the same. After a configuration reload replaces the
-   * guard, the check runs again.
+   * These two fields remember that this head has passed the token check and the Host and Origin check, so
+   * that repeated requests can skip them. Each holds the object that made the check. A configuration reload
+   * replaces those objects, which makes the checks run again.
    */
   #admittedBy: AccessGuard | undefined;
   #allowedBy: WriteGuard | undefined;
@@ -66,7 +66,10 @@ export class RequestHead {
     this.idempotencyKey = headers[IDEMPOTENCY_HEADER] as string | undefined;
   }
 
-  /** @throws ShiplogError `token-required` or `scope-required`. */
+  /**
+   * Checks that the request's access token allows its route.
+   * @throws ShiplogError `token-required` or `scope-required`.
+   */
   checkAccess(guard: AccessGuard): void {
     if (guard !== this.#admittedBy) {
       guard.check(this.headers.authorization, scopeOf(this.method, this.route)!);
@@ -75,10 +78,10 @@ export class RequestHead {
   }
 
   /**
-   * Checks the Host and Origin headers of a write.
+   * Checks the Host and Origin headers of a write, to refuse writes from foreign web pages.
    *
-   * The request line must have only a path. If it has a full URL, as in `POST http://host/set/a`, the host in
-   * the URL needs checking too, and this method does not do that.
+   * Do not use this if the request line has a full URL, as in `POST http://host/set/a`. This method would not
+   * check the host in that URL.
    * @throws ShiplogError `foreign-host` or `foreign-origin`.
    */
   checkOrigin(guard: WriteGuard): void {
@@ -120,12 +123,12 @@ export class RequestHead {
   }
 
   /**
-   * The parts of the head that affect what a write stores, as one string:
+   * Returns, as one string, the parts of the head that affect what a write stores:
    * - the query parameters that are specific to this route;
    * - the `If-Match` and `If-None-Match` headers.
    *
-   * The string is a JSON array without its brackets. It goes into the fingerprint that tells a retry from a
-   * different request (see idempotency-key.ts).
+   * The string is a JSON array without its brackets. It is hashed to tell a true retry from a different
+   * request that reuses the same `Idempotency-Key`.
    */
   get terms(): string {
     const own = (name: string): string[] => (this.query.has(name) ? [`${name}=${this.query.get(name)}`] : []);

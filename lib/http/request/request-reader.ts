@@ -1,14 +1,13 @@
 /**
- * The fast path's HTTP parser. It finds the requests for data calls in a socket's input:
+ * A small, fast HTTP parser for data requests such as `/get` and `/set`. It accepts this grammar:
  *
  *   request = method " " route [ key ] [ "?" query ] " HTTP/1.1" CRLF *field CRLF [ body ]
  *   field   = name ":" *( SP / HTAB ) value *( SP / HTAB ) CRLF
  *   body    = as many bytes as Content-Length says
  *
- * The reader accepts only requests whose framing is unambiguous, and frames them exactly as node:http
- * would. It leaves everything else to node:http: other line endings, folded lines, unusual or repeated
- * lengths, chunked bodies and upgrades. So the two parsers never disagree, which rules out request smuggling
- * between them. The reader does not interpret keys, parameters or bodies.
+ * Everything else is left to node:http: other line endings, folded lines, unusual or repeated lengths,
+ * chunked bodies and upgrades. So the two parsers never disagree about where a request ends, which rules out
+ * request smuggling between them. This parser does not interpret keys, parameters or bodies.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -29,7 +28,7 @@ export const FOREIGN_REASONS = [
   'host',
   'connection',
   'length',
-  /** The access token is missing, unknown or lacks the scope. */
+  /** The access token is missing or unknown, or does not allow the request's route. */
   'token',
   'large-head',
   'large-body',
@@ -62,8 +61,8 @@ export class RequestReader {
   readonly #guard: () => WriteGuard;
   readonly #known: KnownHeads;
   /**
-   * The head that this connection last sent for each method and route (such as `GET /get/`). The array has
-   * one slot for each entry of `STARTS`.
+   * Caches the last request head that the client sent for each method and route, such as `GET /get/`. If the
+   * next one matches, it need not be parsed. The array has the same order as `STARTS`.
    */
   readonly #remembered: (CachedHead | undefined)[] = [];
 
@@ -228,8 +227,8 @@ const VERSION = Buffer.from(' HTTP/1.1\r\n');
 const CRLF = Buffer.from('\r\n');
 const EMPTY_LINE = Buffer.from('\r\n\r\n');
 /**
- * Lookup tables of the bytes that are allowed in a key, in a query, and in an idempotency key. Like
- * node:http, they refuse non-ASCII bytes.
+ * Three lookup tables say which bytes are allowed in a URL's key, in its query, and in an idempotency key.
+ * None of them allows non-ASCII bytes, which node:http refuses too.
  */
 const IN_KEY = allBut('?#');
 const IN_QUERY = allBut('#');
@@ -261,8 +260,8 @@ function endOf(set: Uint8Array, bytes: Buffer, index: number): number {
 
 interface CachedHead {
   /**
-   * The bytes of the head that follow the KEY of a path like `/get/KEY`. If the head has an `Idempotency-Key`
-   * header, they stop just before its value, which differs in each request.
+   * The raw bytes of the request head, from the end of the key in the path (`/get/KEY`) onwards. If there is
+   * an `Idempotency-Key` header, the bytes stop before its value, because that differs in each request.
    */
   readonly rest: Buffer;
   /** The head's bytes after the value of `Idempotency-Key`, or undefined if there is no such header. */
@@ -274,8 +273,8 @@ interface CachedHead {
 const IDEMPOTENCY_KEY = /(\r\nidempotency-key:[ \t]*)[\x21-\x7e]{1,255}(?=\r\n)/i;
 
 /**
- * Compares a request head with a cached one, starting at `keyEnd`, where the key in the path ends. If they
- * match, returns the index at which the body starts. Otherwise returns -1.
+ * Checks whether the request head in `bytes` matches a cached one. The comparison starts at `keyEnd`, just
+ * after the key in the URL path. Returns the index at which the body starts, or -1 if they differ.
  */
 function endOfHead(
   bytes: Buffer,
@@ -310,7 +309,10 @@ const FRAMING: ReadonlySet<string> = new Set([
   'proxy-connection',
   'http2-settings',
 ]);
-/** These headers may be repeated, because the data calls ignore them. */
+/**
+ * Matches the headers that may occur more than once in a request. Repeats are harmless, because the handlers
+ * of `/get`, `/set` and the like never read these headers.
+ */
 const REPEATED = /^(?:x-.*|cookie|via|forwarded)$/;
 
 /** Parses the header lines in `bytes`, which end with the empty line. */

@@ -22,12 +22,16 @@ export interface RequestTarget {
   /** The query string with its question mark, still encoded, or an empty string. */
   readonly search: string;
   /**
-   * The `host:port` of a target in absolute form. It takes precedence over the Host header (RFC 9112, 3.2.2).
+   * The `host:port` from the request line, if that has a full URL (`GET http://host:port/path`). It takes
+   * precedence over the Host header (RFC 9112, 3.2.2).
    */
   readonly authority: string | undefined;
 }
 
-/** @throws ShiplogError `bad-request` if the target is neither a path nor an http URL. */
+/**
+ * Splits the URL of a request line into route, key and query.
+ * @throws ShiplogError `bad-request` if the target is neither a path nor an http URL.
+ */
 export function parseRequestTarget(target: string): RequestTarget {
   if (target.charCodeAt(0) === SLASH) return fromPath(target, undefined);
 
@@ -98,7 +102,7 @@ function fromPath(raw: string, authority: string | undefined): RequestTarget {
 function routeOf(path: string): string {
   if (path.startsWith(PEER_ROUTE)) return PEER_ROUTE;
   if (path.startsWith(CONSOLE_ROUTE)) return CONSOLE_ROUTE;
-  // Replace a path that has unusual characters with `/%`, which matches no route. Koa would parse the
-  // original path with the legacy `url.parse`.
+  // Replace a path that has unusual characters with `/%`, which matches no route and so gives a 404. This
+  // keeps such a path away from the legacy `url.parse`, which Koa would call on it.
   return /^[\w./~-]*$/.test(path) ? path : '/%';
 }

@@ -67,7 +67,10 @@ function bodyTooLarge(got: string): ShiplogError {
   );
 }
 
-/** @throws ShiplogError `bad-json`, `bad-form`, `bad-utf8` or `value-too-large`, saying what and where. */
+/**
+ * Returns the value to store, decoded from a text, JSON or form body.
+ * @throws ShiplogError `bad-json`, `bad-form`, `bad-utf8` or `value-too-large`, saying what and where.
+ */
 export function decodeValue(kind: BodyKind, body: Buffer): string {
   const text = decodeText(kind === 'form' ? textInForm(body) : body);
   const value = kind === 'json' ? parseJsonString(text) : text;

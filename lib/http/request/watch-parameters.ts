@@ -15,11 +15,14 @@ export interface WatchParameters extends WatchRequest {
    * Infinity means no limit.
    */
   readonly limit: number;
-  /** The response ends when no change has arrived for this long. It may be Infinity. */
+  /** The response ends once no key has changed for this long. Infinity means no such timeout. */
   readonly quietMs: number;
 }
 
-/** @throws ShiplogError `unknown-parameter`, `bad-request`, `bad-key`. */
+/**
+ * Parses and validates the query and headers of a `GET /watch` request.
+ * @throws ShiplogError `unknown-parameter`, `bad-request`, `bad-key`.
+ */
 export function watchParametersOf(query: string, headers: IncomingHttpHeaders): WatchParameters {
   const {
     prefix = [],

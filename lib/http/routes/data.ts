@@ -59,7 +59,8 @@ async function sendLarge(
   writer: ResponseWriter,
 ): Promise<void> {
   const { res } = ctx;
-  // If the client has already disconnected, release the memory here, because no `close` event will come.
+  // The memory reserved for the response is normally released on `close`. If the client has already
+  // disconnected, that event will not come, so release it here.
   if (res.destroyed) {
     memory!.release();
     throw new ClientGoneError();

@@ -102,7 +102,10 @@ export class ForwardedWrites {
   }
 }
 
-/** Stands in for the client of one forwarded write. The real client is connected to the replica. */
+/**
+ * Represents, on the primary, the sender of one write that a replica has forwarded. Request handlers use it
+ * in place of a client connection.
+ */
 class Replica implements Requester {
   readonly #writes: ForwardedWrites;
   readonly #sender: ForwardedWriteSender;
@@ -116,7 +119,10 @@ class Replica implements Requester {
     return !this.#sender.isAwaited;
   }
 
-  /** Does nothing: this class sends no disconnect events. Callers check `isGone` after each wait instead. */
+  /**
+   * Ignores the disconnect listener, because a forwarded write has no disconnect event. Callers find out that
+   * the replica has given up by checking `isGone` after each wait.
+   */
   onGone(): () => void {
     return () => {};
   }

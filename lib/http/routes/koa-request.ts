@@ -33,8 +33,8 @@ export function requestOf(
 }
 
 /**
- * Like `requestOf`, for routes that write their own response. If the data may be stale, the response gets a
- * `Shiplog-Step` header as a warning. Error responses get the header too.
+ * Converts a Koa request into a `WaitingRequest`, for a route that writes its own response. If this node's
+ * data may be stale, that response automatically gets the warning header `Shiplog-Step`, even on an error.
  */
 export function stampedRequestOf(
   ctx: HttpContext,

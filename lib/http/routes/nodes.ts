@@ -19,14 +19,14 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
     const freshness = request.head.reading;
     await untilShown(request, node, freshness);
     verifyStep(request, node);
-    // Choose the oldest position that the snapshot may have. With `read=step`, the client must see every
-    // acknowledged write, so only this node's current position will do.
+    // `min` is the log position that the snapshot must at least include. If the client demands every
+    // acknowledged write (`read=step`), that is this node's current position.
     const min = freshness.isSure ? node.reads.visiblePosition() : freshness.min;
     await transportRoute(options, (request) => node.peers.serveSnapshot(request, min))(ctx);
   });
   const routes: Readonly<Record<string, NodeRoute>> = {
     'POST /peer/confirm': transportRoute(options, (request) => node.peers.servePeer(request), 'endless'),
-    // Each forwarded write triggers a new check that the replica's TLS certificate allows it.
+    // A replica forwards many client writes over this one request. Its TLS certificate is checked for each.
     'POST /peer/writes': (ctx) =>
       transportRoute(
         options,

@@ -2,10 +2,10 @@
  * Connects Koa to the handlers that serve other nodes. The handlers take a `TransportRequest` and return a
  * `TransportResponse`.
  *
- * Request bodies have a size limit and a time limit. The exceptions are a replica's streams of confirmations
- * and of forwarded writes.
+ * Request bodies have a size limit and a time limit, except for two endless streams from a replica: its
+ * acknowledgements of the log, and the client writes that it forwards.
  *
- * Responses have no limits here. Each sender must detect a stalled connection, for example with heartbeats.
+ * Responses have no limits here. Each handler must detect a stalled connection, for example with heartbeats.
  */
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
@@ -19,10 +19,10 @@ import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 
 /**
  * How a request body reaches the handler:
- *
- *   whole     The body is read completely before the handler is called. Size and time limits apply.
- *   endless   The body is streamed to the handler.
- *   writes    The body is a stream of forwarded writes. At shutdown, these streams are ended first.
+ * - `whole`: it is read completely before the handler is called. Size and time limits apply.
+ * - `endless`: it is streamed to the handler.
+ * - `writes`: it is streamed too, and carries client writes that a replica forwards. At shutdown, these
+ *   streams are ended before the others.
  */
 export type RequestBodyKind = 'whole' | 'endless' | 'writes';
 
@@ -99,7 +99,7 @@ async function bodyOf(
     });
   }
   if (req.headers.expect !== undefined) res.writeContinue();
-  // A handler may stop reading and still respond, so ending the iteration must not close the connection.
+  // Keep the connection open if the handler stops reading the body early, because it may still respond.
   return req.iterator({ destroyOnReturn: false }) as AsyncIterable<Uint8Array>;
 }
 

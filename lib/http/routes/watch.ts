@@ -17,8 +17,8 @@ import { type WatchParameters, watchParametersOf } from '../request/watch-parame
 import { stampedRequestOf } from './koa-request.ts';
 
 /**
- * Each watching client may buffer a chunk of up to this size for free. Larger chunks count against a memory
- * budget that all watching clients share.
+ * A write of up to this size to a `/watch` client is always allowed. A larger one must fit in a memory budget
+ * that all `/watch` clients share.
  */
 const OWN_BYTES = 16 * KIB;
 
@@ -56,8 +56,8 @@ class WatchAnswer {
   readonly #writer: ResponseWriter;
   #changeCount = 0;
   /**
-   * When the response last sent a change, or its first line if there has been no change yet.
-   * A long poll's `wait` timeout counts from this time.
+   * The time at which this response last sent a key change, or its first line if there was none yet. A long
+   * poll ends when its `wait` timeout has passed since then.
    */
   #activeMs: number | undefined;
   #isOver = false;
@@ -71,8 +71,8 @@ class WatchAnswer {
   async send(watch: Watch): Promise<void> {
     const { format, logger } = this.#options;
     try {
-      // Do not store the events in a variable. Events refer to whole batches of writes, and a variable would
-      // keep those in memory while this loop waits for a slow client.
+      // Pass the events on with `then`, instead of awaiting them into a variable. Each event references a
+      // whole batch of writes, which the variable would keep in memory while we wait for a slow client.
       while (!this.#isOver) {
         await watch
           .next(Math.min(LIMITS.watchHeartbeatMs, this.#quietLeftMs))
@@ -112,8 +112,8 @@ class WatchAnswer {
   }
 
   /**
-   * Formats events for the response. It also sets `#isOver` when a long poll should end.
-   * The last event of a poll must have a position, because the client starts its next poll from there.
+   * Formats events for the response, and sets `#isOver` if a long poll should end. A poll ends only on an
+   * event that carries a log position, because the client starts its next poll from that position.
    */
   #textOf(events: readonly WatchEvent[]): string {
     const { asked, format, node, clock } = this.#options;
