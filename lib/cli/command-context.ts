@@ -30,8 +30,8 @@ export interface CommandContext {
   /** The environment variables of the process. */
   readonly variables: Readonly<Record<string, string | undefined>>;
   /**
-   * A command calls this when the user named no node and the default URL is used. If the connection then
-   * fails, the error message explains how to start or name a node.
+   * Records that the command uses the default URL, because the user named no node. If the connection then
+   * fails, the error message also explains how to start a node or give its URL.
    */
   readonly onDefaultUrl: () => void;
   readonly version: string;

@@ -26,7 +26,7 @@ export interface BenchDocument {
 
 /** The keys that the benchmark may have written. It wrote no others. */
 export interface WroteKeys {
-  /** The first key of the written range, or null if the benchmark only read. */
+  /** The benchmark writes a range of numbered keys. This is the first of them, or null if it only read. */
   readonly firstKey: string | null;
   readonly lastKey: string | null;
   /** The keys that the benchmark wrote to measure replication lag, one for each replica. */

@@ -13,7 +13,10 @@ import { KEY_PREFIX } from './protocol.ts';
 export interface LagProbeOptions {
   readonly clock: Clock;
   readonly connect: RawConnect;
-  /** The URL of the node to which the probe writes its marker key. */
+  /**
+   * The URL of the node to which the probe writes a test key. The probe then waits for that key on the
+   * replica.
+   */
   readonly url: string;
   readonly replicaUrl: string;
   /** Identifies this probe within the run. The probe writes to the key `bench:lag:INDEX`. */
@@ -34,8 +37,8 @@ export interface LagFigures {
 
 const PROBE_INTERVAL_MS = 10;
 /**
- * The longest time that one read waits for the probe's write to reach the replica. It is short because the
- * probe notices the end of the benchmark only between reads.
+ * The probe measures lag by writing a key and reading it from the replica. Each read waits at most this long
+ * for the new value. The wait is short, because it delays the end of the benchmark.
  */
 const WAIT_MS = 1_000;
 const GIVE_UP_MS = 30_000;

@@ -1,7 +1,8 @@
 /**
- * One pipelined connection of the benchmark. Each request in flight occupies a slot in a ring buffer.
- * Responses arrive in request order, so each response belongs to the oldest slot. A slot owns its request
- * buffers, and reuses them once the response has arrived.
+ * One connection of the benchmark. It sends requests without waiting for earlier responses (pipelining).
+ *
+ * The requests in flight are kept in a ring buffer. Responses arrive in request order, so each one answers
+ * the oldest request there. That request's memory is then reused for a new request.
  */
 import type { RawConnect, RawConnection } from '../../env/network/raw-connection.ts';
 import {
@@ -19,8 +20,8 @@ export interface LoadConnectionOptions {
   readonly templates: ReadonlyMap<RequestKind, RequestTemplate>;
   readonly pipeline: number;
   /**
-   * The connection calls this for each response. `kind` and `sinceMs` are the values that were passed to
-   * `start` for the matching request.
+   * The connection calls this for each response. `kind` says whether the request was a get, set or delete.
+   * `sinceMs` is the time from which the request's latency is measured.
    */
   readonly onAnswer: (connection: LoadConnection, kind: RequestKind, sinceMs: number, status: number) => void;
   /** The connection calls this once per socket read, after `onAnswer` for all responses in that read. */

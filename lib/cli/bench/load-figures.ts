@@ -1,4 +1,4 @@
-/** The measured results of one load. */
+/** Collects the results of one benchmark run: request counts, errors and latencies. */
 import { type LatencyFigures, LatencyHistogram } from './latency-histogram.ts';
 import type { RequestKind } from './protocol.ts';
 
@@ -11,7 +11,10 @@ export interface LoadFigures {
   readonly failed: number;
   /** The number of answered requests that found no such key. */
   readonly missing: number;
-  /** The number of fixed-rate requests that were due but never sent, because all connections stayed busy. */
+  /**
+   * The number of requests that a run at a fixed rate should have sent but did not, because all connections
+   * stayed busy.
+   */
   readonly unsent: number;
   /** Counts the failures by reason: an HTTP status or a connection error. */
   readonly errors: Readonly<Record<string, number>>;

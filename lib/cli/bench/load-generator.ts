@@ -1,6 +1,9 @@
 /**
- * Puts a load on one node. In a closed loop, each connection sends its next request when a response arrives.
- * At a fixed rate, requests leave when they are due, even if earlier ones are unanswered.
+ * Sends the benchmark's requests to one node, in one of two modes:
+ * - Closed loop: each connection sends its next request when a response arrives.
+ * - Fixed rate: requests are sent on a schedule, even if earlier ones are unanswered.
+ *
+ * A run passes through these states:
  *
  *   running ── time up, request limit, abort ──▶ draining ── all answered, or timeout ──▶ done
  */
@@ -38,8 +41,8 @@ export interface LoadGeneratorOptions {
   readonly workload: Workload;
   readonly plan: LoadPlan;
   /**
-   * How long before a request is due the generator starts polling the clock, instead of relying on a timer. A
-   * timer can fire up to 2 ms late, and that delay would count as the node's latency. 0 turns polling off.
+   * The generator busy-waits for this many milliseconds before each scheduled request, instead of using a
+   * timer. A timer can fire up to 2 ms late, which would count as the node's latency. 0 turns this off.
    */
   readonly spinMs?: number;
 }
@@ -73,8 +76,8 @@ export class LoadGenerator {
   readonly #record = new LoadRecord();
   readonly #open = new Set<LoadConnection>();
   /**
-   * The connections that can take another request in a fixed-rate load, longest idle first. A connection with
-   * room for three more requests is listed three times.
+   * The connections that have room for another request, longest idle first. A connection with room for three
+   * is listed three times. Only a run at a fixed request rate uses this list.
    */
   #idle: LoadConnection[] = [];
   readonly #timers = new Set<Timer>();
@@ -136,7 +139,8 @@ export class LoadGenerator {
 
   async #openAll(): Promise<void> {
     const connections = Array.from({ length: this.#options.plan.connections }, () => this.#makeConnection());
-    // The concurrent calls of `openSome` below share this iterator, so each connection is opened only once.
+    // Several loops below open the connections in parallel. They all take from this one iterator, so no
+    // connection is opened twice.
     const waiting = connections.values();
     const openSome = async (): Promise<void> => {
       for (const connection of waiting) await connection.open();
@@ -157,9 +161,8 @@ export class LoadGenerator {
       for (let slot = 0; slot < this.#options.plan.pipeline; slot += 1) this.#idle.push(...this.#open);
     }
     if (durationMs !== undefined) {
-      // Set the timer that ends the load. With a fixed rate, this timer is only a fallback: the load normally
-      // ends when its last request is answered. So the timer fires `DRAIN_MS` later, to let slow responses
-      // arrive.
+      // Set the timer that ends the run. A run at a fixed request rate normally ends by itself, when its last
+      // request is answered. Its timer is only a fallback, and allows an extra `DRAIN_MS` for slow responses.
       this.#after(this.#schedule === undefined ? durationMs : durationMs + DRAIN_MS, () =>
         this.#schedule === undefined ? this.#drain() : this.#done.resolve(),
       );
@@ -187,8 +190,8 @@ export class LoadGenerator {
   }
 
   /**
-   * Sends the requests that are due in a fixed-rate load, as far as the connections have room. If no due
-   * request is left over, it schedules a wake-up for the next request.
+   * In a run at a fixed request rate, sends the requests whose scheduled time has come. It stops early if all
+   * connections are busy. Otherwise it arranges to be called again when the next request is due.
    */
   #sendDue(nowMs = this.#nowMs()): void {
     const schedule = this.#schedule!;
@@ -202,8 +205,8 @@ export class LoadGenerator {
       used.push(connection);
     }
     for (const connection of used) connection.flush();
-    // If all due requests were sent, wake up when the next one is due. If some are left, all connections are
-    // busy. No timer is needed then, because the next response calls this method again.
+    // Schedule a wake-up for the next request, unless overdue requests are still waiting for a free
+    // connection. In that case the next response frees a connection and calls this method again.
     if (this.#started === dueCount && this.#started < this.#requestsMax) {
       this.#wakeAt(schedule.dueMs(this.#started));
     }
@@ -219,8 +222,8 @@ export class LoadGenerator {
     const spinMs = this.#options.spinMs ?? SPIN_MS;
     const waitMs = dueMs - this.#nowMs() - spinMs;
     if (waitMs <= 0 && spinMs > 0) this.#options.clock.defer(wake);
-    // Wait at least `TIMER_MS_MIN`. A tiny wait can be lost in rounding, so that the clock does not advance
-    // and the request never becomes due.
+    // Never set a timer shorter than `TIMER_MS_MIN`. A tiny delay can vanish in floating-point rounding. The
+    // timer would then fire again and again at the same clock time, before the request is due.
     else this.#after(Math.max(waitMs, TIMER_MS_MIN), wake);
   }
 

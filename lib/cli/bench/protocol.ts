@@ -37,7 +37,8 @@ export interface AnswerParser {
 }
 
 /**
- * Receives the status code of a response: 200 for success, 404 for a missing key, or any other for an error.
+ * A callback that receives the status code of each response. 200 means success, 404 means a missing key, and
+ * any other code is an error.
  */
 export type OnAnswer = (status: number) => void;
 
@@ -47,8 +48,8 @@ export interface Protocol {
 }
 
 /**
- * Builds a request template.
- * @param text The request up to its body. It must contain `keyAt(0)`, whose digits `setKey` overwrites later.
+ * Builds a request that can be reused for any key, by overwriting the digits in the key's name.
+ * @param text The request without its body. It must contain the first benchmark key, `keyAt(0)`.
  * @param tail The request's body.
  */
 export function templateOf(text: string, tail: Buffer): RequestTemplate {
@@ -66,7 +67,7 @@ export function templateOf(text: string, tail: Buffer): RequestTemplate {
 const COPIED_BYTES_MAX = 16 * 1024;
 const DIGIT_ZERO = 0x30;
 
-/** Overwrites the key's digits in `request`, a copy of a request template, with the number `index`. */
+/** Makes a prebuilt request refer to key number `index`, by overwriting the digits in its key name. */
 export function setKey(request: Buffer, digitsAt: number, index: number): void {
   let rest = index;
   for (let at = digitsAt + KEY_DIGITS - 1; at >= digitsAt; at -= 1) {

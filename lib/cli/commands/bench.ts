@@ -231,7 +231,7 @@ class BenchRun {
   }
 
   async #clean(): Promise<NonNullable<BenchDocument['cleaned']>> {
-    // The benchmark deletes its keys even after Ctrl-C. A second Ctrl-C ends the process at once.
+    // This cleanup runs even if Ctrl-C stopped the benchmark. Only a second Ctrl-C interrupts it.
     const { keys, replica } = this.#options;
     let deleted = 0;
     let absent = 0;

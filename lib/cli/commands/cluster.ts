@@ -299,8 +299,8 @@ class LocalCluster {
       }
     });
     for (const node of this.#nodes) node.stop();
-    // Yield to the event loop once, so that nodes that are still being spawned are added to `#nodes` before
-    // the wait below.
+    // Yield to the event loop once. A node that is being spawned right now can then add itself to `#nodes`,
+    // so that the next statement waits for its exit too.
     await sleep(clock, 0);
     await Promise.all(this.#nodes.map((node) => node.exited));
     kill.cancel();
@@ -361,9 +361,9 @@ async function findData({ disk }: Environment, directory: string): Promise<Found
   const { numberMax: votedEpochMax } = await VoteBook.load(disk, directory, identity?.nodeId ?? '');
   if (current === undefined) return { role: 'none', votedEpochMax };
   if (identity?.role === 'replica') return { role: 'replica', votedEpochMax };
-  // The directory belongs to a primary, or holds a restored snapshot. A snapshot counts as `primary` too,
-  // because the node that starts on it becomes the primary. A primary that is barred from taking writes is
-  // reported as `fenced`.
+  // The directory holds either a primary's data or a restored snapshot. A node that starts on a snapshot
+  // becomes the primary, so both get the role `primary`. The exception is a primary that has been barred from
+  // taking writes: it gets the role `fenced`.
   return { role: (identity?.fence ?? null) === null ? 'primary' : 'fenced', votedEpochMax };
 }
 
@@ -388,9 +388,8 @@ async function refuseAbsentPrimary(
 }
 
 /**
- * Returns true if the replicas are probably still connecting to the primary. That is assumed if both hold:
- * - The primary has no contact with any replica.
- * - At least one replica is running and in service.
+ * Returns true if the replicas are probably still connecting to the primary. The sign is that a replica is up
+ * and working, while the primary reports no contact with any replica.
  */
 function isFallingIntoStep(statuses: readonly (StatusDocument | undefined)[]): boolean {
   const answers = statuses.filter((status) => status !== undefined);

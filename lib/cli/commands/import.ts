@@ -130,9 +130,9 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
         else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
         return;
       }
-      // Detect a resumed import that was given the wrong file. `--skip N` says that N lines are already
-      // stored. If the import fails before line N, this file is too short to be the one that those lines came
-      // from. The count of imported lines is then meaningless, and is not printed.
+      // Detect an import that was resumed with the wrong file. `--skip N` claims that the file's first N
+      // lines are already stored. A failure before line N means that this file is too short to be the same
+      // one. The number of imported lines is then meaningless, so it is not printed.
       const isOtherFile = account.line !== undefined && account.line < account.lines;
       const { unit } = source;
       const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
@@ -154,8 +154,8 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
 }
 
 /**
- * Chooses the exit code of a failed import. The code is `outcomeUnknown` if it is uncertain how many lines
- * were stored. A broken connection need not cause that, because the node may report the exact count later.
+ * Returns the exit code of a failed import. The code is `outcomeUnknown` if the command could not find out
+ * how many lines the node stored.
  */
 function exitOf(
   error: Error,
@@ -200,14 +200,14 @@ function nextStep(failure: ImportFailure, file: string, options: ImportOptions):
   if (isShiplogError(error, 'export-incomplete')) {
     return 'keys may be missing: make the export again, and import that one';
   }
-  // If the node refused a line, tell the user to correct that line. This takes priority over an error in
-  // reading the file, because the refused line may come earlier in the file.
+  // If the node refused a line, tell the user to correct it. Do so even if the command also failed to read
+  // the rest of the file, because the refused line may be the earlier problem.
   if (line !== undefined && line > lines) {
     return `correct ${unit} ${line}, then go on with: ${commandFor(file, options, lines)}`;
   }
   if (error instanceof ChoiceNeededError) {
-    // The suggested command normally skips the rows imported so far. But a different `--quotes` setting may
-    // change the values read from those rows, so they must then be imported again.
+    // The error message suggests a command that resumes the import after the rows stored so far. If it also
+    // suggests a new `--quotes` setting, those rows may parse differently. They are then imported again.
     const skip = error.suggestion.quotes === undefined ? lines : options.skip;
     return `go on with: ${commandFor(file, { ...options, ...error.suggestion }, skip)}`;
   }

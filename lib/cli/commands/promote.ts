@@ -97,9 +97,9 @@ Exit code 6: the node did not say how the promotion ended; run the command again
       const choice: Choice =
         url === undefined ? await onlyReplica(context, flags) : { url, isSwitchover: false };
       if ('reason' in choice) promote.error(`error: ${choice.reason}`);
-      // With `--yes`, don't pick a replica automatically while the primary is alive. The user must name it.
-      // This protects a script that runs the command twice. By the second run, the old primary is the only
-      // replica, so picking it would undo the first promotion.
+      // With `--yes` and a live primary, the user must name the replica to promote. This protects a script
+      // that runs the command twice in a two-node cluster. The second run would otherwise pick the only
+      // replica, which is the old primary, and undo the first promotion.
       if (url === undefined && choice.isSwitchover && flags.yes === true) {
         promote.error(`error: with --yes, name the node: ${commandFor(choice.url)} --yes`);
       }
@@ -123,8 +123,9 @@ type Choice = { readonly url: string; readonly isSwitchover: boolean } | { reado
  */
 async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promise<Choice> {
   const url = defaultUrl(context);
-  // With `--yes`, use the client's default timeout, which is longer. A short timeout could make a slow
-  // primary look dead. The command might then pick the wrong node, and no user is there to notice.
+  // Choose how long to wait for each member's status. A short timeout can make a slow primary look dead, and
+  // the wrong node might be promoted. With `--yes` no user checks the choice, so the client's longer default
+  // timeout applies.
   const memberTimeoutMs = flags.yes === true ? undefined : MEMBER_TIMEOUT_MS;
   const found = await findPrimaryWithProgress(context, { url, memberTimeoutMs }).catch((error: unknown) => {
     if (error instanceof TransportError) {
@@ -133,9 +134,8 @@ async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promis
     throw error;
   });
   const { primary, answers } = found;
-  // List the candidates for promotion:
-  // - If the primary answered, all other members are candidates.
-  // - Otherwise, only replicas that answered are candidates, because a silent member could be the primary.
+  // List the nodes that could be promoted. If the primary answered the status request, these are all the
+  // other members. If not, take only the nodes that answered as replicas: a silent one could be the primary.
   const replicas =
     primary === undefined
       ? answers.filter((status) => status.role === 'replica')
@@ -182,8 +182,8 @@ class PromotionRun {
   }
 
   /**
-   * Asks the node for its promotion plan, by requesting a dry run. If the node refuses, this method prints
-   * the refusal and returns undefined.
+   * Asks the replica how it would carry out its promotion, without changing anything. If the replica refuses
+   * to be promoted, this method prints the reason and returns undefined.
    */
   async #askPlan(): Promise<PromotionPlan | undefined> {
     let plan: PromotionPlan | undefined;
@@ -195,7 +195,10 @@ class PromotionRun {
     return plan;
   }
 
-  /** Runs the promotion. `agreed` is the plan that the user confirmed, or undefined with `--yes`. */
+  /**
+   * Runs the promotion. `agreed` is the description of the promotion that the user saw and confirmed. It is
+   * undefined if `--yes` skipped the question.
+   */
   async #execute(agreed: PromotionPlan | undefined): Promise<void> {
     const leave = new AbortController();
     void this.#context.takeSignals().stop.then((signal) => leave.abort(new Error(`left by ${signal}`)));
@@ -213,8 +216,8 @@ class PromotionRun {
   }
 
   /**
-   * Builds the promotion request. If the user confirmed a plan, the request names the plan's kind, such as a
-   * switchover. This keeps the node from doing a failover instead, which the user never agreed to.
+   * Builds the promotion request. It names the kind of promotion that the user confirmed, if any. If the user
+   * agreed to an orderly switchover, for example, the node must not do a failover instead.
    */
   #request(isDryRun: boolean, agreed: PromotionPlan | undefined): PromoteOptions {
     return {
@@ -233,7 +236,10 @@ class PromotionRun {
 }
 
 interface PromotionView {
-  /** Shows one event. `agreed` is the plan that the user has already seen and confirmed. */
+  /**
+   * Prints one progress event of a promotion. `agreed` is the promotion plan that the user has already
+   * confirmed, which need not be printed again.
+   */
   show(event: Exclude<PromoteEvent, { type: 'refused' }>, agreed?: PromotionPlan): void;
   refuse(refusal: PromotionRefusal): void;
   sayDryRun(plan: PromotionPlan): void;
@@ -349,10 +355,12 @@ class TableView implements PromotionView {
 
   #showStep(step: string, message: string): void {
     const steps = STEPS[this.#plan?.kind ?? 'none'];
-    // Count a step only when its name changes. The node reports the same step again if that step has to wait.
+    // Advance the progress bar only when a new step of the promotion begins. The node may report the same
+    // step several times while it waits.
     if (step !== this.#step) this.#stepCount += 1;
     this.#step = step;
-    // Jump ahead if the node skipped steps. It does so when it resumes an interrupted promotion.
+    // Move the progress bar forward to the reported step. A node that resumes an interrupted promotion skips
+    // some steps, so counting the reports alone would give too low a number.
     const number = Math.max(this.#stepCount, steps.indexOf(step) + 1);
     this.#stepCount = number;
     this.#bar ??= this.#context.terminal.steps('promotion');

@@ -11,8 +11,8 @@ import { clientOf } from '../connection/node-client.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 
 /**
- * How long the command waits for the rejoining node to write its salvage file, so that it can print the
- * file's path. If the node takes longer, the user can find the file with `shiplog status`.
+ * A rejoining node first saves the writes that the primary lacks to a "salvage file". The command waits this
+ * long for that file, to print its path. After that, `shiplog status` shows the path.
  */
 const SALVAGE_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 200;

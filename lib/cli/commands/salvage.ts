@@ -347,9 +347,9 @@ async function applyFile(
     plan.chosen.size === 0
       ? untouched(comparison, plan, rules)
       : await executeApply(context, comparison, plan, rules);
-  // Archive the salvage file only if the operator has nothing left to do:
+  // The salvage file holds writes that a failover discarded. Archive it only if nothing is left to recover:
   // - The cluster now matches every key in the file.
-  // - The file holds all operations that the failover discarded. If not, the operator must look for the rest.
+  // - The file is complete. If it lacks some discarded writes, the operator must still look for those.
   const isDone = isDecided(account) && comparison.reader.header.isComplete;
   const donePath = isDone ? await archiveFile(environment.disk, file) : undefined;
   report(context, file, comparison, account, donePath, options);
@@ -471,7 +471,7 @@ Examples:
     )
     .action(async (names: readonly string[], options: SalvageLocationOptions & { json?: boolean }) => {
       const located = await locateSalvage(context, options);
-      // Resolve all names before moving any file, so that a wrong name changes nothing.
+      // Look up all the named files before moving any, so that a mistyped name leaves every file in place.
       const files = [...new Set(names.map((name) => chooseSalvage(located, name)!))];
       const moved: { readonly name: string; readonly movedTo: string }[] = [];
       for (const file of files) {
@@ -482,7 +482,10 @@ Examples:
     });
 }
 
-/** Moves a salvage file to `salvage/done/` and returns its new path. */
+/**
+ * Marks a file of writes lost in a failover as handled, by moving it to `salvage/done/`. Returns its new
+ * path.
+ */
 function archiveFile(disk: Disk, { dataDirectory, name, path }: LocatedSalvage): Promise<string> {
   return withDirectoryOwner(dirname(path), () => markSalvageDone(disk, dataDirectory, name));
 }

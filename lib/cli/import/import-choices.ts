@@ -24,7 +24,7 @@ export interface ImportChoices {
 
 /** The import can't go on until the user adds a flag. */
 export class ChoiceNeededError extends ShiplogError {
-  /** The flag that would let the import continue, with a suggested value. */
+  /** The command-line flag and value that the error message suggests, such as `--quotes csv`. */
   readonly suggestion: ImportChoices;
 
   constructor(message: string, suggestion: ImportChoices) {
@@ -45,7 +45,10 @@ export class ImportNotices {
     return this.#leftOutCount;
   }
 
-  /** Returns the summary of what the import changed or assumed: one line per topic, with a few examples. */
+  /**
+   * Returns the notices to print after the import, such as which keys were left out. Each kind of notice gets
+   * one line, with a few examples.
+   */
   get lines(): readonly string[] {
     return [...this.#notices].map(([notice, { count, examples }]) => {
       const rest = count > examples.length ? ` and ${count - examples.length} more` : '';

@@ -7,8 +7,8 @@ const ENTRY =
   /[^\S\n]*(?:(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=([^\S\n]*(?:"[^"]*"|'[^']*'|`[^`]*`|(?!["'`])[^\n]*))[^\S\n]*(?:#[^\n]*)?|#[^\n]*|)(?:\n|$)/y;
 
 /**
- * Matches a value that is directly followed by #, as in `a#b`. The import refuses this as ambiguous. Node.js
- * would read `a` and treat `#b` as a comment, but a shell would read `a#b`.
+ * Matches a dotenv value with a `#` that has no space before it, as in `a#b`. Node.js would read the value as
+ * `a`, but a shell would read `a#b`. The import refuses such a value rather than guess.
  */
 const AMBIGUOUS = /^(?:\s*(?:"[^"]*"|'[^']*'|`[^`]*`)|(?!\s*["'`])[^#]*(?<!\s))#/;
 

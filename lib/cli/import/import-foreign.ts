@@ -54,9 +54,9 @@ export function etcdEntryOf(piece: string): ForeignEntry {
 }
 
 /**
- * Converts a Consul or etcd entry to an import record, as the flags `--leased`, `--binary` and `--flags` say.
- * Returns undefined for an entry that is left out.
- * @throws ChoiceNeededError if the entry needs a choice that the user has not made.
+ * Converts a Consul or etcd entry to a record for the import, or returns undefined to leave it out. The
+ * user's command-line flags decide what happens to temporary keys, binary data and Consul's per-key flags.
+ * @throws ChoiceNeededError if the entry has one of these, and the user gave no flag for it.
  */
 export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext): ImportRecord | undefined {
   const { leased, binary, flags } = choices;
@@ -113,8 +113,8 @@ export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext)
  * entries are yielded first.
  */
 export async function* etcdPieces(text: AsyncIterable<string>): AsyncGenerator<readonly string[], void> {
-  // `envelope` collects the export's JSON except for the entries in `kvs`. At the end, the fields in
-  // `envelope` show whether the export is complete.
+  // `envelope` collects the JSON around the export's array of entries. Those outer fields say whether etcd
+  // left any keys out, and are checked at the end.
   let envelope = '';
 
   async function* fromArrayOn(): AsyncGenerator<string, void> {

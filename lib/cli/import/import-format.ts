@@ -7,13 +7,19 @@ import { KIB } from '../../base/limits.ts';
 export type ImportFormat =
   /** The file has one JSON record per line, which `/import` accepts unchanged. */
   | { readonly kind: 'lines' }
-  /** The file has objects with `key` and `value`, in an array or one after another, with any line breaks. */
+  /**
+   * The file has JSON objects like `{"key":"a","value":"1"}`, either in an array or one after another. An
+   * object may span several lines.
+   */
   | { readonly kind: 'documents' }
   /** The file is one JSON object whose property names are the keys. */
   | { readonly kind: 'object' }
   /** The file is CSV or a similar table with a header line. */
   | ({ readonly kind: 'table' } & TableFormat)
-  /** The file can't be imported as it is. `hint` says what to do, with FILE in place of the file's name. */
+  /**
+   * The file's format is not supported. `hint` is advice for the user, such as a command that converts the
+   * file. The word FILE in the hint is a placeholder for the file's name.
+   */
   | { readonly kind: 'foreign'; readonly hint: string };
 
 export interface TableFormat {
@@ -36,7 +42,10 @@ const OBJECT: ImportFormat = { kind: 'object' };
 const UTF16_HINT =
   'this is UTF-16 text: save it as UTF-8, or use: iconv -f UTF-16 -t UTF-8 FILE | shiplog import';
 
-/** The magic bytes of unsupported formats, written as Latin-1, each with its hint for the user. */
+/**
+ * The first bytes that identify unsupported file formats, each paired with advice for the user. The bytes are
+ * written as Latin-1 strings.
+ */
 const SIGNATURES: readonly (readonly [signature: string, hint: string])[] = [
   ['\x1f\x8b', 'this is compressed with gzip: zcat FILE | shiplog import'],
   ['\x28\xb5\x2f\xfd', 'this is compressed with Zstandard: zstdcat FILE | shiplog import'],
@@ -121,8 +130,8 @@ export function foreignFormatOf(record: object): ForeignFormat | undefined {
 
 function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined {
   if (/^\{\s*"(?:header|kvs)"\s*:\s*[{[]/.test(text)) return ETCD;
-  // If the second line also begins with `{`, assume that the file has one record per line. The first line may
-  // still be malformed, but the node will report that.
+  // If the first two lines both begin with `{`, assume that the file has one JSON object per line. A
+  // malformed first line is not caught here: the server reports it during the import.
   const isFirstLineWhole = /^[^\n]*\n\s*\{/.test(text);
   const end = endOfDocument(text);
   if (end === undefined) {
@@ -138,9 +147,9 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
   if (first === undefined) return records;
   const foreign = foreignFormatOf(first);
   if (foreign !== undefined) return foreign;
-  // The first object is either a record, like {"key":"a","value":"1"}, or a map, like {"a":"1"}. Treat it as
-  // a record if it has one of a record's fields. This misreads a map with a key named `value`, for example.
-  // But the node refuses the supposed record if it has any field that records can't have.
+  // Decide whether the file's first object is one record, like {"key":"a","value":"1"}, or a map of keys to
+  // values, like {"a":"1"}. A field such as `key` or `value` means a record. A map that has such a key is
+  // misread, but the server then refuses it if it has any field that a record can't have.
   if (
     ['key', 'value', 'del'].some((name) => name in first) ||
     ('type' in first && ['header', 'footer', 'failed'].includes(String(first.type)))

@@ -25,7 +25,10 @@ export async function* jsonPieces(
   return splitter.end();
 }
 
-/** The characters that the splitter looks for: `OUTSIDE` between JSON strings, and `INSIDE` within one. */
+/**
+ * The characters that matter when splitting JSON text. `OUTSIDE` matches quotes, brackets and commas outside
+ * a string. `INSIDE` matches the closing quote or a backslash inside a string.
+ */
 const OUTSIDE = /["{}[\],]/g;
 const INSIDE = /["\\]/g;
 
@@ -33,13 +36,15 @@ const TAIL_LENGTH_MAX = 64 * KIB;
 
 class JsonSplitter {
   /**
-   * Says how to treat a top-level array (`[`) and a top-level object (`{`):
-   * - 0: yield it whole
-   * - 1: yield each of its elements or members separately
+   * Says whether a top-level JSON array (`[`) or object (`{`) is split up. 1 means that each element or
+   * member is returned separately. 0 means that the array or object is returned whole.
    */
   readonly #containerDepth: { readonly '[': 0 | 1; readonly '{': 0 | 1 };
   #depth = 0;
-  /** 1 while a top-level array or object is being split into its parts, and 0 otherwise. */
+  /**
+   * The nesting depth at which the JSON text is cut into pieces. It is 1 inside a top-level array or object
+   * whose elements are returned one by one, and 0 otherwise.
+   */
   #pieceDepth: 0 | 1 = 0;
   #isInString = false;
   /** True if the previous chunk ended with the backslash of an escape sequence. */
@@ -47,9 +52,15 @@ class JsonSplitter {
   #rest = '';
   readonly #isOnlyOne: boolean;
   #isDone = false;
-  /** In `one-array` mode, the text that follows the array. It stops growing at about `TAIL_LENGTH_MAX`. */
+  /**
+   * The text after the end of the JSON array, if the caller asked to split only one array. Once it reaches
+   * `TAIL_LENGTH_MAX`, further text is dropped.
+   */
   #tail = '';
-  /** True if the current array or object has had a comma, so its last element or member must not be empty. */
+  /**
+   * True once the array or object being split has had a comma, so another element must follow. This makes a
+   * trailing comma, as in `[1,]`, yield an empty element that fails to parse.
+   */
   #isPieceDue = false;
 
   constructor(container: JsonContainer) {

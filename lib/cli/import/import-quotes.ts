@@ -13,9 +13,9 @@ import { ChoiceNeededError, type QuoteStyle, type ReadContext } from './import-c
 import type { TableFormat } from './import-format.ts';
 
 /**
- * Says whether a table's quotation marks are CSV quoting or literal text. `unsure` means that the sample
- * gives no clue: a cell such as `"dark"` is valid in both dialects. The import then treats the marks as
- * literal text, and tells the user.
+ * Says whether the quotation marks in a table file are CSV quoting or part of the values. `unsure` means that
+ * the examined text fits both, as the cell `"dark"` does. The import then keeps the marks in the values, and
+ * tells the user.
  */
 type Dialect = QuoteStyle | 'unsure';
 
@@ -26,9 +26,10 @@ const KEPT_NOTICE = 'kept the quotation marks around a cell (if a spreadsheet ad
 const BOTH_CHOICES = '--quotes csv reads them as a spreadsheet does, --quotes literal keeps them';
 
 /**
- * Yields the text of a table, converted to CSV quoting if necessary.
- * @throws ChoiceNeededError if the quotation marks could be either CSV quoting or literal text, and a wrong
- * guess would garble the data.
+ * Yields the text of a table file in a form that a CSV parser can read. Cells whose quotation marks are part
+ * of the value get escaped.
+ * @throws ChoiceNeededError if the marks could be either CSV quoting or part of the values, and a wrong guess
+ * would garble the data.
  */
 export async function* withCsvQuoting(
   text: AsyncIterable<string>,
@@ -106,12 +107,12 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
   for (let index = 0; index < sample.length; index = cell.lastIndex) {
     const match = cell.exec(sample);
     if (match === null) {
-      // The next cell does not parse as CSV. It may be valid all the same, if the sample ends in the middle
-      // of a quoted cell. Check for that first.
+      // The next cell is not valid CSV. Only a sample of the file is examined here, so check whether the
+      // sample merely ends in the middle of a quoted cell.
       const isCutOff = !isWhole && /^ *"[^"]*(?:""[^"]*)*$/.test(sample.slice(index));
-      // If the cell is not cut off, it really is invalid CSV. The earlier cells then decide:
-      // - If they used CSV quoting, the file is damaged CSV. The CSV parser will report the error.
-      // - If they did not, the quotation marks are literal text.
+      // A complete cell that is not valid CSV settles what the file's quotation marks mean:
+      // - If earlier cells used CSV quoting, the file is damaged CSV. The CSV parser will report the error.
+      // - Otherwise the quotation marks are part of the values.
       if (!isCutOff) return isCsv ? 'csv' : 'literal';
       if (!spansRows(sample.slice(index).trimEnd(), delimiter)) isCsv = true;
       else ambiguousIndex ??= index;
@@ -121,8 +122,8 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
     if (quoted !== undefined) {
       const needsQuotes = /["\r\n]/.test(quoted) || quoted.includes(delimiter);
       if (spansRows(quoted, delimiter)) ambiguousIndex ??= index;
-      // The table is CSV if this cell's content needs quoting. It is also CSV if two adjacent cells are
-      // quoted, because some programs quote every cell.
+      // Take the quotation marks for CSV quoting if this cell contains a delimiter, quote or line break. Do
+      // the same if two adjacent cells are quoted, because some programs quote every cell.
       else if (needsQuotes || isAfterQuotedCell) isCsv = true;
     }
     isAfterQuotedCell = quoted !== undefined && end === delimiter;
@@ -133,8 +134,8 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
 }
 
 /**
- * Returns true if a quoted cell with line breaks might really be several table rows. Its later lines look
- * like rows if each of them contains the delimiter. Empty lines are ignored.
+ * Returns true if text that parses as one quoted, multi-line cell could instead be several table rows. That
+ * is the case if every non-empty line after the first contains the column delimiter.
  */
 function spansRows(content: string, delimiter: string): boolean {
   const furtherLines = content

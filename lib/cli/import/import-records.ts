@@ -10,7 +10,10 @@ import { withCsvQuoting } from './import-quotes.ts';
 import { tableRows } from './import-table.ts';
 import type { KeyValue } from './key-value.ts';
 
-/** The formats that the user must name with `--format`. The import could only guess at them. */
+/**
+ * The file formats that are imported only if the user names them with `--format`. They can't be detected
+ * reliably from the content.
+ */
 export const NAMED_FORMATS = ['consul', 'etcd', 'dotenv'] as const;
 export type NamedFormat = (typeof NAMED_FORMATS)[number];
 
@@ -34,8 +37,8 @@ export async function* recordLines(
     let failure: ShiplogError | undefined;
     try {
       for (const record of batch) {
-        // Send an empty line for a record that is left out. The node counts empty lines too, so its line
-        // numbers still match the file's record numbers.
+        // Send an empty line in place of a record that is not imported. Line N of the upload then stays
+        // record N of the file, so the line numbers in the server's errors point to the right record.
         lines += record === undefined ? '\n' : `${JSON.stringify(record)}\n`;
         count += 1;
       }

@@ -18,7 +18,8 @@ export async function* tableRows(
 ): AsyncGenerator<readonly KeyValue[], void> {
   let columns: Columns | undefined;
   let rows: KeyValue[] = [];
-  // Collect rows in this callback, because the parser's stream discards buffered rows on an error.
+  // The CSV parser calls this for each row. Reading the rows from the parser's stream instead would lose
+  // valid rows, because the stream drops its buffer when a later row fails to parse.
   const takeRow = (cells: readonly string[], { lines }: { readonly lines: number }): null => {
     if (columns === undefined) columns = columnsOf(cells);
     else if (cells.some((cell) => cell.trim() !== '')) rows.push(rowOf(cells, columns, lines));

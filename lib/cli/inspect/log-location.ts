@@ -9,7 +9,10 @@ export interface LogLocation {
   readonly directory: string;
   /** The cluster's id. It is undefined if the user named a directory of segments, not a data directory. */
   readonly clusterId?: string;
-  /** The LSN and checksum just before the log's first record. Set only if the user named a data directory. */
+  /**
+   * The point where the log begins: the LSN that precedes its first record, and the log's checksum up to that
+   * LSN. It is known only if the user named a data directory, not a bare directory of log files.
+   */
   readonly base?: LogPoint;
 }
 

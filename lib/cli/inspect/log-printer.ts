@@ -22,8 +22,9 @@ export class LogPrinter {
   readonly #terminal: Terminal;
   readonly #options: LogPrinterOptions;
   /**
-   * Maps epoch numbers to epoch ids. A log frame holds only its epoch's number, but printing its position
-   * takes the id too. The printer learns the ids from segment headers, epoch-begin records and heartbeats.
+   * Maps each epoch's number to its id. A printed position such as `1.c04d-42` needs both (`1` and `c04d`),
+   * but logged writes carry only the number. The ids are collected from other parts of the input, such as
+   * segment headers.
    */
   readonly #epochIds = new Map<number, string>();
 

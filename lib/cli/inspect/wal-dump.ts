@@ -134,8 +134,8 @@ async function dumpFile(disk: Disk, path: string, printer: LogPrinter, results: 
 }
 
 /**
- * Returns true if the file is a saved response of `GET /wal` rather than a log segment. Such a response is
- * either a replication stream, which begins with `CTRL`, or a JSON error.
+ * Returns true if the file is a saved HTTP response of `GET /wal`, and not a log file from a node's disk.
+ * Such a response begins with `CTRL` (a replication stream) or with `{` (a JSON error).
  */
 async function isAnswerOfNode(file: DiskFile): Promise<boolean> {
   const first = Buffer.alloc(4);
@@ -154,7 +154,8 @@ async function* contentOf(file: DiskFile): AsyncGenerator<Buffer, void> {
 }
 
 /**
- * Prints a `GET /wal` stream as it arrives. Each frame is printed only after its chain checksum is verified.
+ * Prints the log records of a `GET /wal` response as they arrive. Throws at the first frame (a checksummed
+ * group of records) that does not continue the previous one.
  */
 async function dumpStream(
   chunks: AsyncIterable<Buffer>,
@@ -182,9 +183,9 @@ async function dumpStream(
 }
 
 /**
- * Checks that a frame continues the log without a gap. Its LSN and chain checksum must both follow from the
- * previous frame.
- * @param end The last LSN and the chain checksum of the previous frame. If undefined, nothing is checked.
+ * Checks that a frame (a group of log records) directly follows the previous one. It must start at the next
+ * LSN, and its running checksum must continue the previous frame's.
+ * @param end The last LSN and the running checksum of the previous frame. If undefined, nothing is checked.
  */
 function checkFollows(
   header: FrameHeader,

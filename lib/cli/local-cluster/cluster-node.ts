@@ -91,8 +91,8 @@ export class ClusterNode {
   }
 
   /**
-   * Returns true if the node is out of service and needs an operator's help. A `superseded` node needs none:
-   * it is a former primary, and rejoins the cluster by itself.
+   * Returns true if the node has stopped serving and needs an operator's help. A primary that was replaced by
+   * a newer one (`superseded`) does not count, because it rejoins the cluster by itself.
    */
   async #waitsForOperator(): Promise<boolean> {
     const fence = (await this.status())?.fence;

@@ -25,8 +25,8 @@ export interface FoundData {
    */
   readonly role: 'none' | 'primary' | 'fenced' | 'replica';
   /**
-   * The highest epoch that the node has voted for in a promotion. It breaks the tie if two data directories
-   * claim to be the primary: the one with the higher epoch is the newer primary.
+   * The highest epoch that this node has agreed to in any promotion. If two data directories both claim to be
+   * the primary, the one with the higher value is the newer primary.
    */
   readonly votedEpochMax: number;
 }
@@ -90,7 +90,7 @@ export function replicaName(number: number): string {
  * Decides which node starts first, and which node the others follow. Normally the primary starts first.
  *
  * Two data directories can both claim to be the primary, if a replica was promoted while the old primary was
- * down. The node that voted for the higher epoch is the new primary, and starts first. The old primary then
+ * down. The one that has recorded the higher epoch is the new primary, and starts first. The old primary then
  * learns of the promotion before it accepts a write.
  *
  * The order is not needed for safety: a primary stops taking writes as soon as it learns of a later epoch.
@@ -167,8 +167,8 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
 /**
  * Returns the environment variables for a node's process. The node inherits settings such as the log level.
  *
- * The default ack level is set to `step`, so that a user can write to one node and at once read the value
- * from another. At that level, a write is answered only when all up-to-date replicas can serve it.
+ * By default it also gets `SHIPLOG_ACK_DEFAULT=step`, which makes each write wait until all up-to-date
+ * replicas can serve it. A user can then write to one node and at once read the value from another.
  */
 export function serveVariables(
   variables: Readonly<Record<string, string | undefined>>,

@@ -1,8 +1,9 @@
 /**
- * Writes the operations in a salvage file back to the cluster, after a failover has discarded them.
+ * Restores writes that a failover discarded. It reads them from the "salvage file" in which a node saved
+ * them, and sends them to the cluster again.
  *
- * The command first compares every key with the cluster, and asks the user. It then writes each key only if
- * the key has not changed since the comparison. So it never overwrites a concurrent write.
+ * The command first reads each key's current value, and asks the user to confirm. It then writes a key only
+ * if the key has not changed since that read. So it never overwrites a concurrent write.
  *
  * If the command is interrupted, it can be run again, and skips the keys that it has already written.
  */
@@ -24,13 +25,16 @@ export interface ApplyRules {
   readonly ack: SyncedAck | undefined;
 }
 
-/** Counts the keys of a salvage file by outcome. The counts add up to the number of keys in the file. */
+/**
+ * The result of restoring the writes that a failover discarded. Each key in the file of saved writes is
+ * counted under exactly one outcome.
+ */
 export interface ApplyAccount {
   readonly applied: number;
-  /** The number of keys that needed no write, because the cluster already matched the salvage file. */
+  /** The number of keys that did not need restoring, because the cluster already had the saved state. */
   readonly inPlace: number;
   /**
-   * The number of skipped keys in each class. For example:
+   * The number of keys that were not restored, by reason:
    * - `absent`: the cluster lacks the key, and the user did not give `--absent`.
    * - `superseded`: the cluster has a newer write, and the user did not give `--overwrite`.
    */
@@ -51,15 +55,15 @@ export interface ApplyPlan {
   readonly chosenPuts: number;
   readonly chosenDeletes: number;
   /**
-   * The keys to write back. Each key maps to the log position of its last write in the cluster, or to null if
-   * the cluster lacks the key. A key that changes after this plan was made is not written back.
+   * The keys to restore. Each maps to the log position of its current value in the cluster, or to null if the
+   * cluster lacks the key. A key is restored only if that position is still the same at the time of writing.
    */
   readonly chosen: ReadonlyMap<string, string | null>;
 }
 
 /**
- * Compares every key of the salvage file with the cluster, and selects the keys to write back. This function
- * writes nothing.
+ * Selects which of the writes lost in a failover to restore, by comparing each with the key's current value
+ * in the cluster. This function writes nothing.
  */
 export async function planApply(comparison: SalvageComparison, rules: ApplyRules): Promise<ApplyPlan> {
   const counts = noCounts();
@@ -90,8 +94,8 @@ function isChosen(classified: ClassifiedWrite, { absent, overwrite }: ApplyRules
 }
 
 /**
- * Writes the planned keys back to the cluster. It stops early on SIGINT or SIGTERM, or after an error that
- * would make the remaining writes fail too. The result also counts the keys that were never tried.
+ * Restores the keys that `plan` selected, by writing their saved state to the cluster. It stops early on
+ * SIGINT or SIGTERM, or after an error that would make the remaining writes fail too.
  */
 export async function executeApply(
   context: CommandContext,
@@ -150,7 +154,7 @@ export async function executeApply(
   };
 }
 
-/** Returns the counts for a run that has written nothing. */
+/** Returns the per-outcome key counts as they stand before any key has been restored. */
 export function untouched(
   comparison: SalvageComparison,
   { counts, chosen }: ApplyPlan,
@@ -173,8 +177,8 @@ export function untouched(
 }
 
 /**
- * Returns true if every key of the salvage file was written back or already matched the cluster, so that the
- * operator has nothing left to decide.
+ * Returns true if every key that the failover affected was restored, or already had its saved state. The
+ * operator then has nothing left to decide.
  */
 export function isDecided({
   skipped,
@@ -208,20 +212,21 @@ async function writeBack(
       });
       return { kind: 'applied' };
     }
-    // `del` returns undefined if the key was already gone. Nothing was written then, so report `in-place`.
+    // `del` returns undefined if the key was already gone. That is reported as `in-place`, which means that
+    // the cluster needed no change.
     return { kind: (await client.del(write.key, options)) === undefined ? 'in-place' : 'applied' };
   } catch (error) {
     if (isShiplogError(error, 'precondition-failed')) return { kind: 'superseded' };
-    // The write succeeded. `not-shown-yet` only means that the request went through a replica, and that this
-    // replica can't serve the new value yet.
+    // The error `not-shown-yet` counts as success. The primary has stored the write; only the replica that
+    // forwarded the request can't serve the new value yet.
     if (isShiplogError(error, 'not-shown-yet')) return { kind: 'applied' };
     return { kind: isShiplogError(error) && mayBeWritten(error) ? 'unknown' : 'refused', error };
   }
 }
 
 /**
- * Returns true if a failed write may have been stored anyway. Some errors rule that out, such as a refused
- * request or a failure to connect.
+ * Returns true if the write may have been stored although the request ended with this error. That is so after
+ * an unreadable response, and after a 5xx error that is not known to be safe to retry.
  */
 function mayBeWritten(error: ShiplogError): boolean {
   const { status, retryable } = ERROR_KINDS[error.code];

@@ -1,10 +1,10 @@
 /**
- * Compares each key of a salvage file with the cluster. A salvage file holds the writes that a failover
- * discarded.
+ * Compares the writes that a failover discarded with the cluster's current data. The writes come from the
+ * "salvage file" in which a node saved them.
  *
  * The "fork" is the last LSN that the old and the new primary have in common. Each key gets one class:
  * - in place: the cluster already matches the key's last write in the file.
- * - still newest: the cluster has not written the key since the fork.
+ * - still newest: the cluster has not written the key since the fork, so the saved write is the newest.
  * - superseded: the cluster has written the key since the fork.
  * - absent: the cluster lacks the key. Either it never had the key, or it deleted the key after the fork.
  */
@@ -27,15 +27,18 @@ export interface ClassifiedWrite {
   readonly current: string | null;
 }
 
-/** The history of the old primary's log. A failover discarded everything in that log after `forkLsn`. */
+/**
+ * Describes the old primary's log after a failover. `history` lists the log's epochs. `forkLsn` is the last
+ * LSN that the new primary also had; everything after it was discarded.
+ */
 export interface AbandonedHistory {
   readonly history: EpochHistory;
   readonly forkLsn: number;
 }
 
 /**
- * Compares a write from a salvage file with the key's state in the cluster. `current` is the key's present
- * value there, or undefined if the key is missing.
+ * Says how a write that a failover discarded relates to the cluster's data, for example whether a newer write
+ * has replaced it. `current` is the key's value in the cluster, or undefined if the key is missing.
  */
 export function classifyWrite(
   write: SalvagedWrite,
@@ -50,18 +53,18 @@ export function classifyWrite(
 }
 
 /**
- * Returns true if a position lies in the part of the log that the old and the new primary share. That part
- * ends at `forkLsn`.
+ * Returns true if the write at this log position is one that both the old and the new primary had. Their logs
+ * are identical up to `forkLsn`.
  *
- * Comparing LSNs is not enough. A later failover may have cut the log back to before `forkLsn`, so that new
- * writes reuse those LSNs. Such writes are recognized by their epoch, which the old primary's history lacks.
+ * The epoch is checked as well as the LSN. A second failover may have cut the log back to before `forkLsn`,
+ * so that new writes reuse those LSNs. Such writes have an epoch that the old primary never saw.
  */
 function isBeforeFork(text: string, { history, forkLsn }: AbandonedHistory): boolean {
   const position = parsePosition(text);
   return position !== undefined && position.lsn <= forkLsn && history.contains(position);
 }
 
-/** Tracks the last write of each key in a salvage file. */
+/** Finds the newest write of each key in a salvage file, which holds writes lost in a failover. */
 export class LastWrites {
   readonly #lsns = new Map<string, number>();
 
@@ -70,8 +73,8 @@ export class LastWrites {
   }
 
   /**
-   * Remembers the highest LSN among the writes to each key. The write that is read last need not be the
-   * newest, because a salvage file may begin with table rows, which are not in log order.
+   * Records the operation's LSN if it is the highest seen so far for its key. The file's order can't be used
+   * to find a key's newest write, because the file may begin with unsorted rows copied from the database.
    */
   note(operation: SalvagedOperation): void {
     if (!isWrite(operation)) return;
@@ -84,8 +87,8 @@ export class LastWrites {
   }
 
   /**
-   * Reads the salvage file a second time, and yields the last write of each key. The writes come in batches.
-   * Each batch is small enough that all its writes can be sent at once.
+   * Reads the file of saved writes, and yields only the newest write of each key. The writes come in batches
+   * that are small enough to send to the cluster concurrently.
    */
   async *batches(
     reader: SalvageReader,
@@ -116,13 +119,13 @@ export class LastWrites {
 
 const BATCH_COUNT_MAX = 16;
 /**
- * Writes from a salvage file are handled in batches. A batch ends once the total length of its values reaches
- * this number, so its last value may take it over the limit.
+ * Limits the total length of the values in one batch of writes to restore. The value that reaches this limit
+ * is still included, so a batch can be larger.
  */
 const BATCH_LENGTH_MAX = 4 * 1024 * 1024;
 
 /**
- * Reads each key of the batch from the cluster and classifies its write.
+ * Compares each saved write in the batch with its key's current value, which it reads from the cluster.
  * @throws the errors of `ShiplogClient.get`.
  */
 export function classifyBatch(

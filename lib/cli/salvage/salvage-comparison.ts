@@ -1,4 +1,4 @@
-/** Compares the keys in a salvage file with their current values in the cluster. */
+/** Compares a salvage file, which holds writes lost in a failover, with the cluster's current values. */
 import { ShiplogError } from '../../base/errors.ts';
 import { parsePosition } from '../../protocol/position.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
@@ -23,7 +23,7 @@ export interface ComparisonOptions {
 
 export class SalvageComparison {
   readonly reader: SalvageReader;
-  /** The client for the node that the file is compared with. That is the primary, if there is one. */
+  /** The client that reads the cluster's current values. It talks to the primary, if there is one. */
   readonly client: ShiplogClient;
   readonly nodeName: string;
   readonly isPrimary: boolean;
@@ -101,8 +101,8 @@ export class SalvageComparison {
   }
 
   /**
-   * Compares each key of the salvage file with the cluster, and yields the results in batches and in file
-   * order.
+   * Compares the newest saved write of each key with the key's current value in the cluster. Yields the
+   * results in batches, in the order of the file.
    */
   async *classified(): AsyncGenerator<readonly ClassifiedWrite[], void> {
     const abandoned = {
@@ -114,7 +114,7 @@ export class SalvageComparison {
     }
   }
 
-  /** Yields the last write of each key, in batches and in file order, and shows a progress bar. */
+  /** Yields the newest saved write of each key, in batches, while showing a progress bar named `label`. */
   async *batches(label: string): ReturnType<LastWrites['batches']> {
     const bar = this.#context.terminal.progress(label);
     try {

@@ -1,4 +1,7 @@
-/** Finds the salvage files that the user means: all files in some data directories, or one file by name. */
+/**
+ * Finds salvage files, which hold the writes that a failover discarded. The user names either the data
+ * directories to search, or one file.
+ */
 import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { loadConfig } from '../../server/config/load.ts';
@@ -33,8 +36,8 @@ export function collect(value: string, previous: readonly string[] | undefined):
 }
 
 /**
- * Lists the salvage files that have not been archived yet. It does not lock the data directory, so the node
- * may be running.
+ * Lists the salvage files (writes lost in a failover) that the operator has not yet marked as done. It does
+ * not lock the data directory, so the node may be running.
  * @throws ShiplogError `bad-config` if a node's configuration is invalid.
  * @throws ShiplogError `bad-request` if a data directory does not exist. An empty list would hide a typo.
  */
@@ -58,7 +61,8 @@ export async function locateSalvage(
 }
 
 /**
- * Picks the salvage file called `name`. Without a name, picks the only file, if there is one.
+ * Returns the entry of `files` that is called `name`. Without a name, returns the only entry, or undefined if
+ * the list is empty.
  * @throws ShiplogError `not-found` if no file has that name.
  * @throws ShiplogError `bad-request` if several files could be meant.
  */

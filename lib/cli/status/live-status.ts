@@ -21,8 +21,8 @@ export interface LiveStatusOptions {
 /** The chart keeps this many lag samples for each node. */
 const SAMPLES_MAX = 20;
 /**
- * The top of the lag chart's scale is never lower than this, so that small lags look small. The value is one
- * replication heartbeat interval.
+ * The lag chart's vertical axis reaches at least this value, so that a lag of a few milliseconds does not
+ * fill the chart. It equals the interval between replication heartbeats.
  */
 const LAG_CEILING_MS = 1_000;
 const LAG_COLUMN = STATUS_HEADING.indexOf('lag');
@@ -88,8 +88,8 @@ export class LiveStatus {
   #lagOverTime({ url, status }: NodeAnswer): string {
     const lagsMs = this.#lagsMs.get(url) ?? [];
     const known = lagsMs.filter((lag) => lag !== null);
-    // A primary has no lag, so it gets no chart. A newly promoted primary keeps its chart for as long as the
-    // chart has samples from before the promotion.
+    // Draw no lag chart for a primary, which has no lag. The exception is a replica that was just promoted:
+    // its chart stays until its old samples have scrolled out.
     if (known.length === 0 && status !== null && status.upstream === null) return '';
     const worst = known.length === 0 ? '' : ` max ${readableDuration(Math.max(...known))}`;
     return `${sparkline(lagsMs, LAG_CEILING_MS)}${worst}`;
@@ -98,7 +98,8 @@ export class LiveStatus {
   #printLines(answers: readonly NodeAnswer[]): void {
     const { terminal } = this.#context;
     const time = this.#time();
-    // Always print tab-separated lines here, never a table, even if the output goes to a terminal.
+    // Print one tab-separated line per node, starting with the time. Unlike a drawn table, such lines can be
+    // appended to on every refresh.
     const lines = answers.map((answer) => [time, ...statusRow(answer, answers)]);
     const heading = this.#hasHeading ? [] : [['time', ...STATUS_HEADING]];
     this.#hasHeading = true;

@@ -26,8 +26,9 @@ export class SlowNodes {
   readonly #reportedUrls = new Set<string>();
 
   /**
-   * @param showKnown Prints the statuses received so far. It is called just before the warning about slow
-   * nodes, unless no node has answered yet.
+   * Creates a tracker that warns the user when a node is slow to report its status.
+   * @param showKnown Prints the statuses that other nodes have already sent. It is called just before the
+   * warning, if there are any.
    */
   constructor(
     context: CommandContext,
@@ -83,7 +84,10 @@ export class SlowNodes {
 interface FindOptions {
   /** The node to ask first; undefined for the default node. */
   readonly url: string | undefined;
-  /** How long to wait for the other members; undefined for the client's usual timeout. */
+  /**
+   * The timeout for asking each further cluster member for its status. If undefined, the client's default
+   * timeout applies.
+   */
   readonly memberTimeoutMs?: number | undefined;
 }
 

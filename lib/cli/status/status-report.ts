@@ -27,7 +27,7 @@ export class StatusReport {
   }
 
   /**
-   * Prints the rows and remarks that have not been printed yet.
+   * Prints the status rows and warnings that earlier calls have not printed yet.
    * @param isWhole True if every known member of the cluster has an entry in `answers`.
    */
   show(answers: readonly NodeAnswer[], isWhole: boolean): void {

@@ -19,7 +19,7 @@ export interface StatusSurveyOptions {
   readonly clientAt: (url: string) => ShiplogClient;
   /** The survey asks these URLs in every round. */
   readonly urls: readonly string[];
-  /** If true, the survey also asks the other cluster members. It learns of them from the nodes at `urls`. */
+  /** If true, the status request also goes to every cluster member that the nodes at `urls` list. */
   readonly followsMembers: boolean;
 }
 
@@ -38,8 +38,8 @@ const NODES_MAX = 1_000;
 export class StatusSurvey {
   readonly #options: StatusSurveyOptions;
   /**
-   * The URLs of the members that the survey has discovered, without the nodes that the user named. If no node
-   * answers in a round, the list stays as it was.
+   * The URLs of the cluster members that were found in other nodes' status responses. Nodes that the user
+   * named are not included. If no node answers a poll, the previous list is kept.
    */
   #memberUrls: readonly string[] = [];
 
@@ -61,16 +61,15 @@ export class StatusSurvey {
   }
 
   /**
-   * Returns the URLs of the cluster members that appear in `answers`. Nodes that the user named are left out.
-   * Returns undefined if no node answered.
+   * Returns the URLs of the cluster members listed in these status responses, except the nodes that the user
+   * named on the command line. Returns undefined if no node answered.
    */
   #membersOf(answers: readonly NodeAnswer[]): readonly string[] | undefined {
     const { urls } = this.#options;
     const said = answers.flatMap(({ status }) => (status === null ? [] : [status]));
     if (said.length === 0) return undefined;
-    // Collect the statuses of the nodes that the user named, to recognize these nodes by id in the member
-    // lists. A node may advertise another URL than the user typed, so comparing only URLs could list it
-    // twice.
+    // Collect the statuses of the nodes whose URLs the user typed, to learn their node ids. The cluster may
+    // know such a node under a different URL. Without its id, the node would be listed twice.
     const named = answers.flatMap(({ url, status }) =>
       status === null || !urls.includes(url) ? [] : [status],
     );

@@ -96,10 +96,11 @@ function remarksOf(url: string, status: StatusDocument): string[] {
 }
 
 /**
- * Warns if some new members do not count toward write acknowledgements yet. It needs the primary's status.
+ * Warns of new members whose confirmations the primary does not count yet when a write waits for replicas.
+ * Pass the primary's status.
  *
- * A new member counts only once every replica knows of it. So while one replica is disconnected, no new
- * member can start to count.
+ * A new member counts only after every replica has learned that it joined. One disconnected replica is enough
+ * to delay that.
  */
 function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDocument): string[] {
   const others = members.filter((member) => member.nodeId !== nodeId);
@@ -123,10 +124,10 @@ function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDoc
 }
 
 /**
- * Warns if several members advertise the same URL, as happens behind tunnels. The URL can lead to only one of
- * them, so the others are not told when the primary changes.
+ * Warns if several members announce the same URL as their address, as can happen behind SSH tunnels. That URL
+ * reaches only one of them, so the others can't be told when the primary changes.
  *
- * Members with the same name count as one: a wiped node rejoins as a new member under its old name.
+ * Two members with the same name cause no warning. They are one node, which was wiped and then joined again.
  */
 function remarksOnAddresses({ members }: StatusDocument): string[] {
   return [...Map.groupBy(members, ({ url }) => url)].flatMap(([url, sharing]) => {
@@ -141,10 +142,10 @@ function remarksOnAddresses({ members }: StatusDocument): string[] {
 }
 
 /**
- * Warns of nodes that follow a replica instead of the primary. Typically their configuration still names a
- * former primary.
+ * Warns of nodes that replicate from another replica instead of the primary. Typically their configuration
+ * still names a former primary.
  *
- * A node that follows a replica is not a member, so it can't be promoted. The operator should learn that
+ * Such a node does not count as a cluster member, and can't be promoted. The operator should learn that
  * before a failover is needed.
  */
 function remarksOnOutsiders(answers: readonly NodeAnswer[]): string[] {
@@ -175,8 +176,8 @@ function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): s
         'the later epoch is the valid one, and the other node steps down as soon as the two can connect',
     ];
   }
-  // Report a missing primary only if every member was asked. That needs an answer from at least one node that
-  // has finished bootstrapping, because a bootstrapping node does not know the members.
+  // Say that the cluster has no primary only if every member was asked. A node that is still loading its
+  // initial data does not know the members, so the list is trusted only if some node is past that stage.
   const isKnown = isWhole && statuses.some(({ state }) => state !== 'bootstrapping');
   if (!isKnown || primaries.length > 0) return [];
   return [
@@ -240,10 +241,10 @@ function lagOf({ upstream, inStep }: StatusDocument): string {
 }
 
 /**
- * Formats how many of a node's followers are connected, such as `1 of 2`.
+ * Formats how many of the nodes that replicate from this node are connected, such as `1 of 2`.
  *
- * A replica without connected followers gets `-`. It may be a former primary that still lists its old
- * followers, and `0 of 2` would look like a fault.
+ * A replica with none connected shows `-`. It may be a former primary that still lists its old replicas, and
+ * `0 of 2` would look like a fault.
  */
 function followersOf({ role, followers }: StatusDocument): string {
   const connected = followers.filter((follower) => follower.connected).length;

@@ -30,8 +30,8 @@ export function fittedTable(
     return table.toString();
   };
   const whole = draw([...heading.keys()]);
-  // Read each column's width from the table's top border. Unlike the length of a cell's text, the border is
-  // accurate even if cells have double-width characters.
+  // Measure each column by the length of its top border in the drawn table. Measuring the cells' strings
+  // would be wrong for characters that are two columns wide, such as emoji.
   const widths = new Map(
     whole
       .split('\n', 1)[0]!

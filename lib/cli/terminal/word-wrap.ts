@@ -6,8 +6,8 @@ import { stripVTControlCharacters } from 'node:util';
  */
 const PROGRAM = /(?:(?:bin\/)?shiplog|bin\/promote|npm|curl|[jy]q|iconv|etcdctl|[a-z]*cat) /;
 /**
- * Matches a suggested shell command. It starts at the beginning of a line, after a colon, or after the word
- * "with". It may be coloured, and it runs to the end of the line.
+ * Matches a shell command that a message suggests, through to the end of the line. The command must come at
+ * the start of a line, after a colon, or after the word "with". It may begin with a colour code.
  */
 const COMMAND = new RegExp(`(?<=^ *|: |with )(?:\\$ |(?:\u001b\\[\\d+m)?${PROGRAM.source}).*`);
 /** Matches a word and the spaces before it. Text in backticks counts as one word. */
