@@ -49,7 +49,7 @@ export interface ServeOptions {
   readonly pid: number;
   /** Returns the exit code for an error that stops the node. */
   readonly exitCodeOf: (error: unknown) => number;
-  /** If set, the node stops when this pipe from the parent process closes. */
+  /** A pipe from the parent process. If it is given, the node stops when the pipe closes. */
   readonly parentPipe?: Readable;
 }
 
@@ -120,13 +120,13 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
   }
   if (isStoppedAtStart) {
     await nodeLogger.close();
-    // Exit in the middle of the start-up. This is safe: recovery only replays the log, and the next start can
-    // do that again.
+    // A stop was requested while the node was still starting, so exit without waiting for it. This is safe:
+    // crash recovery only replays the log, and the next start can replay it again.
     context.exitNow('ok');
   }
 
-  // Force an exit if the shutdown takes too long. The timer is never cancelled, so it also ends a process
-  // that stays alive after a clean stop.
+  // Force an exit if the shutdown takes too long. The timer is deliberately never cancelled, in case
+  // something keeps the process alive after the node has stopped.
   environment.clock.setTimer(LIMITS.cleanStopMs, () => {
     terminal.fail(
       `did not stop within ${LIMITS.cleanStopMs} ms and was ended; the log keeps all that was acknowledged`,
@@ -269,7 +269,7 @@ function startTlsReloader(
 
 /** A reloader monitors configuration files and applies their changes. */
 interface Reloader {
-  /** Reads the files now, and reports any error in them again. */
+  /** Rereads the watched files now. An error in them is reported even if it was reported before. */
   reload(): void;
   close(): Promise<void>;
 }

@@ -29,9 +29,9 @@ export async function startServedNode({
   logger,
 }: ServeInput): Promise<ServedNode & { readonly node: Node }> {
   const { clock } = environment;
-  // Choose the port before opening the data, for two reasons:
-  // - A start that fails because the port is taken must not leave a new cluster behind.
-  // - The node needs its URL, and with port 0 the actual port is not known until now.
+  // Determine and check the port before opening the data directory, for two reasons:
+  // - Opening an empty directory can create a new cluster. That must not happen if the port is taken.
+  // - The node needs its own URL to start, and port 0 ("any free port") must first become a real number.
   const port = await findPort({ host: config.host, port: config.port, clock, logger });
   const metrics = createMetrics({ clock });
   const localUrl = urlOf({ ...config, port });
@@ -47,8 +47,8 @@ export async function startServedNode({
     stores: sqliteStores({ keptMs: config.idempotencyMs, countMax: config.idempotencyKeysMax }),
     version,
     name,
-    // Make the path absolute. The node's status shows it, and users copy it from there into
-    // `shiplog salvage --data-dir`.
+    // Make the path absolute. `shiplog status` shows it, and users paste it into commands that they may run
+    // from another directory.
     dataDirectory: resolve(config.dataDir),
     advertiseUrl,
     follow: config.follow,

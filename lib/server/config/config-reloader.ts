@@ -19,7 +19,10 @@ export interface ConfigChange {
 export interface ConfigReloaderOptions {
   readonly clock: Clock;
   readonly disk: Disk;
-  /** The same sources as at start-up. Flags and environment variables still override the file. */
+  /**
+   * The configuration file's path, and the flags and environment variables that the node started with. The
+   * flags and variables override the file after a reload too.
+   */
   readonly input: ConfigInput & { readonly file: string };
   /** The configuration with which the node started. */
   readonly config: Config;

@@ -4,7 +4,10 @@
  */
 const NAME_LENGTH_MAX = 64;
 
-/** Returns a suffix such as `; did you mean port?`, or an empty string if no known name is similar. */
+/**
+ * Returns a hint to append to an error about an unknown name, such as `; did you mean port?`. Returns an
+ * empty string if no known name is similar.
+ */
 export function didYouMean(given: string, known: readonly string[]): string {
   if (given.length > NAME_LENGTH_MAX) return '';
   const plain = (name: string): string => name.toLowerCase().replaceAll(/[-_]/g, '');

@@ -104,7 +104,10 @@ export class FileReloader {
     this.#options.onReading(reading);
   }
 
-  /** Reads the file until two reads agree. Returns undefined if the reloader is closed meanwhile. */
+  /**
+   * Reads the file until two reads in a row give the same content, so that a half-saved file is not used.
+   * Returns undefined if the reloader is closed meanwhile.
+   */
   async #settledReading(): Promise<Reading | undefined> {
     let last = await this.#read();
     for (let count = 1; count < READINGS_MAX; count += 1) {

@@ -131,9 +131,9 @@ function readEnvironment(variables: readonly (readonly [name: string, value: str
 }
 
 /**
- * Validates the values from one source, such as the file or the flags.
- * @param where returns an option's name as the user writes it in this source, for error messages.
- * @param prefix goes in front of unknown names in error messages. For flags it is `--`.
+ * Validates the option values from one source: the configuration file, the environment or the flags.
+ * @param where returns an option's name as that source spells it, such as `--data-dir`, for error messages.
+ * @param prefix is put before an unknown option's name in error messages. For flags it is `--`.
  */
 function readLayer(
   source: ConfigSource,
@@ -162,8 +162,8 @@ function readLayer(
 }
 
 /**
- * Returns error messages for unknown option names. Only the first few names are listed, because a data file
- * that is passed as the configuration by mistake has thousands.
+ * Returns error messages for the first few unknown option names. The limit matters if the user passes a JSON
+ * data file as the configuration by mistake: each of its thousands of keys would be an unknown option.
  */
 function describeUnknown(
   names: readonly string[],

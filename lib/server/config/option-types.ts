@@ -79,8 +79,8 @@ export function text(expected: string, pattern: RegExp): OptionType<string> {
 }
 
 /**
- * Paths that match these patterns are refused, because they are almost certainly not what the user meant. A
- * wrong `dataDir` is dangerous: the node would find an empty directory and silently create a second cluster.
+ * Patterns of paths that are refused as likely mistakes, such as an unexpanded `~`. A mistake in the data
+ * directory's path is dangerous: the node would find no data there, and silently create a new cluster.
  */
 const NO_PATHS: readonly (readonly [pattern: RegExp, expected: string])[] = [
   [/^~/, 'without ~, which only a shell replaces (./~ is a directory of that name)'],

@@ -20,7 +20,7 @@ import {
 } from './option-types.ts';
 
 const DAY_MS = 86_400_000;
-/** The size of the largest write: the largest value, plus its key and the encoding overhead. */
+/** An upper bound on the size of one encoded write: the largest value, plus 1 MiB for key and overhead. */
 const LARGEST_WRITE_BYTES = LIMITS.valueBytesMax + 1 * MIB;
 
 const filePath = path('a file');

@@ -11,8 +11,8 @@
  */
 const BY_NAME = /^SHIPLOG_(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_\w+)?|ENV_\w+)$/;
 /**
- * Some variables from Kubernetes or Docker have the same name as a real option. Only the value tells them
- * apart: `SHIPLOG_PORT=4455` is an option, but `SHIPLOG_PORT=tcp://…` is not.
+ * Patterns for environment variables that Kubernetes or Docker set, but whose names clash with Shiplog's
+ * options. The value tells them apart: `SHIPLOG_PORT=4455` is an option, but `SHIPLOG_PORT=tcp://…` is not.
  */
 const BY_VALUE: readonly (readonly [name: RegExp, value: RegExp])[] = [
   [/^SHIPLOG_(\w+_)?PORT$/, /^(tcp|udp|sctp):\/\//],

@@ -46,8 +46,8 @@ export async function refusalOf({
     socket: near,
     host,
     servername: serverNameOf(host),
-    // Without a `caFile`, this node can't know which CAs the other nodes trust. Assume that they trust the
-    // certificates in this node's `certFile`.
+    // The client side of this test handshake plays another node, and trusts the CAs in `caFile`. If no
+    // `caFile` is configured, it trusts this node's own certificates instead.
     secureContext: createSecureContext({
       ...shown,
       ca: [...getCACertificates('system'), serverCas ?? identity.certificates],
