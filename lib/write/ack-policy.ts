@@ -7,8 +7,9 @@ import type { AckLevel } from '../protocol/ack-level.ts';
 
 export interface AckPolicy {
   /**
-   * Returns the ack level that applies to a write. Call this before the write is stored.
-   * @throws ShiplogError if the cluster can't reach that level at the moment.
+   * Returns the ack level for a write, that is, which nodes must have it before the client is answered. Call
+   * this before the write is stored.
+   * @throws ShiplogError if the cluster has too few replicas for that level at the moment.
    */
   admit(requested: AckLevel | undefined, settings: AckSettings): AckLevel;
   /**
@@ -17,10 +18,10 @@ export interface AckPolicy {
    */
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void;
   /**
-   * Waits until the write at `lsn` has reached `level`. This is `add` with a promise instead of callbacks.
+   * Waits until as many replicas as `level` requires have confirmed the write at `lsn`.
    * @returns the number of replicas that have the write.
    * @throws the result of `timeoutError` after `timeoutMs`.
-   * @throws ShiplogError if this node stops counting confirmations.
+   * @throws ShiplogError if this node gives up waiting, for example because it is no longer the primary.
    */
   reached(
     lsn: number,
@@ -47,10 +48,10 @@ export type ReplicaLevel = Exclude<AckLevel, 'memory' | 'local'>;
 export interface AcknowledgementWaiter {
   readonly lsn: number;
   readonly deadlineMs: number;
-  /** Reports that the level is reached, and how many replicas have the log through `lsn`. */
+  /** Called when enough replicas have confirmed the write. `replicas` is the number that have it. */
   onReached(replicas: number): void;
-  /** Reports that the deadline passed before the level was reached. */
+  /** Called if the deadline passes before enough replicas have confirmed the write. */
   onLate(): void;
-  /** Reports that this node has stopped counting confirmations, for example after losing the primary role. */
+  /** Called if this node gives up waiting for replicas, for example because it is no longer the primary. */
   onFailed(error: ShiplogError): void;
 }

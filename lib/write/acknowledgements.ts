@@ -16,9 +16,10 @@ import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from
 export interface ConfirmedMember {
   readonly nodeId: string;
   /**
-   * The last LSN that the member has confirmed. It is null while its confirmations don't count:
+   * The last LSN that the member has confirmed to be on its disk. It is null in these cases, in which no
+   * write may rely on the member:
    * - The member is disconnected.
-   * - The member has no consistent state.
+   * - The member does not have a consistent copy of the data.
    * - The member is new, and not all other members know yet that it has joined.
    */
   readonly durableLsn: number | null;
@@ -29,11 +30,10 @@ export interface AcknowledgementsOptions {
   /** Returns all members except this node. */
   readonly others: () => readonly ConfirmedMember[];
   /**
-   * Returns the highest LSN that all replicas with a lease have made readable. Returns Infinity if no replica
-   * has a lease.
+   * Returns the highest LSN that every replica with a read lease can serve, or Infinity if there is none.
    *
-   * A lease is the primary's promise to a replica that each write will wait until the replica can serve it. A
-   * replica with a lease is called "in step".
+   * While a replica holds a read lease, the primary answers no write until that replica can serve it. Reads
+   * from that replica therefore see every answered write.
    */
   readonly minAppliedLsn: () => number;
 }
@@ -46,8 +46,8 @@ export class Acknowledgements implements AckPolicy {
   readonly #waiting = new Map<ReplicaLevel, AcknowledgementWaiter[]>();
   #lastWaitMs = Number.NEGATIVE_INFINITY;
   /**
-   * The highest LSN that any other member has confirmed. No replica has a write above this LSN, so `add` can
-   * skip counting the confirmations of such a write.
+   * The highest LSN that any replica has confirmed. It is a shortcut: a write with a higher LSN must wait in
+   * any case, so there is no need to count its confirmations.
    */
   #heldLsn = Number.POSITIVE_INFINITY;
   readonly #timer: SharedTimer<AcknowledgementWaiter>;
@@ -61,7 +61,7 @@ export class Acknowledgements implements AckPolicy {
     );
   }
 
-  /** This is true if a write waits for replicas now, or has done so in the last ten seconds. */
+  /** True if any write is waiting for replicas to confirm it, or was waiting in the last ten seconds. */
   get isInUse(): boolean {
     return this.waiterCount > 0 || this.#nowMs() - this.#lastWaitMs < IN_USE_MS;
   }
@@ -71,10 +71,10 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Returns the ack level that applies to a write, or refuses the write.
+   * Returns the ack level for a write, that is, which nodes must have it before the client is answered.
    * @throws ShiplogError `too-few-members` if the write asks for more replicas than the cluster has.
-   * @throws ShiplogError `too-few-replicas` if too few replicas are available for `ackMinimum`. This keeps an
-   * isolated primary from piling up writes that no other node has.
+   * @throws ShiplogError `too-few-replicas` if fewer replicas are available than the configured minimum
+   * (`ackMinimum`). This keeps an isolated primary from piling up writes that no other node has.
    */
   admit(requested: AckLevel | undefined, settings: AckSettings): AckLevel {
     const level = strongerAck(requested ?? settings.ackDefault, settings.ackMinimum);
@@ -128,7 +128,7 @@ export class Acknowledgements implements AckPolicy {
     });
   }
 
-  /** Registers a waiter, or calls it back at once if enough replicas have its write already. */
+  /** Calls `waiter` back when enough replicas have confirmed its write, or at once if they already have. */
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void {
     if (level === 'step' ? waiter.lsn <= this.#options.minAppliedLsn() : waiter.lsn <= this.#heldLsn) {
       const confirmedLsns = this.#confirmedLsns();
@@ -147,7 +147,7 @@ export class Acknowledgements implements AckPolicy {
   #insert(level: ReplicaLevel, waiter: AcknowledgementWaiter): void {
     let waiters = this.#waiting.get(level);
     if (waiters === undefined) this.#waiting.set(level, (waiters = []));
-    // The waiter nearly always belongs at the end, because the writes of a group complete in LSN order.
+    // Keep the list sorted by LSN. Search from the end, because writes nearly always arrive in LSN order.
     let at = waiters.length;
     while (at > 0 && waiters[at - 1]!.lsn > waiter.lsn) at -= 1;
     if (at === waiters.length) waiters.push(waiter);
@@ -184,20 +184,19 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Completes all waiting writes now. Call it when this node will get no more confirmations.
-   *
-   * A write succeeds if `heldBy` replicas are enough for its ack level. Otherwise it fails.
-   * @param heldBy how many other nodes are known to have this node's whole log. For example, the new primary
-   * has the whole log after a handover.
+   * Ends the wait of all writes that still need confirmations from replicas. Call it when no more
+   * confirmations will come. A write succeeds if it needs at most `heldBy` replicas, and fails otherwise.
+   * @param heldBy how many other nodes are known to have this node's whole log. After a planned change of
+   * primary, for example, the new primary has it.
    */
   release(errorOf: (lsn: number) => ShiplogError, heldBy = 0): void {
     this.#timer.cancel();
     const others = this.#waiting.size === 0 ? 0 : this.#options.others().length;
     for (const [level, waiters] of this.#waiting) {
       for (const waiter of waiters.splice(0)) {
-        // A write succeeds if `heldBy` replicas are enough for its ack level. There are two special cases:
-        // - If `heldBy` is 0, every write fails. That includes `ack=all` in a cluster of one node.
-        // - `ack=step` is treated as `ack=all`, because it might have to wait for any of the replicas.
+        // `heldBy` replicas are known to have every write, so a write succeeds if it needs no more than that.
+        // If `heldBy` is 0, every write fails, even in a cluster of one node. The level `step` (wait for
+        // every up-to-date replica) is treated as `all`, because such a write may need any replica.
         if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
           waiter.onReached(heldBy);
         } else {
@@ -219,8 +218,8 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Returns the highest LSN up to which writes satisfy the ack level. In a cluster of one node, every write
-   * satisfies `all` without a confirmation.
+   * Returns the highest LSN that enough replicas have confirmed for `level`. If the cluster has no replicas,
+   * the level `all` needs no confirmation.
    */
   #reachedLsn(level: ReplicaLevel, confirmedLsns: readonly number[]): number {
     const held =
@@ -232,10 +231,8 @@ export class Acknowledgements implements AckPolicy {
 }
 
 /**
- * Returns whether the settings enable `ack=step`.
- *
- * With `ack=step`, the primary promises replicas that each write will wait until they can serve it to
- * readers. This promise is called a lease. The primary grants leases only while `ack=step` is enabled.
+ * Returns whether the settings enable the ack level `step`. At that level, the primary answers a write only
+ * after every up-to-date replica can serve it to readers.
  */
 export function keepsStep({ ackDefault, ackMinimum }: AckSettings): boolean {
   return ackDefault === 'step' || ackMinimum === 'step';

@@ -23,8 +23,8 @@ export interface DecidedOperations {
 }
 
 /**
- * The current row of a key. `lsn` is missing if an earlier write in the same commit group produced the row.
- * That write is not in the log yet, so it has no LSN.
+ * A key's current value and expiry, with the LSN of the write that set them. `lsn` is missing if that write
+ * is still waiting to be appended to the log.
  */
 export type PresentRow = RowContent & { readonly lsn?: number };
 
@@ -46,9 +46,9 @@ export function decideBatch(
   for (const [index, { operation: requested }] of batch.entries()) {
     const { key } = requested;
     const before = (): PresentRow | undefined => (last.has(key) ? last.get(key) : present(key));
-    // Increments, changes of expiry and puts with a TTL are all logged as ordinary puts.
-    // Changing the expiry of a missing key must write nothing. So it is turned into a delete, because the
-    // code below skips deletes of missing keys.
+    // Increments, changes of expiry and puts with a TTL are all converted to ordinary puts for the log.
+    // Changing the expiry of a missing key gives no put. A delete stands in for it, because deleting a
+    // missing key writes nothing either.
     const operation = isDerived(requested)
       ? (derive(requested, before, nowMs) ?? ({ kind: 'delete', key } as const))
       : requested;

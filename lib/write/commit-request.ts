@@ -7,10 +7,10 @@ import type { AliasedRequest, RequestedOperation } from '../protocol/requested-o
 export type CommitRequest = PlainSetCommit | SingleCommit | BatchCommit | PlainBatchCommit | DeletesCommit;
 
 /**
- * A put without a condition or an idempotency key.
+ * A request to write one key, without a condition or an idempotency key.
  *
- * Most writes are of this kind, so it avoids allocating strings, closures and promises. The key and the value
- * are passed as UTF-8 bytes. The caller may reuse those bytes as soon as `GroupCommit.execute` returns.
+ * Most writes are of this kind, so the type is designed to need few allocations. The key and the value are
+ * UTF-8 bytes, not strings. The caller may reuse those bytes as soon as `GroupCommit.execute` returns.
  */
 export interface PlainSetCommit {
   readonly kind: 'plain-set';
@@ -23,11 +23,14 @@ export interface PlainSetCommit {
 
 export interface SyncListener {
   /**
-   * Reports that the write is synced on this node and visible to reads.
-   * @param history the epoch history, in which the listener can look up the epoch of `lsn`.
+   * Called when the write is on this node's disk and visible to reads.
+   * @param history the list of the log's epochs, for finding out which epoch `lsn` belongs to.
    */
   onSynced(lsn: number, history: EpochHistory): void;
-  /** Reports one of the errors that `GroupCommit.execute` lists. */
+  /**
+   * Called if the write fails, for example because the queue or the disk is full. With the error code
+   * `outcome-unknown`, the write may have been stored anyway.
+   */
   onFailed(error: unknown): void;
 }
 
@@ -39,13 +42,16 @@ export interface ResultCallbacks<Result> {
 
 export interface CommitOptions {
   /**
-   * Whether the result is reported only after the sync.
+   * If true, the write's result is reported only after the log is synced to disk.
    *
-   * If false, `accepted` is reported as soon as the write has passed all checks. After the sync, `onResult`
-   * or `onFailed` is still called. The receiver must ignore that second call, as a settled promise does.
+   * If false, the result `accepted` is reported as soon as the write has passed all checks. A second callback
+   * (`onResult` or `onFailed`) still follows after the sync, and the caller must ignore it.
    */
   readonly awaitsSync: boolean;
-  /** Identifies a request with an idempotency key. A retry gets the outcome of the first attempt. */
+  /**
+   * Set if the client sent an idempotency key. If the node has already executed a request with that key, it
+   * returns the stored outcome and writes nothing.
+   */
   readonly request?: AliasedRequest | undefined;
 }
 
@@ -55,8 +61,8 @@ export interface SingleCommit extends BatchedOperation, CommitOptions, ResultCal
 }
 
 /**
- * Writes all operations in one log frame, with consecutive LSNs, if all their conditions hold. A key may
- * occur more than once. A delete of a missing key is left out of the frame.
+ * A request to write several operations atomically, with consecutive LSNs. None is written unless all their
+ * conditions hold. A key may occur more than once. A delete of a missing key is not logged.
  */
 export interface BatchCommit extends CommitOptions, ResultCallbacks<BatchOutcome> {
   readonly kind: 'batch';
@@ -69,7 +75,7 @@ export interface PlainBatchCommit extends CommitOptions, ResultCallbacks<BatchOu
   readonly puts: EncodedPuts;
 }
 
-/** Deletes a list of keys that the caller found in the table: expired keys, or the keys of a range delete. */
+/** A request to delete keys that the caller has looked up, such as expired keys or all keys in a range. */
 export interface DeletesCommit extends ResultCallbacks<Deletion> {
   readonly kind: 'deletes';
   readonly keys: readonly string[];
@@ -109,8 +115,8 @@ export type CommitOutcome =
   | NotWritten;
 
 /**
- * Explains why nothing was written. `restsOnLsn` is the log position at which this outcome is true: later
- * writes played no part in it.
+ * Says why a request wrote nothing, for example because its condition failed. The decision was based on the
+ * data as of the LSN `restsOnLsn`.
  */
 export type NotWritten =
   | { readonly outcome: 'absent'; readonly restsOnLsn: number; readonly isReplayed?: true }
@@ -126,7 +132,8 @@ export type BatchOutcome =
   /**
    * The batch was written.
    * - `lsns` has the LSN of each operation. An entry is null if the operation deleted a missing key.
-   * - `endLsn` is the log position at which this outcome is true.
+   * - `endLsn` is the LSN of the batch's last write. If the batch changed no key, it is the LSN as of which
+   *   the keys were missing.
    */
   | {
       readonly outcome: 'written';
@@ -145,7 +152,10 @@ export type BatchOutcome =
       readonly restsOnLsn: number;
       readonly isReplayed?: true;
     }
-  /** Nothing was written, because the increment at `index` was refused. */
+  /**
+   * Nothing was written, because the batch's operation at `index` is an increment that failed. For example,
+   * the key's value was not a number.
+   */
   | {
       readonly outcome: 'not-counted';
       readonly index: number;

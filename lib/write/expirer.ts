@@ -1,9 +1,9 @@
 /**
- * Deletes expired keys on the primary. Reads already hide a key once it has expired. But its row stays in
- * every node's table until a delete is logged.
+ * Deletes expired keys on the primary. Reads already hide an expired key, but it takes up space on every node
+ * until the primary logs a delete for it.
  *
- * The expirer finds the keys through an index, and deletes them in rounds between clients' writes. The more
- * clients write, the larger the rounds are.
+ * The keys are deleted a limited number at a time, with pauses for clients' writes. That number grows with
+ * the clients' write rate, so that deletion keeps up.
  */
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import { type Clock, type Timer, sleep } from '../env/time/clock.ts';
@@ -24,8 +24,8 @@ export interface ExpirerOptions {
   /** Returns whether this node accepts writes now. */
   readonly isWritable: () => boolean;
   /**
-   * Called about once a second, on replicas as well as on the primary. The calls begin when a key first gets
-   * an expiry time.
+   * A callback for other periodic work. The expirer calls it about once a second, on replicas too. The calls
+   * begin once any key has been given an expiry time.
    */
   readonly onSecond: () => void;
 }
@@ -33,8 +33,8 @@ export interface ExpirerOptions {
 const INTERVAL_MS = 1_000;
 const KEYS_PER_BATCH = 512;
 /**
- * One round deletes at most this many batches of expired keys. The query that finds the keys blocks the event
- * loop, and this limit keeps it to a few milliseconds.
+ * Limits how many batches of expired keys one SQLite query fetches. The query blocks the event loop, and this
+ * limit keeps it to a few milliseconds.
  */
 const BATCHES_PER_ROUND_MAX = 16;
 
@@ -52,8 +52,8 @@ export class Expirer {
   }
 
   /**
-   * Schedules the next search for expired keys. Call this after SQLite has applied writes. No search is
-   * scheduled as long as no key has ever had an expiry time.
+   * Schedules a search for expired keys, unless one is pending or no key has ever had an expiry time. Call
+   * this whenever writes reach SQLite, because one of them may be the first with an expiry time.
    */
   noteApplied(): void {
     if (
@@ -103,22 +103,22 @@ export class Expirer {
       const deletedCount = await this.#delete(due, foundAtLsn);
       // Pause for as long as this round took, so that deleting expired keys uses at most half of the time.
       await sleep(clock, clock.monotonicMs() - begunMs, signal);
-      // Size the next round to delete about two keys for each client write during this round. Every written
-      // key may expire later, so deleting has to be faster than writing.
+      // Adjust how many expired keys the next iteration deletes: about two for each client write during this
+      // one. Every written key may expire later, so deleting has to be faster than writing.
       const clientWrites = table.visible.lsn - begunLsn - deletedCount;
       batchCount = Math.min(1 + Math.floor((2 * clientWrites) / KEYS_PER_BATCH), BATCHES_PER_ROUND_MAX);
     }
   }
 
   /**
-   * Deletes the expired keys, and returns how many it deleted. It skips keys that have been written or
-   * deleted after `foundAtLsn`.
+   * Deletes the expired keys in `due`, and returns how many it deleted. The list reflects the data as of
+   * `foundAtLsn`, so keys that were written or deleted after that LSN are skipped.
    */
   async #delete(due: readonly DueKey[], foundAtLsn: number): Promise<number> {
     const { table, groupCommit, expired } = this.#options;
     const shouldDelete = (key: string): boolean => !table.hasChanged(key, foundAtLsn);
-    // Skip keys that have been written or deleted since they were found. The keys come from SQLite, which may
-    // not have applied the latest writes yet.
+    // The expired keys were read from SQLite, which can lag behind the log. Skip any key that a newer write
+    // has changed, because it may no longer be expired.
     const keys = due.map(({ key }) => key).filter(shouldDelete);
     const batches = [];
     for (let start = 0; start < keys.length; start += KEYS_PER_BATCH) {

@@ -66,37 +66,37 @@ export interface GroupCommitOptions {
    */
   readonly queueBytesMax: () => number;
   /**
-   * Checks whether writes other than deletes must be refused now, and gives the error to refuse them with. It
-   * returns a promise if it has to check the free disk space first.
+   * Checks whether the disk is too full for any write except deletes. Returns undefined if there is known to
+   * be room. Otherwise returns a promise of the error for such writes, or of undefined if there is room after
+   * all.
    */
   readonly refusalOfPuts?: () => Promise<ShiplogError | undefined> | undefined;
 }
 
 /**
- * The queue waits at most this many turns of the event loop for more writes to join a group. Under load that
- * is less than a millisecond.
+ * Before a disk sync, the queue waits at most this many turns of the event loop for more writes to share the
+ * sync. Under load that is less than a millisecond.
  */
 const GATHER_TURNS_MAX = 8;
 /**
- * The queue stops waiting for more writes once it holds this many bytes. Grouping saves the fixed cost of a
- * disk write, which hardly matters above this size. Waiting longer would only leave the disk idle.
+ * Once this many bytes are queued, they are written to disk without waiting for more writes to share the
+ * sync. At this size the fixed cost of a sync hardly matters, so waiting would only leave the disk idle.
  */
 const GATHER_BYTES_MAX = 256 * KIB;
 const WARNING_INTERVAL_MS = 60_000;
 /**
- * The longest value whose expiry can be changed (a "touch") in the middle of a group.
- *
- * A touch logs the whole value again, but its size in the queue does not include the value. A longer value
- * could overflow the log frame, so such a touch starts a new group.
+ * Changing a key's expiry (a "touch") logs the key's whole value again. The queue does not count those bytes
+ * when it packs writes into a log frame, so a long value could overflow the frame. If the value is longer
+ * than this limit, the touch waits until the writes before it are on disk.
  */
 const TOUCHED_LENGTH_MAX = 16 * KIB;
 
 /**
- * A request that writes nothing, but whose result depends on an unsynced write in the same group. An example
- * is a second delete of the same key. The result is held back until the group is synced.
+ * A request that writes nothing, but whose result depends on a write that is not on disk yet. For example, a
+ * delete finds its key missing because an unsynced write has deleted it. The response waits for that sync.
  */
 interface Dependent {
-  /** Reports the result after the sync. `restsOnLsn` is the last LSN of the group. */
+  /** Answers the request once the writes that it depends on are synced. `restsOnLsn` is their last LSN. */
   resolve(restsOnLsn: number): void;
   reject(error: unknown): void;
 }
@@ -105,18 +105,21 @@ interface Group {
   readonly epoch: EpochRef;
   readonly frames: Frame[];
   /**
-   * Requests that write nothing, but whose results depend on a write in this group. They are answered once
-   * the group is synced.
+   * Requests that write nothing, but whose results depend on this group's writes, such as a second delete of
+   * the same key. They are answered only after those writes are on disk.
    */
   readonly dependents: Dependent[];
   readonly earlier: EarlierWrites;
-  /** This set has the ids of the group's requests that carry an idempotency key. */
+  /**
+   * The idempotency keys of the requests in this group, as ids. They reveal a retry that arrives before its
+   * first attempt is on disk.
+   */
   readonly requestIds: Set<string>;
 }
 
 /**
- * Finds the last write of a key within the group that is being formed. The writes are decoded only at the
- * first lookup, so a group of unconditional puts is never decoded.
+ * Tracks the writes already chosen for the next disk sync, so that later writes can see their effect on a
+ * key. The writes stay encoded until the first lookup, and unconditional puts never cause a lookup.
  */
 class EarlierWrites {
   readonly #noted: Encoded[] = [];
@@ -131,15 +134,15 @@ class EarlierWrites {
   }
 
   /**
-   * Returns whether the key exists after the group's writes so far. Returns undefined if the group has not
-   * written the key.
+   * Returns whether the key will exist once the writes chosen for the next disk sync are applied. Returns
+   * undefined if none of them concerns the key.
    */
   exists(key: string): boolean | undefined {
     const last = this.last(key);
     return last && last.kind === 'put';
   }
 
-  /** Returns the group's latest write of this key, if any. */
+  /** Returns the key's last write among those chosen for the next disk sync, if there is one. */
   last(key: string): DataOperation | undefined {
     for (const writes of this.#noted) {
       for (const operation of writes instanceof QueuedDeletes
@@ -153,11 +156,11 @@ class EarlierWrites {
   }
 
   /**
-   * Records a write that has been turned into `put`: an increment, a change of expiry or a put with a TTL.
+   * Records a write whose resulting `put` was just computed, such as an increment.
    *
-   * If possible, `put` is stored under its key at once, so that the next lookup need not decode it. That
-   * matters for a counter with thousands of increments. But if earlier writes are still undecoded, this write
-   * must queue behind them to keep the order.
+   * The put normally goes straight into the map of each key's last write. This saves decoding it again, which
+   * matters for a counter with thousands of increments. If older writes are still waiting to be decoded into
+   * that map, this write waits behind them, so that they can't overwrite it.
    */
   noteResult(write: Encoded, put: PutOperation): void {
     if (this.#noted.length > 0) this.#noted.push(write);
@@ -168,8 +171,8 @@ class EarlierWrites {
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
   /**
-   * Reusable buffers for encoded writes. There must be enough for two groups: the one that is being synced,
-   * and the one that is being collected.
+   * A pool of reusable buffers for encoded writes. It must hold enough for the writes that are being synced
+   * to disk, plus the writes that queue up meanwhile.
    */
   readonly #spare = new SpareMemory(3 * LIMITS.batchBytesMax);
   #queue: QueueEntry[] = [];
@@ -178,8 +181,8 @@ export class GroupCommit {
   #isRunning = false;
   #isClosed = false;
   /**
-   * While this error is set, only deletes are accepted, and other writes fail with it. It is refreshed before
-   * each group is formed.
+   * This error is set while the disk is nearly full. All writes except deletes then fail with it. It is
+   * updated each time before queued writes are taken for a sync.
    */
   #refusalOfPuts: ShiplogError | undefined;
   #nextWarningMs = Number.NEGATIVE_INFINITY;
@@ -226,7 +229,8 @@ export class GroupCommit {
   }
 
   /**
-   * Queues an unconditional set. Consecutive sets share one queue entry and its buffer, as long as they fit.
+   * Queues a write of one key that has no condition. To save allocations, it is appended to the previous
+   * queue entry if that entry holds such writes and has room.
    */
   #queuePlainSet({ key, value, ttlMs, listener }: PlainSetCommit): void {
     const expiresAtMs = ttlMs === undefined ? undefined : this.#options.table.nowMs() + ttlMs;
@@ -275,8 +279,8 @@ export class GroupCommit {
   }
 
   /**
-   * Counts a write against the limits of the queue.
-   * @throws ShiplogError `stopping`, or `overloaded` if the queue is full.
+   * Adds a write's size and operation count to the queue's totals, or refuses the write.
+   * @throws ShiplogError `overloaded` if the queue is full, or `stopping` if the node is shutting down.
    */
   #admit(bytes: number, operations: number): void {
     if (this.#isClosed) throw new ShiplogError('stopping', 'this node is stopping; ask another one');
@@ -331,13 +335,16 @@ export class GroupCommit {
     ) {
       const before = this.#queueOperations;
       await nextTurn(this.#options.clock);
-      // Stop waiting when a turn of the event loop brings no new write. Do not stop after the first turn.
-      // That turn sends the previous group's responses, so those clients have had no time to write again.
+      // Stop waiting for more writes once a turn of the event loop brings none. The first turn is exempt: it
+      // only sends the responses to the previous writes, so those clients can't have written again yet.
       if (turn > 0 && this.#queueOperations === before) return;
     }
   }
 
-  /** Takes as many writes from the queue as fit into one group, and checks their conditions. */
+  /**
+   * Takes writes from the queue, up to a size limit, to form the group that shares the next disk sync.
+   * Conditions such as `If-Match` are checked here.
+   */
   #closeGroup(epoch: EpochRef): Group {
     const group: Group = {
       epoch,
@@ -354,8 +361,9 @@ export class GroupCommit {
       const bytes = entry.kind === 'write' ? entry.queuedBytes : entry.payload.length;
       if (groupBytes > 0 && groupBytes + bytes > LIMITS.batchBytesMax) break;
       const framed = this.#decide(entry, group);
-      // End the group here. This entry can not be decided until the earlier writes of the group are in the
-      // log, so it starts the next group.
+      // This entry has to wait until the writes before it are on disk, for example because its `If-Match`
+      // condition concerns a key that an unsynced write has changed. Stop here, and leave it at the front of
+      // the queue.
       if (framed === 'depends') break;
       taken += 1;
       this.#queueBytes -= bytes;
@@ -383,19 +391,20 @@ export class GroupCommit {
   }
 
   /**
-   * Decides what a queue entry adds to the log.
+   * Decides what a queued request adds to `group`, the writes that share the next disk sync.
    * @returns one of:
-   * - the operations to log
-   * - `answered` if the entry needs no further handling and logs nothing
-   * - `depends` if the entry has to wait for the next group
+   * - the operations to append to the log
+   * - `answered` if there is nothing to log, for example because the request was refused
+   * - `depends` if the request must stay queued until the group is on disk
    */
   #decide(
     entry: QueueEntry,
     group: Group,
   ): SharedWrites | BatchFrame | QueuedPutBatch | 'answered' | 'depends' {
     if ('request' in entry && entry.request !== undefined) {
-      // If the group already has a request with the same idempotency key, this entry is a retry. Leave it for
-      // the next group. By then, the outcome of the first attempt will be on the disk.
+      // If a request with the same idempotency key is already waiting for this disk sync, this entry is a
+      // retry. Keep it queued until after the sync, when it can be answered with the first attempt's stored
+      // outcome.
       if (isAmong(group.requestIds, entry.request)) return 'depends';
       if (this.#replay(entry, entry.request)) return 'answered';
     }
@@ -435,9 +444,9 @@ export class GroupCommit {
   }
 
   /**
-   * If the request is a retry, answers it with the result stored in its idempotency record.
-   * @returns false if there is no such record. Either the request is new, or its earlier attempts were
-   * refused without being logged.
+   * Answers a retried request with the outcome that is stored under its idempotency key.
+   * @returns false if no outcome is stored, so the request must be executed. Either it is new, or its earlier
+   * attempts were refused without leaving a record.
    */
   #replay(entry: QueuedWrite | QueuedBatch | QueuedPutBatch, request: AliasedRequest): boolean {
     try {
@@ -491,11 +500,11 @@ export class GroupCommit {
   }
 
   /**
-   * Turns an increment, a touch (a change of expiry) or a put with a TTL into an ordinary put for the log.
+   * Turns an increment, a change of expiry or a put with a TTL into an ordinary put for the log.
    * @returns one of:
    * - undefined on success
-   * - `depends` if the write must wait for the next group
-   * - otherwise the reason why nothing is written
+   * - `depends` if the write must stay queued until the writes before it are on disk
+   * - otherwise the reason why nothing is written, such as an increment of a value that is not a number
    */
   #derive(
     write: QueuedWrite,
@@ -511,8 +520,8 @@ export class GroupCommit {
     );
     if (put === undefined) return { outcome: 'absent', restsOnLsn: table.visible.lsn };
     if ('code' in put) return { outcome: 'not-counted', refusal: put, restsOnLsn: table.visible.lsn };
-    // A touch (a change of expiry) logs the whole value again, but its size in the queue does not include the
-    // value. A long value could overflow the frame, so move the touch to the next group.
+    // Changing a key's expiry (a "touch") logs its whole value again, and no room was reserved for that. A
+    // long value could overflow a log frame that other writes share, so wait until those writes are on disk.
     if (requested.kind === 'touch' && !isFirst && put.value.length > TOUCHED_LENGTH_MAX) return 'depends';
     write.become(put);
     earlier.noteResult(write, put);
@@ -520,8 +529,8 @@ export class GroupCommit {
   }
 
   /**
-   * Returns the current row of a key.
-   * @param last the key's last write in this group, if any. It takes precedence over the row in the table.
+   * Returns a key's current value and expiry, or undefined if the key does not exist.
+   * @param last the key's latest write that is not on disk yet, if any. It overrides the stored value.
    */
   #present(key: string, last: DataOperation | undefined): PresentRow | undefined {
     if (last !== undefined) return last.kind === 'put' ? last : undefined;
@@ -572,8 +581,8 @@ export class GroupCommit {
     );
     if ('refusal' in decided) {
       const refusal = { outcome: 'not-counted', ...decided, restsOnLsn } as const;
-      // The increment may have been refused because of an earlier write in this group. That write could still
-      // fail, so answer only after the group is synced.
+      // An increment in the batch was refused, perhaps because of a value set by a write that is not on disk
+      // yet. That write could still fail, so send the refusal only after the sync.
       if (batch.awaitsSync && group.frames.length > 0) {
         group.dependents.push({
           resolve: (endLsn) => batch.resolve({ ...refusal, restsOnLsn: endLsn }),
@@ -608,7 +617,11 @@ export class GroupCommit {
     return 'answered';
   }
 
-  /** Returns why an operation must not be written, or undefined if it may be written. */
+  /**
+   * Returns why a write must be skipped: its condition fails, or it deletes a missing key. Returns `depends`
+   * if the condition can't be checked until an earlier write of the key is on disk, and undefined to go
+   * ahead.
+   */
   #refusal(write: QueuedWrite, earlier: EarlierWrites): NotWritten | 'depends' | undefined {
     const { operation, condition } = write;
     if (condition === undefined && operation.kind !== 'delete') return undefined;
@@ -658,8 +671,8 @@ export class GroupCommit {
   }
 
   /**
-   * Logs a full disk at most once a minute. A nearly full disk may accept and refuse writes in turn,
-   * thousands of times a second.
+   * Logs a "no disk space" warning, at most once a minute. Without this limit, a nearly full disk could cause
+   * thousands of warnings a second.
    */
   #warnOfFullDisk(error: ShiplogError): void {
     const { clock, logger } = this.#options;
@@ -719,8 +732,8 @@ function checkBatchSize(count: number, bytes: number): void {
 }
 
 /**
- * Returns the callbacks that report the result of a batch that writes nothing, because it only deletes
- * missing keys.
+ * Returns the callbacks that answer a batch in which every operation deletes a missing key. Such a batch
+ * succeeds, but none of its operations gets an LSN.
  */
 function emptyBatchWaiter({ operations, resolve, reject }: QueuedBatch): Dependent {
   return {
@@ -736,8 +749,8 @@ function unknownOutcome(cause: unknown): ShiplogError {
 }
 
 /**
- * Returns whether the request is in the set. Some idempotency keys have two spellings, so the id of the other
- * spelling (`aliasId`) is looked up too.
+ * Returns whether the request's idempotency key is in the set. A client may send the same key bare (abc) or
+ * in quotes ("abc"). The two forms have different ids, so both are looked up.
  */
 function isAmong(requestIds: ReadonlySet<string>, { requestId, aliasId }: AliasedRequest): boolean {
   return requestIds.has(requestId) || (aliasId !== undefined && requestIds.has(aliasId));

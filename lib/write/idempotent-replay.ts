@@ -36,8 +36,8 @@ export function replayedBatch(request: IdempotentRequest, first: IdempotencyReco
     counts === undefined
       ? {}
       : { counts: new Map(Object.entries(counts).map(([at, count]) => [Number(at), count])) };
-  // `endLsn` is the LSN of the batch's last write. A batch that changed no key has logged only its
-  // idempotency record (`first`), so use that record's LSN.
+  // Report the LSN of the batch's last write as `endLsn`. If the batch changed no key, use the LSN of the log
+  // record that stores its outcome for retries (`first`).
   return {
     outcome: 'written',
     lsns,

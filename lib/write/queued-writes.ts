@@ -1,6 +1,6 @@
 /**
- * The entries of the group commit's queue, and the log frames that are built from them. Each entry holds its
- * encoded operations and the callbacks for its result.
+ * Defines the writes that wait in the primary's queue to be appended to the log. It also defines the frames
+ * built from them; a frame is a group of operations that the log stores atomically.
  */
 import { KIB, LIMITS } from '../base/limits.ts';
 import {
@@ -32,13 +32,13 @@ import type {
 } from './commit-request.ts';
 import type { Committer } from '../storage/committer.ts';
 
-/** Operations in the encoding of the log. */
+/** One or more operations, already serialized into the bytes that the log stores. */
 export interface Encoded {
   readonly payload: Buffer;
   readonly operationCount: number;
 }
 
-/** Writes that need no log frame of their own. Several clients' writes may go into one frame. */
+/** Queued writes that may be packed with other clients' writes into one frame (an atomic unit of the log). */
 export interface SharedWrites extends Encoded {
   /** Reports that the operations are synced, with consecutive LSNs from `firstLsn` on. */
   onWritten(firstLsn: number): void;
@@ -49,13 +49,13 @@ export class QueuedWrite implements SharedWrites {
   readonly kind = 'write';
   readonly operationCount: number;
   /**
-   * How many bytes this write counts against the queue's size limit. This is an estimate for an increment, a
-   * change of expiry or a put with a TTL. Their exact size is known only when they leave the queue.
+   * The number of bytes that this write counts against the queue's size limit. It is only an estimate if the
+   * logged bytes are computed later, as for an increment.
    */
   readonly queuedBytes: number;
   /**
-   * The encoded write. An increment, a change of expiry or a put with a TTL must first be turned into an
-   * ordinary put (see `become`). Until then, this buffer is empty.
+   * The bytes that the log will store for this write. The buffer starts out empty if those bytes can't be
+   * known yet, as for an increment. `become` fills it in when the write leaves the queue.
    */
   payload: Buffer;
   readonly operation: RequestedOperation;
@@ -87,8 +87,8 @@ export class QueuedWrite implements SharedWrites {
   }
 
   /**
-   * Sets the put that the log will store for this write. An increment, a touch (a change of expiry) and a put
-   * with a TTL are all logged as ordinary puts.
+   * Sets the bytes to log for a write whose result has just been computed. For example, an increment is
+   * logged as an ordinary put of the new value.
    */
   become(put: PutOperation): void {
     if (this.operation.kind === 'increment') this.#count = put.value;
@@ -115,8 +115,8 @@ function countOf(count: string | undefined): { readonly count?: string } {
 }
 
 /**
- * Encodes operations for the queue. Some, such as increments, can not be encoded yet because their result is
- * unknown. Each of those is replaced by a placeholder of about the right size.
+ * Serializes operations as they enter the write queue. The result of some operations, such as increments, is
+ * not known yet. Each of those is serialized as a placeholder of about the right size.
  */
 export function encodeRequested(
   requested: readonly Pick<BatchedOperation, 'operation'>[],
@@ -136,7 +136,10 @@ function standInsFor(
   );
 }
 
-/** Appends the idempotency record to the operations, if the request has an idempotency key. */
+/**
+ * If the request has an idempotency key, appends a record of its outcome to the operations. The node answers
+ * retries from that record.
+ */
 function withIdempotencyRecord(
   operations: readonly DataOperation[],
   request: IdempotentRequest | undefined,
@@ -146,8 +149,8 @@ function withIdempotencyRecord(
 }
 
 /**
- * Logs only the idempotency record of a request that changed no data, for example because its condition
- * failed. The record lets a retry get the same outcome. It shares a log frame with other writes.
+ * A queued log record that stores the outcome of a request that changed no data, for example because its
+ * condition failed. A retry with the same idempotency key then gets the same outcome.
  */
 export class LoneIdempotencyRecord implements SharedWrites {
   readonly operationCount = 1;
@@ -167,8 +170,8 @@ export class LoneIdempotencyRecord implements SharedWrites {
 }
 
 /**
- * Consecutive unconditional sets from any clients, encoded into one buffer. They share one queue entry,
- * because an entry per set would be too costly at a hundred thousand sets a second.
+ * One queue entry that holds many unconditional single-key writes, from any clients, in one buffer. A
+ * separate entry for each would be too costly at a hundred thousand writes a second.
  */
 export class QueuedPuts implements SharedWrites {
   readonly kind = 'puts';
@@ -216,7 +219,7 @@ export class QueuedPuts implements SharedWrites {
   }
 
   onWritten(firstLsn: number): void {
-    // The log has copied the bytes, so the buffer can be reused.
+    // The writes are in the log, which has made its own copy. Return their buffer to the pool.
     this.#spare.give(this.#bytes);
     const { history } = this.#committer;
     let lsn = firstLsn;
@@ -240,8 +243,8 @@ const PUTS_BYTES_INITIAL = 4 * KIB;
 export class QueuedDeletes implements SharedWrites {
   readonly kind = 'deletes';
   /**
-   * Returns whether a key should still be deleted. It is called when the deletes are taken into a commit
-   * group.
+   * Returns whether a key should still be deleted. It is called just before the deletes are logged, because
+   * the key may have been written while they were queued.
    */
   readonly shouldDelete: (key: string) => boolean;
   readonly reject: (error: unknown) => void;
@@ -260,9 +263,8 @@ export class QueuedDeletes implements SharedWrites {
   }
 
   /**
-   * Removes keys from the list of keys to delete, and returns whether any are left. A key is removed if:
-   * - an earlier write in the same commit group has changed it (`isWritten`), or
-   * - `shouldDelete` returns false for it.
+   * Drops the keys that must not be deleted after all, and returns whether any keys remain. A key is dropped
+   * if `shouldDelete` returns false, or if `isWritten` says that a write not yet on disk has changed it.
    */
   keepUnless(isWritten: (key: string) => boolean): boolean {
     const left = this.deletes.filter(({ key }) => !isWritten(key) && this.shouldDelete(key));
@@ -296,10 +298,10 @@ export interface QueuedBatch extends Encoded {
 }
 
 /**
- * A batch of unconditional puts. It needs no checks, so it stays encoded in the queue.
+ * A queued batch of unconditional puts. Nothing in it needs checking, so it stays encoded in the queue.
  *
- * Decoding it would create thousands of objects that stay alive until the sync ends. V8 would move them to
- * its old generation, where garbage collection is expensive. That would be the main cost of the write.
+ * Decoding would create thousands of objects that live until the disk sync ends. Garbage-collecting such
+ * long-lived objects would cost more than the rest of the write.
  */
 export class QueuedPutBatch implements Encoded {
   readonly kind = 'put-batch';
@@ -320,8 +322,8 @@ export class QueuedPutBatch implements Encoded {
   }
 
   /**
-   * Returns the batch's log frame. Call it when the batch joins a commit group. A client that does not wait
-   * for the sync gets its `accepted` result now.
+   * Returns the batch in the form that is appended to the log. Call it when the batch leaves the queue. If
+   * the client chose not to wait for the disk sync, this also answers the client.
    */
   take(): Frame {
     const { payload, operationCount, request, reject } = this;
@@ -346,7 +348,10 @@ export class QueuedPutBatch implements Encoded {
   }
 }
 
-/** The content of a log frame that is not written yet, with the callbacks for its result. */
+/**
+ * A group of operations that is about to be appended to the log as one atomic unit, with the callbacks that
+ * report the result.
+ */
 export interface Frame {
   readonly operationCount: number;
   readonly payloads: readonly Buffer[];
@@ -384,7 +389,10 @@ export class SharedFrame implements Frame {
   }
 }
 
-/** The log frame of one batch, without the deletes of missing keys. */
+/**
+ * The operations of one batch, ready to be appended to the log as one atomic unit. Deletes of keys that don't
+ * exist are left out.
+ */
 export class BatchFrame implements Frame, Encoded {
   readonly operationCount: number;
   readonly payload: Buffer;
@@ -393,8 +401,8 @@ export class BatchFrame implements Frame, Encoded {
 
   constructor(batch: QueuedBatch, decided: DecidedOperations) {
     const { request, payload } = batch;
-    // A batch that has only puts is logged unchanged, so reuse the bytes that were encoded when it was
-    // queued. Those bytes lack the idempotency record, because the batch's outcome was not known yet.
+    // A batch of only puts is logged unchanged, so reuse the bytes that were encoded when it was queued. If
+    // it has an idempotency key, those bytes end with a placeholder for its outcome, which is replaced below.
     const isAsQueued = decided.operations === batch.operations;
     const changed = isAsQueued
       ? []
