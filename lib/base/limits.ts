@@ -25,7 +25,10 @@ export const LIMITS = {
   batchBodyBytesMax: 6 * (16 * MIB + 1 * KIB) + KIB,
   /** The most keys that one request may read. */
   readKeysMax: 1024,
-  /** The most bytes of values that one request may read. A single value may be larger. */
+  /**
+   * The limit on the total size of the values in one multi-key read, or in one page of a listing. The first
+   * value is returned whatever its size.
+   */
   readBytesMax: 16 * MIB,
   /** The size limit of the JSON request body that lists the keys of a multi-key read. */
   readBodyBytesMax: 8 * MIB,
@@ -52,8 +55,8 @@ export const LIMITS = {
    */
   watchHeartbeatMs: 4_500,
   /**
-   * The total memory for large events that wait to be sent to watching clients. Any single event fits. In the
-   * worst case, an event holds the largest value, and JSON escapes each byte as six characters.
+   * The total memory for large events that wait to be sent to watching clients. It is enough for the largest
+   * possible event: a 16 MiB value, which JSON escaping can make six times as long.
    */
   watchPiecesBytesMax: 128 * MIB,
   /** The most imports whose progress a node remembers, so that clients can ask how far an import got. */
@@ -71,8 +74,8 @@ export const LIMITS = {
   /** The size limit of a control message between nodes: a control frame, or a request or response body. */
   controlPayloadBytesMax: 1 * MIB,
   /**
-   * The size limit of a request's stored result. If a request has an idempotency key, the node stores its
-   * result, to give a retry the same answer. A result holds at most one number per operation.
+   * The size limit of the result that a node stores for a request with an idempotency key. A retry of the
+   * request is answered from that stored result, which holds at most one number per operation.
    */
   answerOutcomeBytesMax: 256 * KIB,
   /** A node remembers an idempotency key for this long. */

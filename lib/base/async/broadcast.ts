@@ -1,4 +1,7 @@
-/** A repeating event: `fire` wakes all callers that wait in `next`. See README.md for the related classes. */
+/**
+ * An event that can fire many times. Each call of `fire` wakes all callers that are waiting in `next`.
+ * README.md compares this class with the other ways to wait.
+ */
 export class Broadcast {
   #waiters = new Set<() => void>();
   readonly #listeners: (() => void)[] = [];

@@ -39,7 +39,7 @@ export class Watermark {
   }
 
   /**
-   * Calls back each time the mark rises.
+   * Registers a listener that runs each time the watermark's LSN rises.
    * @returns a function that removes the listener.
    */
   onAdvance(listener: () => void): () => void {
@@ -47,7 +47,10 @@ export class Watermark {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Resolves once the mark is at `lsn` or above; rejects with the signal's reason when aborted first. */
+  /**
+   * Resolves once the watermark has risen to `lsn` or above. If the signal aborts first, rejects with the
+   * signal's reason.
+   */
   reached(lsn: number, signal?: AbortSignal): Promise<void> {
     if (lsn <= this.#lsn) return Promise.resolve();
     return new Promise((resolve, reject) => {
