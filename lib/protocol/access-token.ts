@@ -9,9 +9,7 @@ export interface AccessToken {
   readonly secret: string;
 }
 
-/**
- * The scopes that each scope includes. Peers and writers may also read, and readers may also see the status.
- */
+/** For each scope of an access token, the other scopes that it also grants. */
 const INCLUDED: Readonly<Record<Scope, readonly Scope[]>> = {
   admin: SCOPES,
   replication: ['client-read', 'monitor'],

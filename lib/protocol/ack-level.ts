@@ -11,7 +11,7 @@
  */
 export type AckLevel = 'memory' | 'local' | 'step' | 'all' | number;
 
-/** The levels that guarantee a sync, for writes that must not be lost. */
+/** The ack levels at which a write is synced to disk before the client gets its response. */
 export type SyncedAck = Exclude<AckLevel, 'memory'>;
 
 /** The durability that a write has reached. A number counts the replicas that have synced it. */

@@ -29,7 +29,8 @@ export interface EpochRef {
 const EPOCH_LEAP_MAX = 1_000_000;
 
 /**
- * Returns false if an epoch number is suspiciously far above `knownNumber`, the latest that this node knows.
+ * Returns false if a peer's epoch number is so far above `knownNumber` that it is probably forged.
+ * `knownNumber` is the highest epoch number that this node knows.
  */
 export function isWithinReach(number: number, knownNumber: number): boolean {
   return number <= knownNumber + EPOCH_LEAP_MAX;
@@ -40,7 +41,7 @@ export interface Epoch extends EpochRef {
   readonly firstLsn: number;
   /** Last LSN of the epoch, or null while it is open. */
   readonly lastLsn: number | null;
-  /** The chain (rolling checksum) at the end of the epoch, or null while the epoch is open. */
+  /** The running checksum of the whole log at the epoch's last LSN, or null if the epoch has not ended. */
   readonly endChain: number | null;
 }
 
@@ -112,7 +113,10 @@ export class EpochHistory {
     return { epochNumber: this.epochs[index]!.number, epochTag: this.#tags[index]!, lsn };
   }
 
-  /** Returns true if `position` lies in this history, or is the zero position. */
+  /**
+   * Returns true if the position's LSN belongs, in this history, to the epoch that the position names. LSN 0,
+   * the start of every log, always gives true.
+   */
   contains(position: Position): boolean {
     if (position.lsn === 0) return true;
     const epoch = this.epochAt(position.lsn);

@@ -9,14 +9,15 @@ export interface Increment {
   readonly key: string;
   /** The amount to add. It may be negative. */
   readonly by: bigint;
-  /** An increment that would exceed this limit is refused. A decrement is never refused. */
+  /** An increment is refused if it would take the counter above this value. A decrement ignores the limit. */
   readonly max?: bigint | undefined;
-  /** The TTL of the key if this increment creates it. Later increments keep the deadline. */
+  /**
+   * The key's TTL, which applies only if this increment creates the key. An existing key keeps its expiry.
+   */
   readonly ttlMs?: number | undefined;
   /**
-   * The counter resets this long after it starts, as for a rate limit.
-   * This differs from `ttlMs` only if the counter already exists and has no deadline. `windowMs` then resets
-   * it to 0 and gives it a deadline.
+   * The counter expires this long after it starts, as for a rate limit. This works like `ttlMs`, with one
+   * difference: an existing counter that has no expiry restarts from 0 and gets one.
    */
   readonly windowMs?: number | undefined;
 }
@@ -30,7 +31,7 @@ export interface CountRefusal {
 
 const COUNT_MAX = 2n ** 63n - 1n;
 export const COUNT_EXPECTED = 'a whole number from -9223372036854775807 to 9223372036854775807';
-/** The longest text that a counter can have. */
+/** The counter value with the most characters, which is the lowest negative one. */
 export const LONGEST_COUNT = String(-COUNT_MAX);
 
 /** Returns undefined unless the text is a canonical decimal integer within the range of counters. */
@@ -52,7 +53,8 @@ export function parseWindow(name: string, text: string): number {
     const expiry = parseTtl(name, text);
     if (typeof expiry === 'object') return expiry.ttlMs;
   } catch (error) {
-    // Drop the error from `parseTtl`. Its message suggests `keep` and `never`, which a window can't be.
+    // Ignore the `bad-request` from `parseTtl`, and throw a more fitting one below. The message from
+    // `parseTtl` suggests the values `keep` and `never`, which are not valid here.
     if (!isShiplogError(error, 'bad-request')) throw error;
   }
   throw unexpectedText(name, text, WINDOW_EXPECTED);
@@ -75,8 +77,8 @@ export function incremented(
   const deadlineMs = present?.expiresAtMs ?? undefined;
   // Count from 0 in two cases:
   // - The key is missing.
-  // - The request wants a counter that resets after `windowMs`, but the stored counter has no deadline.
-  //   Without a fresh start, it would never reset, and would get stuck at `max`.
+  // - The request is for a rate limit that resets after `windowMs`, but the stored counter never expires. If
+  //   it were kept, it would reach `max` and stay there forever.
   const startsAnew = present === undefined || (windowMs !== undefined && deadlineMs === undefined);
   const before = startsAnew ? 0n : stored;
   const after = before + by;

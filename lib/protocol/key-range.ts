@@ -22,7 +22,10 @@ export interface PageRange extends KeyRange {
   readonly delimiter?: string;
 }
 
-/** How much a listing returns for each key. `key` is cheapest, because it reads only the index. */
+/**
+ * The detail that a listing gives per key: none, the log position of its last write, or its value too.
+ * `key` is cheapest, because SQLite then reads only its index.
+ */
 export type KeyDetail = 'key' | 'position' | 'value';
 
 /**

@@ -243,7 +243,10 @@ function encodeDataHeader(
   target.writeUInt32LE(valueBytes, offset + 4);
 }
 
-/** Up to these lengths, in bytes and in characters, a JavaScript loop is faster than a native call. */
+/**
+ * Short data is copied faster by a JavaScript loop than by a native call. These are the longest buffer (in
+ * bytes) and the longest string (in characters) for which the loop is used.
+ */
 const SHORT_BYTES_MAX = 64;
 const SHORT_TEXT_MAX = 12;
 
@@ -273,7 +276,10 @@ function encodeControlHeader(kind: number, bodyBytes: number, target: Buffer, of
   return offset + OPERATION_HEADER_BYTES;
 }
 
-/** A payload that is not exactly a list of known operations: written by a newer version, or damaged. */
+/**
+ * Thrown if the bytes of a log frame cannot be decoded into operations. Either they are damaged, or a newer
+ * release wrote them.
+ */
 export class OperationFormatError extends Error {
   constructor(message: string) {
     super(message);
@@ -308,7 +314,7 @@ export class OperationCursor {
     this.end = start;
   }
 
-  /** Switches the cursor to another buffer that holds the same bytes. */
+  /** Points the cursor at a copy of its buffer, such as a larger one. The cursor keeps its offsets. */
   reset(bytes: Buffer): void {
     this.#bytes = bytes;
     this.#length = bytes.length;
@@ -350,7 +356,7 @@ export class OperationCursor {
     return this.kind === KIND_PUT;
   }
 
-  /** The deadline of a put; null = it never expires. */
+  /** The time at which the current put's key expires, in ms since 1970, or null if it never expires. */
   get expiresAtMs(): number | null {
     return (this.flags & FLAG_EXPIRY) === 0 ? null : expiryAt(this.#bytes, this.start);
   }
@@ -367,13 +373,18 @@ export class OperationCursor {
     );
   }
 
-  /** The write level that a node needs in order to apply this operation. See `write-level.ts`. */
+  /**
+   * The lowest version of the log format that includes this operation. `write-level.ts` lists the versions.
+   */
   get writeLevel(): number {
     if (this.isIdempotencyRecord) return WRITE_KINDS.answers.level;
     return (this.flags & FLAG_EXPIRY) === 0 ? FIRST_WRITE_LEVEL : WRITE_KINDS.expiry.level;
   }
 
-  /** True for an idempotency record. Its key is the request id; its value is the fingerprint and outcome. */
+  /**
+   * True if the operation stores the outcome of a request with an idempotency key, for answering retries. Its
+   * key field holds the request's id. Its value field holds a hash of the request, and the outcome.
+   */
   get isIdempotencyRecord(): boolean {
     return this.kind === KIND_ANSWER;
   }
@@ -385,10 +396,10 @@ export class OperationCursor {
 }
 
 /**
- * Checks that a payload consists of exactly `count` valid operations.
- * @returns the record that begins or ends an epoch, if the payload holds one. Such a record is always alone
- * in its payload.
- * @throws OperationFormatError if the check fails. An unknown kind or flag fails it too.
+ * Checks that a log frame's payload consists of exactly `count` valid operations.
+ * @returns the decoded operation if it marks the beginning or end of an epoch; otherwise undefined. Such an
+ * operation is always the only one in its payload.
+ * @throws OperationFormatError if the check fails, including for an unknown kind of operation or flag.
  */
 export function checkOperations(payload: Buffer, count: number): ControlOperation | undefined {
   const cursor = new OperationCursor(payload);

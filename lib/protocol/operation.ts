@@ -7,14 +7,17 @@ export interface PutOperation {
   readonly value: string;
   /** The key's deadline in wall-clock ms since 1970; undefined = it never expires. */
   readonly expiresAtMs?: number;
-  /** An id of 32 hex digits, for recognizing a retried write. It is reserved: clients cannot set it yet. */
+  /**
+   * An optional id of 32 hex digits for recognizing a retried put. The log format has room for it, but
+   * clients cannot set it.
+   */
   readonly requestId?: string;
 }
 
 export interface DeleteOperation {
   readonly kind: 'delete';
   readonly key: string;
-  /** If the key was deleted because it expired, this is the special id `NO_REQUEST`. */
+  /** If this id is all zeros (`NO_REQUEST`), the key was deleted because it expired, not by a client. */
   readonly requestId?: string;
 }
 
@@ -45,7 +48,7 @@ export interface EpochBeginOperation {
   readonly kind: 'epoch-begin';
   readonly begin: EpochBeginKind;
   readonly epoch: EpochRef;
-  /** The epoch that this one continues, or null for the first of a cluster. */
+  /** The previous epoch, or null if this is the cluster's first epoch. */
   readonly parent: EpochRef | null;
   /** The end of the previous epoch, which is the point in the log just before this record. */
   readonly parentEnd: LogPoint;
@@ -81,6 +84,6 @@ export interface Batch {
   readonly wallMs: number;
   /** The log's chain (rolling checksum) at the end of this batch. */
   readonly chain: number;
-  /** The operations as operation-codec.ts writes them. */
+  /** The batch's operations in their binary log encoding (see operation-codec.ts). */
   readonly payload: Buffer;
 }

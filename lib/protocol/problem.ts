@@ -1,7 +1,10 @@
 /** Converts errors to and from problem documents, the JSON error format of RFC 9457. */
 import { ERROR_KINDS, ShiplogError, isErrorCode } from '../base/errors.ts';
 
-/** Formats an error as one line of JSON. Pass `detail` if clients must not see the error's message. */
+/**
+ * Formats an error as one line of JSON.
+ * @param detail replaces the error's message, for a message that clients must not see.
+ */
 export function problemText(error: ShiplogError, detail: string = error.message): string {
   const { title, status } = ERROR_KINDS[error.code];
   return JSON.stringify({

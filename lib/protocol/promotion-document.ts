@@ -46,11 +46,13 @@ export interface PlannedMember {
 }
 
 export interface PromotionPlan {
-  /** The kind is `none` if the target is the primary already. */
+  /**
+   * How the node would become the primary, such as by failover. `none` means that it is the primary already.
+   */
   readonly kind: PromotionKind;
   readonly target: PlannedMember;
   readonly primary: PlannedMember | null;
-  /** All members, target and primary included. */
+  /** All members of the cluster, including the current primary and the node to be promoted. */
   readonly members: readonly PlannedMember[];
   /** Why the promotion would be refused, or null if the planning node sees no reason. */
   readonly refusal: PromotionRefusal | null;

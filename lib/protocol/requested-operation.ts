@@ -1,6 +1,6 @@
 /**
- * The operations that clients request: plain puts and deletes, and derived operations, which the primary
- * turns into a put when it executes them.
+ * The operations that clients can request. Puts and deletes go into the log as they are. The others, such as
+ * an increment, are called derived: the primary computes their result and logs it as a put.
  */
 import { ShiplogError } from '../base/errors.ts';
 import { type Expiry, parseDeadline, parseTtl } from './expiry.ts';
@@ -34,13 +34,16 @@ export type DerivedOperation = Increment | TimedPut | Touch;
 export type RequestedOperation = DataOperation | DerivedOperation;
 
 /**
- * A request whose idempotency key has two possible ids.
+ * A request with an idempotency key that has to be looked up under two ids.
  *
- * A client may send the key bare (abc) or quoted ("abc"), and each spelling gives a different id. To
- * recognize a retry, the node must look up both.
+ * The id is derived from the key's text, and a client may send the same key bare (abc) or quoted ("abc"). To
+ * recognize a retry in either spelling, the node looks up the ids of both.
  */
 export interface AliasedRequest extends IdempotentRequest {
-  /** The id of the key's other spelling: quoted if the client sent it bare, and the reverse. Never stored. */
+  /**
+   * A second id under which to look for an earlier attempt of this request. It is derived from the
+   * idempotency key with its quotes added or removed. It is never stored.
+   */
   readonly aliasId?: string | undefined;
 }
 
@@ -132,10 +135,10 @@ export function putIn(
 }
 
 /**
- * Returns an operation of about the size that `wanted` will have in the log.
+ * Returns a stand-in operation that takes about as many bytes in the log as `wanted` will.
  *
- * For a `Touch`, the estimate is too small. A `Touch` changes only the expiry, but the log records the key's
- * whole value, which is not known yet.
+ * The stand-in is too small for an operation that changes only a key's expiry. The log records that as a put
+ * of the key's whole value, which is not known yet.
  */
 export function sizePlaceholderOf(wanted: RequestedOperation): DataOperation {
   if (!isDerived(wanted)) return wanted;

@@ -29,8 +29,8 @@ export interface KeyedRow extends StoredRow {
 }
 
 /**
- * A row that is being written. A long value may be left as UTF-8 bytes, which saves decoding it. The row's
- * hash is the same either way.
+ * A row that is being written to the table. A long value may be given as UTF-8 bytes, to save decoding it.
+ * `digestOfRow` returns the same hash for the bytes as for the string.
  */
 export type WrittenRow = Omit<KeyedRow, 'value'> & { readonly value: string | Uint8Array };
 
@@ -68,8 +68,8 @@ export function digestOfRow({ key, value, lsn, expiresAtMs }: WrittenRow): numbe
   // the deadline only if there is one.
   const ofAll =
     expiresAtMs === null ? ofValue : mixNumber(mixNumber(ofValue, expiresAtMs), expiresAtMs / 2 ** 32);
-  // Give similar rows very different hashes. A table's digest adds up its row hashes, and small differences
-  // could cancel out in that sum.
+  // Scramble the hash, so that similar rows get very different hashes. The checksum of a table is the sum of
+  // its row hashes, and small changes in two rows could otherwise cancel out.
   return scatter(ofAll) || 1;
 }
 
@@ -81,7 +81,7 @@ export interface RowDocument {
   readonly expires?: string;
 }
 
-/** The fields that a row and the put that creates it have in common. */
+/** A row's key, value and expiry, without its LSN. Both a stored row and a put operation fit this type. */
 export type RowContent = Pick<KeyedRow, 'key' | 'value'> & { readonly expiresAtMs?: number | null };
 
 export function documentOf({ key, value, expiresAtMs }: RowContent): RowDocument {

@@ -14,7 +14,10 @@ export interface NodeStatus {
   readonly name: string;
   readonly nodeId: string;
   readonly version: string;
-  /** `primary` only while the node accepts writes, or has paused them to hand over to a new primary. */
+  /**
+   * The node's role. It is `primary` only while the node accepts writes, or has paused them to hand over to a
+   * new primary.
+   */
   readonly role: NodeRole;
   /** The current state of the state machine that manages the node's role, as one word. */
   readonly state: string;
@@ -32,20 +35,23 @@ export interface NodeStatus {
   };
   /** True if this node is up to date: its reads see every write acknowledged at the ack level `step`. */
   readonly inStep: boolean;
-  /** Why reads on this node may be stale, or null if there is no such doubt. */
+  /** Why reads on this node may be stale, or null if the node knows of no such reason. */
   readonly doubt: StepDoubt | null;
   readonly uptimeMs: number;
   /** The connection to the node that this replica follows. Null on a primary. */
   readonly upstream: UpstreamStatus | null;
   readonly members: readonly MemberStatus[];
   readonly followers: readonly FollowerStatus[];
-  /** Long work that is under way: bootstrap, snapshot, replay. */
+  /** The long-running tasks that are under way, such as a snapshot download, with their progress. */
   readonly tasks: readonly TaskStatus[];
-  /** The vote that this node has cast in a promotion that is not finished yet. It survives a restart. */
+  /**
+   * This node's vote for a new primary, while that promotion is unfinished; otherwise null. The vote is kept
+   * on disk, so it survives a restart.
+   */
   readonly promise: VoteStatus | null;
   /**
-   * Why this node is fenced, or null if it is not. Fenced means shut out of the cluster until it rejoins.
-   * This includes a node whose log has diverged.
+   * Why this node is fenced, or null if it is not. A fenced node is shut out of the cluster until it rejoins,
+   * for example because its log has diverged from the primary's.
    */
   readonly fence: FenceStatus | null;
   /** Whether the table is damaged, meaning that its rows differ from what was written to the log. */
@@ -68,7 +74,10 @@ export interface DiskStatus {
 export interface TableStatus {
   /** `unchecked` means that no check has finished yet. It does not imply that the table is sound. */
   readonly verdict: 'sound' | 'damaged' | 'unchecked';
-  /** Where the table was last checked. Once damage is found, this stays at the position of that check. */
+  /**
+   * The log position at which the table was last checked for damage. For a damaged table, it is the position
+   * at which the damage was first found.
+   */
   readonly position: string | null;
 }
 
@@ -80,18 +89,18 @@ export interface VoteStatus {
 
 export interface FenceStatus {
   /**
-   * Why the node is fenced:
+   * Why the node is fenced (shut out of the cluster):
    *
    *   superseded   another node has become primary in a later epoch
-   *   conflict     two different epochs have the same number, and one is this node's
-   *   lost-data    this node has lost operations from its own epoch, and a peer still has them
-   *   diverged     this node's log differs from its upstream's, and an operator must decide what to do
+   *   conflict     another node is in an epoch with the same number as this node's, but a different id
+   *   lost-data    this node has lost operations that it wrote as primary, and a peer still has them
+   *   diverged     this node's log differs from that of the node it follows; an operator must step in
    */
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
   /**
-   * True if this node was fenced because it tried to follow a node of another cluster. None of its data is
-   * removed or set aside.
+   * True if this node stopped replicating because the node that it was told to follow belongs to another
+   * cluster. This node's data is left untouched.
    */
   readonly isForeign?: boolean;
 }
@@ -112,8 +121,8 @@ export interface MemberStatus {
   readonly name: string;
   readonly url: string;
   /**
-   * True once every replica knows that this node is a member. Until then, a write that waits for replicas
-   * does not count this one.
+   * True once every replica has saved a member list that includes this member. Until then, this member does
+   * not count toward the replicas that a write waits for.
    */
   readonly isSettled?: boolean;
 }

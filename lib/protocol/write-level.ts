@@ -7,7 +7,10 @@
  * Write levels also serve as the format versions of the SQLite table (storage/sqlite/schema).
  */
 export const WRITE_KINDS = {
-  /** Puts with a deadline. A node at level 1 would accept such a put, but keep the key forever. */
+  /**
+   * Puts of keys that expire. A release without this feature would accept such a put, but keep the key
+   * forever.
+   */
   expiry: { level: 2, what: 'keys that expire' },
   /** Log records that store a request's outcome, so that a retry gets the same response. */
   answers: { level: 3, what: 'idempotency keys' },
@@ -16,8 +19,8 @@ export const WRITE_KINDS = {
 export type WriteKind = keyof typeof WRITE_KINDS;
 
 /**
- * The lowest write level, which covers only plain puts and deletes. A node that announces no level has this
- * one.
+ * The first version of the log's operation format, which has only puts without expiry and deletes. A node
+ * that reports no version is assumed to support only this one.
  */
 export const FIRST_WRITE_LEVEL = 1;
 export const OWN_WRITE_LEVEL: number = Math.max(...Object.values(WRITE_KINDS).map(({ level }) => level));
