@@ -11,8 +11,8 @@ import { judgePosition } from './judge-position.ts';
 import type { EngineSource } from './engine-source.ts';
 
 /**
- * The abort reason with which `#untilChanged` cancels its leftover waits. The error is shared, because
- * creating a new one each time would be too slow.
+ * `#untilChanged` waits for the first of two events, and aborts the other wait with this error. One instance
+ * is reused, because creating an error each time would be slow.
  */
 const CHANGED = new Error('something has changed');
 
@@ -42,7 +42,10 @@ export class AwaitedPositions {
     this.#host = host;
   }
 
-  /** Registers a waiter, or calls it back at once if its position is already visible or lost. */
+  /**
+   * Registers a callback object that waits until reads on this node can see a log position. It is called at
+   * once if the position is already visible, or can never become visible.
+   */
   add(waiter: PositionWaiter): void {
     this.#waiters.add(waiter);
     this.#check(waiter);
@@ -106,7 +109,9 @@ export class AwaitedPositions {
     }
   }
 
-  /** Resolves when more of the log is visible, or when the history or the role has changed. */
+  /**
+   * Resolves when reads can see more of the log, or when this node's role or its list of epochs has changed.
+   */
   async #untilChanged(): Promise<void> {
     const waiting = new AbortController();
     const events = [this.#host.changes.next(waiting.signal)];

@@ -6,7 +6,7 @@ import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { Position } from '../protocol/position.ts';
 
 export type PositionVerdict =
-  /** Reads on this node show the position. */
+  /** The position is visible: reads on this node see every write up to it. */
   | 'reached'
   /**
    * The position is not visible yet, but may still become visible. For example, it may be further ahead in
@@ -24,9 +24,10 @@ export function judgePosition(
   if (position.lsn === 0) return 'reached';
   const own = history.epochs.find((epoch) => epoch.number === position.epochNumber);
   if (own === undefined) return position.epochNumber > (history.current?.number ?? 0) ? 'possible' : 'lost';
-  // The position's epoch is a rival of the epoch `own`: it has the same number but a different id.
-  // - If `own` is still open, a later promotion may yet choose the rival.
-  // - If `own` has ended, the log has continued without the rival, so the position is lost.
+  // The position's epoch has the same number as this node's epoch `own`, but a different id. That happens if
+  // two nodes were promoted independently. Only one of the two epochs can survive:
+  // - If `own` is still the current epoch, the other one may yet win.
+  // - If a later epoch follows `own`, then `own` has won, and the position is lost.
   if (!own.id.startsWith(position.epochTag)) return own.lastLsn === null ? 'possible' : 'lost';
   if (position.lsn < own.firstLsn) return 'lost';
   if (own.lastLsn !== null && position.lsn > own.lastLsn) return 'lost';

@@ -15,8 +15,8 @@ export interface Reads {
   read(key: string): ReadResult | undefined;
 
   /**
-   * Reads several keys at one position, and returns the rows in the order of the keys. `onValue` sees each
-   * value, and may throw to stop the read.
+   * Reads several keys from one consistent state, and returns their rows in the order of `keys`.
+   * @param onValue is called with each value, and may throw to stop the read.
    * @throws ShiplogError `not-ready` while the node has no consistent state.
    */
   readAll(

@@ -62,8 +62,8 @@ export interface WriteRouting {
 export type WriteRequest = PlainSet | SingleWrite | Batch;
 
 /**
- * A write of one value without a condition or an idempotency key. This is the fast path: the object is passed
- * to the group commit without conversion.
+ * A write of one value, without a condition or an idempotency key. This common case has its own type for
+ * speed: the object goes into the commit queue as it is, without being converted.
  */
 export interface PlainSet extends PlainSetCommit {
   readonly durability: WriteDurability;
@@ -75,7 +75,10 @@ export interface PlainSet extends PlainSetCommit {
  * throw, and must return quickly.
  */
 export interface PlainSetListener extends SyncListener {
-  /** Called when the write succeeds. Exception: a write at `ack=local` calls `onSynced` instead. */
+  /**
+   * Called when the write succeeds, unless its ack level is `local` (synced on the primary only). Such a
+   * write is reported through `onSynced` instead.
+   */
   onResult(result: WriteResult): void;
 }
 
@@ -95,7 +98,10 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
    * encoded for the log.
    */
   readonly writes: readonly BatchWrite[] | EncodedPuts;
-  /** If true, `ack=memory` is raised to `ack=local`, even where `memory` is the node's default. */
+  /**
+   * If true, the batch is acknowledged only after it is synced to disk. That holds even if the request or the
+   * node's default says `ack=memory`.
+   */
   readonly awaitsSync?: boolean | undefined;
 }
 
@@ -115,7 +121,10 @@ export interface BatchWrite {
 
 /** A condition on the position of the key's last write. `*` matches any key that exists. */
 export interface WriteCondition {
-  /** The write happens only if the key's position is one of these. */
+  /**
+   * Allows the write only if the key was last written at one of these log positions. With `*`, allows it if
+   * the key exists.
+   */
   readonly ifMatch?: '*' | readonly Position[];
   /**
    * Refuses the write if the key was last written at one of these positions. With `*`, refuses it if the key
@@ -141,7 +150,7 @@ export interface WriteDurability {
  * - `isReplayed` marks the stored result of an earlier request with the same idempotency key.
  */
 export type WriteResult =
-  /** `position` is null at `ack=memory`, because the write has no LSN yet. */
+  /** The write succeeded. `position` is null at `ack=memory`, which answers before the write has an LSN. */
   | {
       readonly outcome: 'written';
       readonly position: Position | null;
@@ -176,7 +185,10 @@ export type BatchResult =
     } & Refused);
 
 export type BatchWriteOutcome =
-  /** `position` is null at `ack=memory`. `count` is the new value after an increment. */
+  /**
+   * The operation was written. `count` is the new value after an increment. `position` is null at
+   * `ack=memory`, which answers before the write has an LSN.
+   */
   | { readonly outcome: 'written'; readonly position: Position | null; readonly count?: string }
   /** The key to delete does not exist. */
   | { readonly outcome: 'absent' };
@@ -184,13 +196,13 @@ export type BatchWriteOutcome =
 /**
  * Details of a refused write, such as one whose condition failed.
  *
- * A refusal is reported only after the earlier writes that caused it are acknowledged. Newer writes may
- * become visible during that wait. So the refusal can be out of date when the client gets it.
+ * A refusal depends on earlier writes, such as the one that created the key, so it is reported only after
+ * those are acknowledged. The key may change again meanwhile, so the refusal can be out of date on arrival.
  */
 export interface Refused {
   /**
-   * The log position at which the write was refused. Present only if newer writes became visible before the
-   * refusal was reported.
+   * The log position of the data on which the refusal was based. Present only if newer writes became visible
+   * before the client was answered.
    */
   readonly decidedAt?: Position;
   readonly isReplayed?: true;

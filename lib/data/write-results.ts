@@ -149,14 +149,14 @@ export function notCounted(
   });
 }
 
-/** Describes a result that waits for confirmations from replicas. */
+/** Describes a write whose response is held back until enough replicas have stored the log through `lsn`. */
 export interface AwaitedAck {
   readonly lsn: number;
   readonly level: AckLevel;
   readonly timeoutMs: number;
   /**
-   * False if the write was refused. A refusal waits for replicas too: they must confirm the earlier writes
-   * that caused it.
+   * False if the write was refused, for example because its condition failed. Such a response waits for
+   * replicas too, because it depends on earlier writes that a failover could still lose.
    */
   readonly isWritten: boolean;
 }

@@ -84,8 +84,8 @@ export class WriteRouter implements WriteRouting {
   }
 
   /**
-   * True while a new primary is taking over. A replica that follows no node counts too, because such a
-   * replica is about to be promoted.
+   * True while a new primary is taking over. Also true on a replica that has no node to replicate from, which
+   * happens just before that replica is promoted.
    */
   get isPrimaryChanging(): boolean {
     const state = this.#host.state();
@@ -192,20 +192,17 @@ export class WriteRouter implements WriteRouting {
       const route = this.#currentRoute();
       return route.kind === 'forward' && route.primaryUrl === url;
     } catch (error) {
-      // `#currentRoute` throws a ShiplogError if this node refuses writes. In that state, nothing is
-      // forwarded.
+      // A ShiplogError here means that this node currently refuses all writes, so it forwards none to `url`.
       if (isShiplogError(error)) return false;
       throw error;
     }
   }
 
   /**
-   * Waits for a new primary, and returns the route to it. A primary is new if its URL differs from
-   * `formerUrl` or its epoch differs from `epochId`.
+   * Waits for a new primary after a forwarded write has failed, and returns where to resend the write. A
+   * primary counts as new if its URL differs from `formerUrl` or its epoch differs from `epochId`.
    *
-   * Returns undefined in two cases:
-   * - This node refuses writes.
-   * - `forwardTimeoutMs` has passed since the write was sent (`sentMs`).
+   * Returns undefined if this node refuses writes, or once `forwardTimeoutMs` has passed since `sentMs`.
    */
   async #routeAfter(
     formerUrl: string,

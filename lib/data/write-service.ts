@@ -1,10 +1,12 @@
 /**
  * Executes clients' writes on the primary. Every write takes three steps:
- *
- *   admit (role, members, ack level) ─▶ GroupCommit.execute (log, sync) ─▶ AckPolicy (wait for replicas)
+ * 1. This service checks that the node is the primary, that all members can decode the write, and that there
+ *    are enough replicas for the requested durability.
+ * 2. `GroupCommit.execute` appends the write to the log and syncs it.
+ * 3. `AckPolicy` waits for replicas, if the write asks for that.
  *
  * For speed, two common kinds of write use callbacks instead of promises: unconditional sets (`PlainSet`),
- * and other writes of one key at `ack=local`.
+ * and other writes of one key that wait only for the local sync.
  */
 import { ShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -163,8 +165,9 @@ export class WriteService implements Writes {
   }
 
   async #executeBatch({ writes: batch, durability, awaitsSync, request }: Batch): Promise<BatchResult> {
-    // Throttle imports, which are the only batches that set `awaitsSync`. Do it before they enter the commit
-    // queue, because a batch that waits in the queue holds up other clients' writes.
+    // Slow down bulk imports (the only batches that set `awaitsSync`) while storage is behind. They wait
+    // here, before the commit queue, because a batch that waits inside the queue holds up other clients'
+    // writes.
     const throttled = awaitsSync ? this.#host.engine()?.throttle.waitForBulk() : undefined;
     if (throttled !== undefined) await throttled;
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
@@ -231,7 +234,10 @@ export class WriteService implements Writes {
     return { deleted: deletedCount, position: engine.history.positionOf(endLsn) };
   }
 
-  /** Returns the ack level of a write, without checking that the cluster can reach it. */
+  /**
+   * Returns how durable a write must be before it is acknowledged. Does not check that the cluster has enough
+   * replicas for that.
+   */
   #levelOf({ ack }: WriteDurability): AckLevel {
     const { ackDefault, ackMinimum } = this.#host.settings();
     return strongerAck(ack ?? ackDefault, ackMinimum);
@@ -253,8 +259,8 @@ export class WriteService implements Writes {
   }
 
   /**
-   * Returns the ack level for an import or a range delete, after checking that the cluster can reach that
-   * level. These operations may only report progress that is on disk, so `memory` becomes `local`.
+   * Returns the ack level for an import or a range delete, and throws if the cluster cannot provide that
+   * level. The progress that these operations report must be on disk, so `memory` is raised to `local`.
    */
   #admitSynced({ ack }: WriteDurability): AckLevel {
     const settings = this.#host.settings();
@@ -280,8 +286,8 @@ export class WriteService implements Writes {
 }
 
 /**
- * Converts a `PlainSet` into an ordinary `SingleWrite`, with strings instead of bytes. This is the fallback
- * when the fast path for a `PlainSet` is unavailable: at `ack=memory`, or on a node that is not the primary.
+ * Converts a `PlainSet`, the speed-optimized form of a simple put, into the general form of a write. This is
+ * needed where the optimized code does not apply: at `ack=memory`, or on a node that is not the primary.
  */
 function singleWriteOf({ key, value, ttlMs, durability, listener }: PlainSet): SingleWrite {
   const text = { key: textOf(key), value: textOf(value) };
@@ -297,11 +303,11 @@ function singleWriteOf({ key, value, ttlMs, durability, listener }: PlainSet): S
 }
 
 /**
- * An unconditional write of one key that needs confirmation from replicas. To save allocations, this one
- * object serves all three stages of the write:
- * 1. It is the request to the group commit.
- * 2. It listens for the local sync.
- * 3. It waits for the replicas' confirmations.
+ * An unconditional write of one key that must reach replicas before it is acknowledged. To save allocations,
+ * this one object plays three parts in turn:
+ * 1. It is the entry in the commit queue.
+ * 2. It is called back when the write is synced on this node.
+ * 3. It is called back when enough replicas have stored the write.
  */
 class ReplicatedSet implements PlainSetCommit, SyncListener, AcknowledgementWaiter {
   readonly kind = 'plain-set';

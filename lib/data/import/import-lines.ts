@@ -23,8 +23,8 @@ const EXPECTED = '{"key":"…","value":"…"} or {"del":"…"}';
  */
 const LINE_SHAPE: DocumentShape = { depthMax: 1, entriesMax: 32 };
 /**
- * Only lines up to this size are checked for being blank. Longer lines always go to the JSON parser, which
- * enforces its own limits.
+ * A line is skipped as blank only if it has at most this many bytes. A longer line is not scanned for white
+ * space, and goes straight to the JSON parser.
  */
 const EMPTY_LINE_BYTES_MAX = 1 * KIB;
 const SPACE = 0x20;
@@ -40,8 +40,8 @@ export class ImportLines {
   #hasFooter = false;
 
   /**
-   * `skip` is the number of leading lines that an earlier attempt has imported. These lines yield no
-   * operations. They are only counted, and checked for the header and footer of an export.
+   * @param skip the number of leading lines that an earlier attempt has already imported. They are not
+   * imported again, but are still checked for the header and footer lines that enclose an export.
    */
   constructor(skip: number) {
     this.#skip = skip;
@@ -170,8 +170,8 @@ function typeOf(bytes: Buffer): unknown {
   try {
     return parseJsonObject(bytes, 'the line', LINE_SHAPE)['type'];
   } catch {
-    // Ignore the parse error. This function sees only lines that a resumed import skips, and the earlier
-    // attempt has already validated those.
+    // Ignore invalid JSON. This function sees only lines that an earlier attempt of the import has already
+    // validated and stored.
     return undefined;
   }
 }

@@ -21,7 +21,7 @@ import { LineSplitter } from '../../base/line-splitter.ts';
 
 interface PendingBatch {
   writes: BatchWrite[];
-  /** The total size of the batch's input lines. The batch takes at most this many bytes in the log. */
+  /** The total size of the batch's input lines. It is also an upper bound for the batch's size in the log. */
   bytes: number;
   throughLine: number;
 }
@@ -214,8 +214,8 @@ export class ImportRun implements RunningImport {
           isShiplogError(error, 'outcome-unknown') ||
           !isShiplogError(error);
         if (isUncertain) this.#position = positionIn(error) ?? this.#position;
-        // Overwrite any failure that was recorded while reading the body. The failed batch comes earlier in
-        // the input, so the client must see the batch's error.
+        // This batch's error replaces any error recorded earlier, such as an invalid line further on. The
+        // client must learn of the failure that comes first in the input, and that is this batch.
         this.#failure = { error, ...(isUncertain && { uncertainThroughLine: batch.throughLine }) };
         this.stop(error as Error);
         return;

@@ -15,8 +15,8 @@ export class Imports implements NodeImports {
   /** The imports that have an id, keyed by that id, oldest first. */
   readonly #named = new Map<string, NamedImport>();
   /**
-   * The newest waiting `supersede` call for each import id. A call is represented by the error object that it
-   * created. After its wait, a call looks here to see whether a newer call has replaced it.
+   * For each import id, identifies the newest retry that is waiting for the running import to stop. If
+   * several retries wait, only the newest may start. Each is identified by an error object that it created.
    */
   readonly #latest = new Map<string, Error>();
 

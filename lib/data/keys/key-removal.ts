@@ -35,7 +35,7 @@ export interface RemovalParts {
 
 interface FoundBatch {
   readonly keys: readonly string[];
-  /** The store had applied the log through this LSN when it listed the keys. */
+  /** SQLite had applied the log through this LSN when it listed the keys. */
   readonly foundAtLsn: number;
 }
 
@@ -48,8 +48,8 @@ const PAGE_KEYS = 8 * BATCH_KEYS;
 /** This many batches of deletes are submitted at once, so that one sync of the log can cover several. */
 const BATCHES_IN_FLIGHT = 2;
 /**
- * The deletion pauses after this many pages of keys, so that SQLite can catch up. This many pages provide
- * enough deletes to fill one large SQLite transaction.
+ * A range delete pauses after listing this many pages of keys, so that SQLite can apply the deletes. The
+ * number is chosen so that those deletes fill one large SQLite transaction.
  */
 const PAGES_PER_TURN = 32;
 /**
@@ -114,8 +114,8 @@ async function untilStoreApplied({ table, clock }: RemovalParts): Promise<void> 
 }
 
 function sumOf(before: KeyRemoval, { deleted, position }: KeyRemoval): KeyRemoval {
-  // Keep the highest position. A later batch can have a lower position, because an earlier batch may have
-  // found the write queue full and been retried.
+  // Keep the highest log position, which is not always that of the latest batch. A batch that found the write
+  // queue full is retried, and may then be logged after the next batch.
   const isLater = position !== null && position.lsn > (before.position?.lsn ?? 0);
   return { deleted: before.deleted + deleted, position: isLater ? position : before.position };
 }

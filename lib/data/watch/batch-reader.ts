@@ -42,8 +42,8 @@ export class BatchReader {
   }
 
   /**
-   * Passes one or more batches to `visit`. The first batch contains the LSN `afterLsn + 1`, which must
-   * already be visible to reads.
+   * Reads the log after `afterLsn`, and passes one or more batches of operations to `visit`. The operation at
+   * `afterLsn + 1` must already be visible to reads.
    * @returns a promise if the batches must be read from disk, otherwise undefined.
    * @throws ShiplogError `position-compacted` or `log-damaged`, by rejecting the promise.
    */

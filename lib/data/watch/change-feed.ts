@@ -70,8 +70,8 @@ export class ChangeFeed {
   }
 
   /**
-   * Makes the feed look for new operations. Call this whenever watchers may be allowed to see more of the
-   * log.
+   * Makes the feed check the log for new operations. Call this whenever the highest LSN that watchers may see
+   * could have risen.
    */
   wake(): void {
     this.#notifier.notify();

@@ -2,7 +2,10 @@
 import type { KeyRange } from '../../protocol/key-range.ts';
 
 export class KeySelection {
-  /** The constructor removes overlaps, so any key matches at most one entry of `prefixes` and `keys`. */
+  /**
+   * The watched key prefixes. They never overlap: no prefix starts with another, and none covers an entry of
+   * `keys`.
+   */
   readonly prefixes: readonly string[];
   readonly keys: readonly string[];
 
@@ -28,8 +31,8 @@ export class KeySelection {
 }
 
 /**
- * The prefix length under which exact keys are indexed. The index looks up `key.slice(0, length)` for each
- * prefix length. With Infinity, that is the whole key, so exact keys need no special case.
+ * The index groups watched prefixes by length, and looks up `key.slice(0, length)` for each length. A watch
+ * of one exact key is stored under the length Infinity, for which that slice is the whole key.
  */
 const WHOLE = Number.POSITIVE_INFINITY;
 

@@ -2,10 +2,11 @@
  * Tracks how far one watching client has read the log. A watcher queues no events. It only remembers a range
  * of unread LSNs, so a stalled client costs no more than one that keeps up.
  *
- * A watch can start with the current rows (`initial`). It then takes three steps:
- * 1. List the rows as of a start LSN, page by page. A row that changes during the listing may be missed.
- * 2. Read the log that was written during the listing. This supplies the missed rows.
- * 3. Send the client its first position to resume from. Only now is the client's view sure to be complete.
+ * A client can ask to get all current rows first (`initial`). The watcher then takes three steps:
+ * 1. It lists the rows page by page. A row that changes during the listing may be missed.
+ * 2. It reads the log that was written during the listing, which supplies the missed rows.
+ * 3. It sends a log position, from which the client can resume after a disconnect. It sends none earlier,
+ *    because the client's copy of the rows is complete only at this point.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { KeyRange, PageRange } from '../../protocol/key-range.ts';
@@ -27,8 +28,8 @@ export interface WatchEvent {
   readonly expiresAtMs?: number | null | undefined;
   readonly deleted?: 'request' | 'expired';
   /**
-   * The position to resume from after this event, without missing or repeating a change. Within a batch, only
-   * the last event has one.
+   * The log position from which a client can resume the watch after this event, without missing or repeating
+   * a change. If one atomic batch causes several events, only the last has a position.
    */
   position?: Position | undefined;
 }
@@ -44,8 +45,8 @@ export interface WatcherOptions {
   readonly hasValues: boolean;
   readonly afterLsn: number;
   /**
-   * If set, the watcher lists the current rows with this function before it reads the log. This requires that
-   * SQLite has already applied the log through `afterLsn`, where the watch starts.
+   * Set if the client wants all current rows before any changes. The watcher lists the rows with this
+   * function. SQLite must already have applied the log through `afterLsn`, where the watch starts.
    */
   readonly readPage: ReadPage | undefined;
 }
@@ -62,16 +63,17 @@ export class Watcher implements FeedMember {
   readonly #options: WatcherOptions;
   readonly #notifier: Notifier;
   /**
-   * The watcher still has to read the log after `#afterLsn`, up to and including `#dueLsn`. That range covers
-   * every change that the feed has reported but the client has not received.
+   * The watcher still has to read the log after `#afterLsn`, up to and including `#dueLsn`. That range holds
+   * every known change of a watched key that the client has not received yet.
    */
   #afterLsn: number;
   #dueLsn: number;
   /** The key ranges that still have to be listed. Only a watch that starts with the current rows has any. */
   readonly #ranges: (KeyRange & { after?: string })[];
   /**
-   * The client gets no position to resume from until the watcher has read the log through this LSN. Before
-   * that, the client's view of the rows may be incomplete. Undefined once the first position is sent.
+   * The watcher must read the log through this LSN before it sends the client a position to resume from.
+   * Until then, the client may lack rows that changed during the initial listing. Undefined once a position
+   * is sent.
    */
   #firstLsn: number | undefined;
   #failure: Error | undefined;
@@ -101,8 +103,9 @@ export class Watcher implements FeedMember {
       const events: WatchEvent[] = [];
       if (this.#ranges.length > 0) {
         await feed.batches.inTurn(() => this.#list(events));
-        // The listed rows may include writes that watchers must not see yet, because SQLite can be ahead of
-        // the change feed. Wait for the feed to catch up before returning the rows.
+        // The rows come from SQLite, which may hold writes that watchers are not allowed to see yet.
+        // `feed.lsn` is how far they may see. Hold the rows back until it reaches the LSN at which they were
+        // listed.
         while (feed.lsn < this.#firstLsn! && this.#failure === undefined) {
           await this.#notifier.next(PAGE_POLL_MS);
         }
@@ -154,8 +157,8 @@ export class Watcher implements FeedMember {
   /**
    * Reads the log through `throughLsn`, and adds the changes of watched keys to `events`.
    *
-   * The caller must ensure that no watched key changes between `throughLsn` and the end of its batch. The
-   * watcher skips that part of the batch for good.
+   * If `throughLsn` lies inside a batch of operations, the rest of that batch is skipped and never read. The
+   * caller must ensure that the skipped part changes no watched key.
    */
   #read(events: WatchEvent[], throughLsn: number): Promise<void> | undefined {
     const piece = { events, bytes: 0 };
@@ -167,10 +170,10 @@ export class Watcher implements FeedMember {
 
   /**
    * Adds an event to `piece.events` for each change of a watched key in the batch. Returns false if it
-   * stopped early because `piece` is full.
+   * stopped early because the events have reached `PIECE_BYTES`.
    *
-   * The size of `piece` must be checked before adding an event, never after. Otherwise the method could
-   * return right after adding the batch's last event, without giving that event the batch's position.
+   * The size is checked before adding an event, never after. The batch's last event gets its log position
+   * only at the end of the method, so an early return after adding that event would leave it without one.
    */
   #take(
     { payload, firstLsn, lastLsn }: Batch,

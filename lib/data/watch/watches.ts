@@ -18,15 +18,15 @@ import type { NodeWatches, Watch, WatchRequest } from './watch-api.ts';
 export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine'> {
   readonly clock: Clock;
   /**
-   * These fire when any of the following may have changed: `minAppliedLsn`, the node's role, or the node's
-   * storage engine.
+   * These events prompt a new check of how much of the log watchers may see. They fire when the node's role,
+   * its storage engine or the result of `minAppliedLsn` may have changed.
    */
   readonly triggers: readonly Broadcast[];
   /**
    * Returns whether this node is "in step": writes at `ack=step` wait for it, so its reads are up to date.
    */
   readonly isInStep: () => boolean;
-  /** Returns the highest LSN that is visible on every node that writes at `ack=step` wait for. */
+  /** Returns the highest LSN that the primary and all replicas with a read lease have applied. */
   readonly minAppliedLsn: () => number;
 }
 
@@ -77,9 +77,8 @@ export class Watches implements NodeWatches {
       await this.#reads.waitFor(position, LIMITS.positionWaitMs, signal);
     } catch (error) {
       if (!isShiplogError(error, 'position-lost')) throw error;
-      // Add `fork` to the error: the last position that the client's view shares with this node's log. That
-      // is where the epoch of `position` ends in this node's log. `fork` is null if no shared position is
-      // known.
+      // A failover has discarded the client's position. Tell the client, in the field `fork`, the last
+      // position of the same epoch that survived. `fork` is null if this node knows of none.
       const epoch = engine.history.epochs.find(
         ({ number, id }) => number === position.epochNumber && id.startsWith(position.epochTag),
       );
@@ -107,11 +106,11 @@ export class Watches implements NodeWatches {
   }
 
   /**
-   * Returns the highest LSN that watchers may see. Normally that is the LSN that is visible on this node.
+   * Returns the highest LSN that watchers may see. Normally they see whatever reads on this node see.
    *
-   * The rule is stricter on a node that is "in step", meaning that writes at `ack=step` wait for it. There,
-   * watchers see a write only once all such nodes have applied it. So losing the primary can't undo an event
-   * that a client has received.
+   * At `ack=step`, the primary waits for a set of up-to-date replicas. If this node is such a replica, or
+   * their primary, its watchers see a write only once the whole set has applied it. So a failover cannot undo
+   * an event that a client has received.
    */
   #shownLsn(engine: Engine): number {
     const host = this.#host;
