@@ -53,8 +53,8 @@ export interface ForwardListener {
 }
 
 /**
- * A write that the primary has received from a replica. `target` and `body` point into a receive buffer that
- * is never overwritten, so they need not be copied.
+ * A client's write request that a replica has forwarded, as the primary receives it. Its URL (`target`) and
+ * `body` are slices of a receive buffer. That buffer is never overwritten, so the slices are safe to keep.
  */
 export interface ReceivedWrite {
   readonly method: string;
@@ -73,8 +73,8 @@ export interface ForwardedWriteSender {
    */
   readonly isAwaited: boolean;
   /**
-   * Reports that a put is durable on this node at `position`.
-   * @param response builds the full response, which replicas of older releases need.
+   * Tells the replica that its forwarded put is durable on the primary at `position`.
+   * @param response builds a full HTTP response, for older replicas that cannot decode a bare position.
    */
   onPut(position: Position, response: () => ForwardedResponse): void;
   onAnswer(response: ForwardedResponse): void;

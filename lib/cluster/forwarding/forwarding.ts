@@ -26,7 +26,10 @@ import { type ChannelListener, WriteChannel } from './write-channel.ts';
 export interface VisibilityWaiter {
   readonly awaited: Position;
   onShown(): void;
-  /** Is called if `awaited` will never be visible: a failover lost it, or this node stopped serving reads. */
+  /**
+   * Is called if reads on this node will never see the awaited log position. Either a failover has discarded
+   * that position, or this node has stopped serving reads.
+   */
   onNeverShown(error: Error): void;
 }
 
@@ -43,12 +46,15 @@ export interface ForwardingOptions {
    */
   readonly transport: Transport;
   /**
-   * The transport for the persistent connection that carries forwarded writes. It connects with this node's
-   * credentials, but each write still carries its own client's token.
+   * The transport for the persistent connection that carries forwarded writes. The connection is
+   * authenticated as this node. Each write on it also carries the access token of the client that sent it.
    */
   readonly peerTransport: Transport;
   readonly clock: Clock;
-  /** Returns this node's id, which changes if the data directory turns out to be a copy. */
+  /**
+   * Returns this node's id. The id can change: a node that was started on a copy of another node's data
+   * directory takes a new one.
+   */
   readonly nodeId: () => string;
   readonly clusterId: () => string | null;
   /** This replica's URL, which error messages name when they suggest a promotion. */
@@ -56,13 +62,13 @@ export interface ForwardingOptions {
   readonly awaited: VisibilityTracker;
   /** Returns the id of the current epoch. */
   readonly epochId: () => string | undefined;
-  /** Returns true if a new write would be forwarded to this URL. */
+  /** Returns true if this node currently forwards its clients' writes to `url`. */
   readonly forwardsTo: (url: string) => boolean;
   /**
-   * Waits until the next primary is known, and returns where to resend a write that the former primary did
-   * not execute. Resolves to undefined if the wait times out.
+   * Waits for a new primary, and returns where to resend a write that the former primary did not execute.
+   * Resolves to undefined if the wait times out.
    *
-   * The parameters are the URL, the epoch and the monotonic time of the failed attempt.
+   * The parameters describe the first attempt: its destination, its epoch, and its monotonic send time.
    */
   readonly routeAfter: (
     formerUrl: string,
@@ -81,7 +87,10 @@ export class Forwarding {
   readonly options: ForwardingOptions;
   /** The persistent connection over which writes are forwarded to the current primary. */
   #channel: WriteChannel | undefined;
-  /** All live channels, including channels to former primaries that still have writes in flight. */
+  /**
+   * All persistent connections for forwarded writes. A connection to a former primary stays in this set while
+   * writes on it are unanswered.
+   */
   readonly #channels = new Set<WriteChannel>();
   #openedMs = Number.NEGATIVE_INFINITY;
   /** The forwarded writes whose clients have not been answered yet. */
@@ -172,8 +181,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   readonly #sentMs: number;
   readonly #epochId: string | undefined;
   /**
-   * The primary's response, or undefined until it arrives. The value `'put'` stands for the short answer to a
-   * successful put. That answer consists only of a log position, which is kept in `awaited`.
+   * The primary's response, or undefined until it arrives. For a successful put, the primary may send only
+   * the put's log position. This field is then `'put'`, and the position is in `this.awaited`.
    */
   #answer: ForwardedResponse | 'put' | undefined;
   #connection: AbortController | undefined;
@@ -278,7 +287,10 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
     else this.#awaitShown(position);
   }
 
-  /** Stops waiting for a silent node that is no longer the primary. */
+  /**
+   * Stops waiting for this write's answer, because the node that it was sent to is no longer the primary and
+   * does not respond.
+   */
   abandon(): void {
     const reason = new Error('it is silent, and this node has stopped following it');
     this.#isAbandoned = true;
@@ -288,11 +300,10 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   }
 
   /**
-   * Handles a write that got no answer. The write is resent to the next primary if both of these hold:
-   * - This node has given up on the primary to which it sent the write.
-   * - The write certainly never arrived there.
-   *
-   * Otherwise the client gets an error.
+   * Handles a forwarded write that got no answer. Normally the client gets an error. The write is resent to
+   * the next primary only if both of these hold:
+   * - It was sent to a former primary that has stopped responding.
+   * - It certainly never arrived there, so it cannot be executed twice.
    */
   #onNoAnswer(error: unknown): void {
     const mayResend = this.#isAbandoned && error instanceof TransportError && !error.mayHaveArrived;
@@ -327,10 +338,10 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   }
 
   /**
-   * Answers the client if the primary has responded, but this replica could not apply the log up to the
+   * Answers the client when the primary has responded, but this replica has failed to catch up with the log
    * position in that response.
    * - If the primary refused the write, the client gets that refusal unchanged.
-   * - If the write succeeded, the client gets an error, because it cannot read the write back from this node.
+   * - If the write succeeded, the client gets an error, because it cannot read its write from this replica.
    */
   onNeverShown(cause: Error): void {
     const answer = this.#answer!;
@@ -338,8 +349,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
     else if (answer.status >= 300) {
       this.onShown();
     }
-    // The error names the write's log position, except at `ack=memory`. There the write has no position yet,
-    // and the `shiplog-position` header only says how far the primary has applied its log.
+    // The write succeeded, so put its log position in the error. Leave it out at `ack=memory`, where the
+    // primary answers before logging the write. The `shiplog-position` header is then not the write's own.
     else {
       this.#fail(
         notShown(

@@ -37,8 +37,8 @@ export interface ChannelListener {
   onPut(position: Position): void;
   onAnswer(response: ForwardedResponse): void;
   /**
-   * Reports that the connection has ended. `error.mayHaveArrived` is false if the write will never be
-   * executed.
+   * Reports that the connection ended before the write was answered. If `error.mayHaveArrived` is false, the
+   * primary has not executed the write and never will.
    */
   onLost(error: TransportError): void;
 }
@@ -49,8 +49,8 @@ export interface ChannelListener {
  */
 const GATHER_TURNS_MIN = 3;
 /**
- * The channel sends the buffered writes after at most this many turns of the event loop, even if more keep
- * arriving. The group commit gathers writes in the same way.
+ * Forwarded writes are collected into a batch for at most this many turns of the event loop. Then the batch
+ * is sent, even if more writes keep arriving.
  */
 const GATHER_TURNS_MAX = 8;
 /**
@@ -66,12 +66,12 @@ export class WriteChannel {
   readonly #outgoing = new OutgoingMessages();
   /** Wakes the request loop when there is something to send. */
   readonly #notifier: Notifier;
-  /** Maps the number of each unanswered write to its listener, in sending order. */
+  /** The listeners of the writes that the primary has not answered yet, by sequence number, oldest first. */
   readonly #pending = new Map<number, ChannelListener>();
   #isOpen = false;
   #isFinishing = false;
   #lastNumber = 0;
-  /** The number of the last write that was handed to the transport. */
+  /** The sequence number of the last write that has left the send buffer for the network. */
   #sentNumber = 0;
   /** The number of the last write that the primary is known to have read. */
   #readNumber = 0;
@@ -96,7 +96,10 @@ export class WriteChannel {
     return this.#options.primaryUrl;
   }
 
-  /** True from the primary's first `alive` message until the channel starts to close. */
+  /**
+   * True if writes can be sent over this connection: the primary has shown that the connection works, and it
+   * has not started to close.
+   */
   get isOpen(): boolean {
     return this.#isOpen;
   }
@@ -122,10 +125,10 @@ export class WriteChannel {
   }
 
   /**
-   * Stops waiting for a write's answer.
+   * Stops waiting for the answer to the write with this sequence number.
    *
-   * If the primary may not have read the write yet, this also closes the channel. Otherwise the write could
-   * still arrive and be executed long after its client has checked the outcome.
+   * If the write may still be on its way to the primary, this method also closes the connection. A connection
+   * left open could deliver the write long after its client was told that it timed out.
    * @returns true if the write may have been executed or still may be, false if it certainly never will be.
    */
   giveUp(number: number): boolean {
@@ -153,9 +156,9 @@ export class WriteChannel {
   }
 
   /**
-   * Delays sending for a few turns of the event loop, to collect more writes into one batch. It waits longer,
-   * up to a limit, as long as each turn brings a new write. More writes are likely: clients that were
-   * answered together tend to write again together.
+   * Delays sending for a few turns of the event loop, so that more writes can join the batch. While each turn
+   * brings a new write, the delay is extended, up to `GATHER_TURNS_MAX` turns. Waiting pays off because
+   * writes tend to arrive in bursts.
    */
   #gather(turn: number): void {
     const before = this.#lastNumber;
@@ -195,8 +198,8 @@ export class WriteChannel {
   }
 
   /**
-   * Checks with a GET that the primary supports `/peer/writes`. A POST would hang on an older release: that
-   * release reads the whole request body before it answers, and the channel's body never ends.
+   * Checks with a GET that the primary has the route `/peer/writes`, before writes are streamed to it in a
+   * POST. An older release would never answer that POST, because it waits for the endless body to end.
    */
   async #probe(): Promise<void> {
     const { transport, clock, primaryUrl } = this.#options;
@@ -272,8 +275,8 @@ export class WriteChannel {
         return;
       }
       case 'alive':
-        // Open the channel for writes, unless it is closing. The primary sends `alive` only after it has
-        // received a message from this replica, so the connection works in both directions.
+        // The primary sends this keep-alive only after it has heard from this replica. That proves that the
+        // connection works in both directions. So start using it for writes, unless it is closing.
         this.#isOpen = !this.#isFinishing && !this.#connection.signal.aborted;
         return;
       case 'end':

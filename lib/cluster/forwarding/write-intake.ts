@@ -1,10 +1,11 @@
 /**
- * The primary's end of the connection over which a replica forwards writes; `WriteChannel` is the other end.
- * Each write is executed as if it had arrived in its own request. Writes that share a sync are answered
- * together.
+ * Receives, on the primary, the writes that one replica forwards over a persistent connection. The replica's
+ * end is `WriteChannel`. Each write is executed as if it had arrived in its own HTTP request. Writes that
+ * reach the disk in the same sync are answered together.
  *
- * The replica is not trusted: if it stops reading answers, the intake stops reading its writes. The `execute`
- * callback limits how many writes may be in progress.
+ * Two limits keep a replica from exhausting the primary's memory:
+ * - If the replica stops reading answers, the primary stops reading its writes.
+ * - The `execute` callback limits how many writes may be in progress.
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
@@ -46,8 +47,8 @@ export class WriteIntake {
   #readNumber = 0;
   #inFlightCount = 0;
   /**
-   * True once a message has arrived from the replica. The primary sends no `alive` message before then,
-   * because `alive` tells the replica that the connection works in both directions.
+   * True once a message has arrived from the replica. Until then the primary sends no keep-alive, because the
+   * replica takes a keep-alive as proof that its own messages get through.
    */
   #hasReceived = false;
   /**
@@ -55,7 +56,7 @@ export class WriteIntake {
    * Older releases need a full HTTP response for each write.
    */
   #supportsPuts = false;
-  /** True once the intake has stopped reading writes. */
+  /** True once the primary has stopped reading writes from this connection. */
   #isEnding = false;
   #isFlushScheduled = false;
   /** Fires when the replica has read the buffered answers, or the connection is dropped. */
@@ -93,8 +94,8 @@ export class WriteIntake {
     this.#idleTimer.restart(LIMITS.peerSilentMs);
     try {
       for await (const chunk of body) {
-        // Execute no more writes once the connection is ending. The final `end` message tells the replica the
-        // number of the last write that was read. So the replica knows that later writes were not executed.
+        // Execute no more writes once the connection is ending. The primary's last message tells the replica
+        // which write was read last, and the replica relies on later writes never being executed.
         if (this.#isEnding) return;
         this.#idleTimer.restart(LIMITS.peerSilentMs);
         for (const message of incoming.push(chunk)) this.#handle(message);
@@ -119,8 +120,8 @@ export class WriteIntake {
   #handle(message: WriteMessage): void {
     const { kind, number } = message;
     this.#hasReceived = true;
-    // Check the sequence number, because a proxy may deliver the same bytes twice. A write has the next
-    // number. An `alive` message repeats the number of the last write.
+    // Check the message's sequence number, because a proxy may deliver the same bytes twice. A write must
+    // have the previous write's number plus one. A keep-alive must repeat the previous write's number.
     if (number !== this.#readNumber + (kind === 'write' ? 1 : 0)) {
       throw new ShiplogError(
         'peer-protocol',

@@ -65,8 +65,9 @@ export class OutgoingMessages {
   #lastHeaders: ForwardedWrite['headers'] = {};
   #lastFields = '';
   /**
-   * The `puts` message at the end of the buffer, or undefined if the buffer ends with something else. One
-   * such message acknowledges `count` consecutive puts, so the next put can be added by raising `count`.
+   * The last message in the buffer, if it acknowledges a run of consecutive puts; otherwise undefined. To
+   * acknowledge the next put of the run, the encoder raises that message's `count` instead of adding a
+   * message.
    */
   #puts:
     | { readonly countIndex: number; readonly number: number; readonly position: Position; count: number }
@@ -284,7 +285,9 @@ export class IncomingMessages {
     return this.#lastMethod;
   }
 
-  /** Decodes headers, and returns the previous object if the bytes are the same as in the previous write. */
+  /**
+   * Decodes a write's headers. If their bytes equal the previous write's, reuses the headers decoded then.
+   */
   #headersIn(bytes: Buffer, start: number, end: number): Readonly<Record<string, string>> {
     if (this.#lastFields.compare(bytes, start, end) !== 0) {
       this.#lastHeaders = headersOf(bytes.toString('latin1', start, end));
