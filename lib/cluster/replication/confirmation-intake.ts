@@ -63,8 +63,8 @@ export class ConfirmationIntake {
           { cause: error },
         );
       }
-      // Rethrow only a `ShiplogError`. A transport error is ignored, because most streams end with a broken
-      // connection.
+      // Ignore network errors, because a broken connection is the usual way for this request to end. Rethrow
+      // only Shiplog's own errors.
       if (isShiplogError(error)) throw error;
     } finally {
       // The log stream is useless without its confirmations, so both connections end together.
@@ -88,12 +88,12 @@ export class ConfirmationIntake {
     const follower = followers.ofStream(stream);
     if (follower === undefined) return;
     stream.pace.noteConfirmation(follower, clock.monotonicMs());
-    // Treat the follower's LSNs as 0 unless its epoch is in this log's history. In an unknown epoch, the same
-    // LSNs stand for different writes.
+    // The follower reports how far its log goes, and in which epoch. If this node's log does not contain that
+    // epoch, the same LSNs may stand for different writes. The report then counts as LSN 0.
     const isOurs = wal.history.find(confirmation.epochId) !== undefined || confirmation.durableLsn === 0;
-    // Check whether the follower has saved the latest member list sent to it. Compare sequence numbers,
-    // because two lists can have the same content, as when a node is removed and rejoins. A confirmation of
-    // the older list must not count for the newer one.
+    // Check whether the follower has saved the latest list of cluster members that was sent to it. Compare
+    // the lists' sequence numbers, not their content. If a node leaves and rejoins, the latest list equals an
+    // old one, and the follower may have saved only the old one.
     const savedMembers = confirmation.listCount === stream.listCount ? stream.sentMembers : null;
     followers.confirm(
       follower,

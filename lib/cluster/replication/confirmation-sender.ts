@@ -34,19 +34,22 @@ export interface ConfirmationSenderOptions {
 export class ConfirmationSender {
   readonly #options: ConfirmationSenderOptions;
   readonly #connection: AbortController;
-  /** The number of member lists that have arrived on this connection. */
+  /** How many versions of the cluster's member list this replica has received on this connection. */
   listCount = 0;
   readonly #lease: HeldLease;
-  /** True if the upstream is the primary and grants leases. */
+  /**
+   * True if this replica streams directly from the primary, and the primary grants read leases. A read lease
+   * is a time-limited right to serve up-to-date reads.
+   */
   #canRequestLease = false;
   /**
-   * Every replica that holds a lease has applied the log through this LSN, according to the primary. Two
-   * values are special:
+   * The primary's latest report of the LSN that all replicas with a read lease have applied. (A read lease is
+   * a time-limited right to serve up-to-date reads.) Two values are special:
    * - Infinity: this replica has not been granted a lease yet.
-   * - -1: it has been granted a lease, but the primary has not announced the LSN yet.
+   * - -1: it has been granted a lease, but the primary has not reported the LSN yet.
    */
   minAppliedLsn = Number.POSITIVE_INFINITY;
-  /** Is called when the primary confirms that this node's lease is released. */
+  /** Is called when the primary confirms that this replica has given up its read lease. */
   #onReleased = (): void => {};
   #releasing: Promise<void> | undefined;
   /** Wakes the confirmation loop when there is something new to confirm. */
@@ -68,8 +71,8 @@ export class ConfirmationSender {
   noteGrant(grant: StepGrant): void {
     if (grant.ask === RELEASE_REQUEST) return this.#onReleased();
     const wasInStep = this.isInStep;
-    // With its first lease, this replica needs `minAppliedLsn` from the primary. That value arrives only
-    // after the lease, so mark it as unknown (-1) until then.
+    // A replica with a read lease must know how far the other lease holders have applied the log. The primary
+    // reports that LSN only after granting the first lease, so mark it as unknown (-1) until then.
     if (this.minAppliedLsn === Number.POSITIVE_INFINITY) this.minAppliedLsn = -1;
     this.#lease.accept(grant, this.#options.sink.visibleLsn);
     if (!wasInStep) this.#notifier.notify();

@@ -23,15 +23,18 @@ export interface Confirmation {
    */
   readonly isReady: boolean;
   /**
-   * Tells the upstream which member list the replica has saved. The lists sent on a stream are numbered from
-   * 1, and this is the number of the last one. It is 0 while that list is not on disk yet.
+   * The sequence number of the last list of cluster members that the replica has received and saved. Lists
+   * are numbered from 1 on each stream. The value is 0 while the last list is not on disk yet.
    */
   readonly listCount?: number | undefined;
-  /** The sequence number of a new lease request, if the replica makes one: see `step-lease.ts`. */
+  /**
+   * Set if the replica asks for a read lease, a time-limited right to serve up-to-date reads (see
+   * `step-lease.ts`). The value is the request's sequence number.
+   */
   readonly leaseRequest?: number | undefined;
   /**
-   * Tells the primary that the replica has received a lease. The value is the sequence number with which the
-   * replica had requested that lease.
+   * Set to acknowledge that the primary's grant of a read lease has reached the replica. The value is the
+   * sequence number of the replica's request for that lease.
    */
   readonly receivedGrant?: number | undefined;
   /**
@@ -62,8 +65,8 @@ export function encodeConfirmation(confirmation: Confirmation): Buffer {
     durable: confirmation.durableLsn,
     applied: confirmation.appliedLsn,
     ready: confirmation.isReady,
-    // Always empty, and ignored by the receiver; `lists` has replaced it. It must still be sent, because
-    // every supported release refuses a confirmation that lacks it.
+    // The receiver ignores this field. It must still be sent, because every supported release refuses a
+    // message that lacks it.
     members: '',
     lists: confirmation.listCount,
     ask: confirmation.leaseRequest,

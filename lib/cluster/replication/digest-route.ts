@@ -19,8 +19,8 @@ import type { Engine } from '../../storage/engine.ts';
 const WAIT_MS_MAX = 5_000;
 
 /**
- * Computes the table's digest at the requested LSN, and checks the table's integrity. The response reports
- * the check in `isSound`, which is null if the check could not run.
+ * Responds with a hash of all rows at the requested LSN. It also checks the table for damage, and reports the
+ * result in the response's `isSound` field (null if the check could not run).
  * @throws ShiplogError `timeout` if the log does not reach the requested LSN in time, as on an idle cluster.
  */
 export async function serveDigest(
@@ -32,7 +32,8 @@ export async function serveDigest(
   if (!/^\d{1,15}$/.test(at)) {
     throw new ShiplogError('bad-request', `at must be an LSN, got ${JSON.stringify(at)}`);
   }
-  // The deadline only limits the wait for the LSN. Once the digest has started, it may run for minutes.
+  // This timeout covers only the wait for the log to reach the requested LSN. Hashing the table afterwards
+  // may take minutes.
   const deadline = deadlineAfter(
     clock,
     WAIT_MS_MAX,

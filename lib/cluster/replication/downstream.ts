@@ -30,8 +30,8 @@ export interface DownstreamOptions
     Pick<FollowerRetentionOptions, 'primaryNeededAfterLsn'> {
   readonly members: MemberList;
   /**
-   * Returns the highest write level among the operations that this node has applied. A write level is the
-   * version of the log's operation format: see `protocol/write-level`.
+   * Returns the version of the log format that is needed to decode all operations that this node has applied.
+   * `protocol/write-level` lists the versions.
    */
   readonly visibleWriteLevel: () => number;
 }
@@ -86,7 +86,10 @@ export class Downstream {
     return this.sender.isClosed;
   }
 
-  /** Starts this node's term as the primary. The nodes that already follow it become members. */
+  /**
+   * Is called when this node becomes the primary. Adds the replicas that already stream from it to the
+   * cluster's member list.
+   */
   async beginTerm(): Promise<void> {
     this.membership.beginTerm();
     this.leases.presumeLeases();
@@ -95,7 +98,7 @@ export class Downstream {
     }
   }
 
-  /** Stops all timers, ends every stream with an end frame, and refuses new followers. */
+  /** Stops all timers, tells each connected follower that its log stream ends, and refuses new followers. */
   close(reason: string): void {
     this.#sweepTimer?.cancel();
     this.leases.close();

@@ -32,9 +32,9 @@ export class FollowerRetention implements LogHolder {
         membership.others.map(({ nodeId }) => followers.get(nodeId)?.durableLsn ?? wal.start.lsn),
       );
     }
-    // `primaryLsn` says how much log the members need. This replica may also have followers that are not
-    // members, so keep the log for them too. Include the disconnected ones: a follower may be offline while
-    // it builds its table from a snapshot.
+    // Keep the log that the cluster's members need, which the primary reports as `primaryLsn`. Also keep what
+    // this replica's own followers need, if they are not members. Include disconnected followers, which may
+    // be busy loading a snapshot.
     const own = followers.all.filter(
       ({ nodeId, hasConfirmed }) => hasConfirmed && !membership.isMember(nodeId),
     );

@@ -36,8 +36,8 @@ export interface Follower extends FollowerIdentity {
   /** The monotonic time of the follower's last request or confirmation. */
   readonly lastContactMs: number;
   /**
-   * The LSN that is used to time the follower's lag. It was the end of this node's log a short while ago.
-   * Until the follower has applied it, the time since then is the follower's lag.
+   * The LSN that is used to measure the follower's lag. It was the end of this node's log at the time
+   * `awaitedSinceMs`. While the follower has not applied this LSN, its lag is counted from that time.
    */
   readonly awaitedLsn: number;
   /** The monotonic time at which `awaitedLsn` was the end of this node's log. */
@@ -81,9 +81,9 @@ export function confirmed(
   // A follower cannot have more than it was sent, so a higher claim is capped.
   const durableLsn = Math.min(Math.max(follower.durableLsn, confirmation.durableLsn), follower.sentLsn);
   const appliedLsn = Math.min(Math.max(follower.appliedLsn, confirmation.appliedLsn), durableLsn);
-  // Lag is measured one LSN at a time. This node notes the end of its log in `awaitedLsn`. When the follower
-  // has applied that LSN, this node notes the new end. Timing how long the follower takes to catch up fully
-  // would not work: under steady writes it never does.
+  // To measure lag, this node notes the current end of its log in `awaitedLsn`, and times how long the
+  // follower takes to apply that LSN. Then it repeats with the new end. Timing a full catch-up would not
+  // work, because under steady writes the follower is always slightly behind.
   const hasReachedMark = appliedLsn >= follower.awaitedLsn;
   return {
     ...follower,

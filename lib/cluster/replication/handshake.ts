@@ -1,6 +1,9 @@
 /**
- * Decides whether a follower may continue from its position in this node's log. The order of the checks is
- * part of the protocol: first the cluster, then the epoch history, then whether the log is still retained.
+ * Decides whether a follower may stream this node's log from the position that it asks for. The protocol
+ * fixes the order of the checks:
+ * 1. Both nodes belong to the same cluster.
+ * 2. Their logs have not diverged, judging by their epochs.
+ * 3. This node has not deleted the requested part of its log.
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 
@@ -9,7 +12,8 @@ export interface FollowerClaim {
   /** The follower's cluster. An anonymous reader may leave it undefined. */
   readonly clusterId: string | undefined;
   /**
-   * The epoch of `afterLsn`. It is undefined if the follower's log is empty, or an anonymous reader omits it.
+   * The id of the epoch in which the follower's last operation was written. Undefined if the follower's log
+   * is empty. A reader that is not a node, such as curl, may also omit it.
    */
   readonly epochId: string | undefined;
   /**
@@ -23,7 +27,7 @@ export interface UpstreamLog {
   readonly clusterId: string;
   readonly history: EpochHistory;
   readonly durable: LogPoint;
-  /** The last LSN that has been deleted from the log. */
+  /** The log starts after this LSN. Everything up to and including it has been deleted. */
   readonly startLsn: number;
 }
 
@@ -31,11 +35,11 @@ export type HandshakePlan =
   | { readonly verdict: 'stream' }
   | { readonly verdict: 'other-cluster' }
   /**
-   * The follower's log has forked from this node's log. `forkLsn` is only for the error message: the follower
-   * works out the exact fork itself, from the epoch histories of both nodes.
+   * The follower's log has diverged from this node's log. `forkLsn` estimates the last LSN that they share.
+   * It is only for the error message, because the follower works out the exact LSN itself.
    */
   | { readonly verdict: 'history-diverged'; readonly forkLsn: number }
-  /** The follower has operations of the current epoch that this node lacks. */
+  /** The follower's log is longer than this node's, although both are in the same epoch. */
   | { readonly verdict: 'follower-ahead' }
   | { readonly verdict: 'position-gone' };
 

@@ -25,12 +25,12 @@ export interface LogReceiverOptions extends StreamSessionOptions {
   readonly nodeName: string;
   readonly advertiseUrl: string;
   readonly onMembers: (members: readonly Member[]) => void;
-  /** Is called when the primary announces a new LSN through which all lease holders have applied the log. */
+  /** Is called when the primary reports how far all replicas with a read lease have applied the log. */
   readonly onMinAppliedLsn?: () => void;
   readonly onHeartbeat?: (heartbeat: HeartbeatFrame) => void;
   /**
-   * Returns true if the upstream URL has led to this cluster's primary before. If so, the receiver keeps
-   * retrying when a node of another cluster answers there.
+   * Returns true if this cluster's primary has answered at the upstream URL before. In that case, an answer
+   * from another cluster at that URL counts as a temporary outage, and the receiver keeps retrying.
    */
   readonly isProven?: () => boolean;
   /**
@@ -72,13 +72,13 @@ const DUPLICATE_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
 const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 3_000;
 /**
- * A hint for the timeout error, used if the upstream's data has never arrived at a steady pace. A likely
- * cause is a proxy that buffers the stream.
+ * This text is appended to the timeout error if data from the upstream node has only ever arrived with long
+ * gaps. A likely cause is a proxy that buffers the stream.
  */
 const NEVER_STEADY_HINT = ': it is cut off, or a proxy in between buffers its answers';
 /**
- * A replica that holds a lease presumes the primary dead after this long without a lease renewal or a
- * heartbeat. This is about seven renewal intervals.
+ * A replica with a read lease presumes the primary dead after hearing nothing from it for this long. The
+ * primary normally renews the lease about seven times in that period.
  */
 const GRANTS_SILENT_MS = 1_100;
 
@@ -100,9 +100,14 @@ export class LogReceiver {
   #lastError: string | undefined;
   #isReplaced = false;
   #upstreamNodeId: string | undefined;
-  /** The monotonic time since which the upstream has refused every attempt with `duplicate-node`. */
+  /**
+   * The monotonic time at which the upstream node began to refuse this node because its id is already in use.
+   */
   #duplicateSinceMs: number | undefined;
-  /** True once heartbeats have arrived at regular intervals, which rules out a buffering proxy. */
+  /**
+   * True once the stream's data has been seen to arrive without long gaps. That shows that no proxy between
+   * the two nodes buffers the stream.
+   */
   #hasBeenSteady = false;
   #session: StreamSession | undefined;
 
@@ -125,34 +130,35 @@ export class LogReceiver {
     };
   }
 
-  /** True if this replica holds a lease. Its reads then see every write acknowledged at `ack=step`. */
+  /**
+   * True if this replica holds a read lease. While it does, the primary waits for this replica before it
+   * acknowledges a write at `ack=step`, so reads here see all such writes.
+   */
   get isInStep(): boolean {
     return this.#session?.confirmations.isInStep ?? false;
   }
 
   /**
-   * Returns the LSN through which all lease holders have applied the log, according to the primary. Returns
-   * Infinity if the primary grants no leases.
+   * Returns the LSN that all replicas with a read lease have applied, as last reported by the primary.
+   * Returns Infinity if this replica has been granted no lease on the current connection.
    */
   get minAppliedLsn(): number {
     return this.#session?.confirmations.minAppliedLsn ?? Number.POSITIVE_INFINITY;
   }
 
-  /**
-   * Returns true if the stream is connected and the primary has recently sent a heartbeat or a lease grant.
-   */
+  /** Returns true if the log stream is connected and this replica has recently heard from the primary. */
   isFollowingPrimary(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
-    // Use a shorter timeout if this replica got a lease recently. Leases are renewed several times a second,
-    // so even a short silence suggests that the primary is gone.
+    // Use a shorter timeout if the primary recently granted this replica a read lease. The primary renews a
+    // lease several times a second, so even a short silence suggests that it is gone.
     const silentMs =
       nowMs - this.#grantedMs < LIMITS.primarySilentMs ? GRANTS_SILENT_MS : LIMITS.primarySilentMs;
     return this.#isConnected && nowMs - Math.max(this.#primaryContactMs, this.#grantedMs) < silentMs;
   }
 
   /**
-   * Returns true if lease renewals from the primary have just stopped. At least two are overdue, but the last
-   * one arrived less than `peerSilentMs` ago.
+   * Returns true if the primary has recently stopped renewing this replica's read lease, an early sign that
+   * the primary is down. The last renewal must be over two intervals old, but younger than `peerSilentMs`.
    */
   isQuiet(): boolean {
     const quietMs = this.#options.clock.monotonicMs() - this.#grantedMs;
@@ -160,7 +166,8 @@ export class LogReceiver {
   }
 
   /**
-   * Returns the time since the primary's last fresh heartbeat or lease grant, or since the receiver started.
+   * Returns how long this replica has heard nothing new from the primary. If it has never heard from the
+   * primary, the time counts from the receiver's start.
    */
   primarySilentMs(): number {
     return (
@@ -203,8 +210,9 @@ export class LogReceiver {
         if (!this.#isReplaced && isShiplogError(error) && this.#isFinal(error)) {
           return this.#options.onRefused(error);
         }
-        // If a node of another cluster answers at the primary's URL, keep retrying as if the primary were
-        // unreachable. This replica's data is still valid.
+        // A node of another cluster may answer at the primary's URL, for example if the primary restarted
+        // with an empty disk. This replica's data is still valid, so keep retrying as if the primary were
+        // down.
         const reason = this.#isReplaced
           ? `a node of another cluster answers at ${upstreamUrl}, where the primary was: ` +
             'did it start without its disk?'
@@ -297,10 +305,10 @@ export class LogReceiver {
   }
 
   /**
-   * Returns the member list, with the upstream's URL replaced if it would not work from this node.
+   * Returns the list of cluster members, with a working URL for the node that this replica streams from.
    *
-   * For example, an upstream behind a tunnel may advertise `http://localhost`, which here means this host.
-   * The replacement is the URL from which this node streams the log.
+   * That node may advertise a URL that is useless here, such as `http://localhost` behind a tunnel. Such a
+   * URL is replaced with the one that this replica is connected to.
    */
   #withReachableUpstream(members: readonly Member[]): readonly Member[] {
     const { upstreamUrl, advertiseUrl } = this.#options;

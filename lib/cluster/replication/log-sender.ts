@@ -45,7 +45,10 @@ export interface LogSenderOptions {
   readonly followers: FollowerTable;
   readonly leases: Pick<LeaseGranter, 'minAppliedLsn' | 'mustAnnounce' | 'revoke'>;
   readonly knownWrites: Pick<KnownWrites, 'refuseOutdated'>;
-  /** Builds the next heartbeat, which carries the primary's position as far as this node knows it. */
+  /**
+   * Builds the next heartbeat for a follower. It carries the primary's latest log position that this node
+   * knows of.
+   */
   readonly heartbeat: () => HeartbeatFrame;
   /** Resolves once this node has applied its log through `lsn`. */
   readonly untilVisible: (lsn: number, signal: AbortSignal) => Promise<void>;
@@ -76,7 +79,10 @@ export class LogSender implements LogHolder {
     return this.#isClosed;
   }
 
-  /** Returns the position of the slowest open stream, or null if no stream is open. */
+  /**
+   * Returns the LSN up to which the slowest open stream has read the log, or null if no stream is open. The
+   * log after that LSN must not be deleted.
+   */
   get neededAfterLsn(): number | null {
     return lowestLsn([...this.#streams.values()].map(({ cursor }) => cursor.point.lsn));
   }
@@ -97,9 +103,9 @@ export class LogSender implements LogHolder {
       this.#admit(query.node.nodeId);
     }
     const cursor = await WalCursor.open(wal, disk, query.afterLsn).catch((error: unknown) => {
-      // Replicas always send a chain checksum, so a request without one was probably typed by hand. If such a
-      // request fails with `chain-mismatch`, the likely cause is a wrong LSN, not a damaged log. So report
-      // `bad-request` instead.
+      // The error `chain-mismatch` here means that no batch in this log ends at the requested LSN. For a
+      // replica, that indicates a damaged log. But a request without a log checksum (`chain`) was probably
+      // typed by hand with a wrong LSN, so report `bad-request` for it.
       throw query.chain === undefined && isShiplogError(error, 'chain-mismatch')
         ? new ShiplogError('bad-request', error.message)
         : error;
@@ -125,7 +131,8 @@ export class LogSender implements LogHolder {
   }
 
   /**
-   * Drops followers that have gone silent (half-open links, frozen processes) and stalled anonymous readers.
+   * Disconnects followers that have gone silent, as after a network failure or a process freeze. Also
+   * disconnects other readers of the log, such as curl, that have stopped reading.
    */
   dropSilentStreams(): void {
     const { clock, logger, followers } = this.#options;
@@ -151,13 +158,15 @@ export class LogSender implements LogHolder {
     }
   }
 
-  /** Ends every stream with an end frame, and refuses all later requests. */
+  /** Tells the reader of each open stream that the stream ends, and refuses all later requests. */
   close(reason: string): void {
     this.#isClosed = true;
     for (const stream of this.#streams.values()) stream.ending.abort(new Error(reason));
   }
 
-  /** Cuts the connections of the streams that are still open after `close`. */
+  /**
+   * Cuts the connections of all remaining streams. Call `close` first, which tries to end them gracefully.
+   */
   drop(): void {
     assert(this.#isClosed, 'streams are asked to end before they are dropped');
     for (const stream of this.#streams.values()) stream.dropping.abort(new Error('this node is stopping'));
@@ -206,7 +215,8 @@ export class LogSender implements LogHolder {
     const stream = new OutgoingStream(randomId(random), node, cursor, clock.monotonicMs());
     if (node !== undefined) {
       followers.connect(node, stream.streamId, afterLsn);
-      // A replica's lease belongs to one stream, so a replica that reconnects holds none.
+      // A read lease is valid only on the connection on which it was granted. This is a new connection, so
+      // revoke any lease that the follower had before.
       leases.revoke(node.nodeId);
     }
     this.#streams.set(stream.streamId, stream);
@@ -262,9 +272,9 @@ export class LogSender implements LogHolder {
             salt = chunk.salt;
             yield encodeControl({ kind: 'salt', salt: salt.toString('hex') });
           }
-          // Never send a follower on an older release a write that it cannot decode. A replica knows what
-          // kinds of write a chunk contains only after applying it. So wait until the chunk is applied here,
-          // then check.
+          // A follower on an older release must not be sent a kind of write that it cannot decode. This node
+          // learns which kinds a chunk contains only by applying it. So wait until the chunk is applied here,
+          // and then refuse the follower if it is too old.
           if (stream.writeLevel < OWN_WRITE_LEVEL) {
             await this.#options.untilVisible(chunk.throughLsn, gone);
             knownWrites.refuseOutdated(stream.writeLevel);
@@ -280,8 +290,8 @@ export class LogSender implements LogHolder {
             members: this.#nextList(stream),
             listCount: stream.listCount,
           });
-          // Send a heartbeat right after a new member list. The follower does not apply the list's removals
-          // until it gets a heartbeat.
+          // Send a heartbeat right after a new list of cluster members. The follower removes a member from
+          // its own list only once a heartbeat has shown that the new list is current.
           heartbeatDueMs = 0;
         }
         if (clock.monotonicMs() >= heartbeatDueMs) {

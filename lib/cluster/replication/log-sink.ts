@@ -6,7 +6,7 @@ import type { FrameSource } from '../../storage/wal/wal.ts';
  * to the table. While a snapshot downloads, they are only appended to the log.
  */
 export interface LogSink {
-  /** The durable end of the sink's log. A new stream continues from this point. */
+  /** The end of the log that this replica has stored durably. A new replication stream starts here. */
   readonly end: LogPoint;
   readonly history: EpochHistory;
   /** The highest LSN that reads on this node can see. */

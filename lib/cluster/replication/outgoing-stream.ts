@@ -16,7 +16,7 @@ export class OutgoingStream implements LeaseStream {
    */
   readonly writeLevel: number;
   readonly cursor: WalCursor;
-  /** Aborting this controller ends the stream gracefully, with an end frame. */
+  /** Aborting this controller ends the stream gracefully: the reader gets a last message with the reason. */
   readonly ending = new AbortController();
   /** Aborting this controller cuts the connection at once. */
   readonly dropping = new AbortController();

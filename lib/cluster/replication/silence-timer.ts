@@ -36,7 +36,7 @@ export class SilenceTimer {
     this.#idleTimer.restart(this.#silentMs);
   }
 
-  /** True if at least two chunks have arrived, and there was never a long gap between chunks. */
+  /** True if at least two chunks of data have arrived, and every gap was shorter than `STEADY_GAP_MS_MAX`. */
   get wasSteady(): boolean {
     return this.#chunkCount > 1 && this.#longestGapMs < STEADY_GAP_MS_MAX;
   }

@@ -25,8 +25,9 @@ const CONTROL_HEADER_BYTES = 16;
 const CONTROL_KINDS = ['salt', 'hello', 'heartbeat', 'end', 'members', 'lease', 'everywhere'] as const;
 type ControlKind = (typeof CONTROL_KINDS)[number];
 /**
- * These limit the number and the length of the table digests in a heartbeat. The decoder drops digests that
- * exceed them, so that a replica can still fit the heartbeat in one control frame when it passes it on.
+ * A heartbeat carries recent checksums of the primary's table. These constants limit their number and their
+ * length, and the decoder drops the excess. Without the limits, a heartbeat could be too large for a replica
+ * to relay.
  */
 const DIGEST_COUNT_MAX = 256;
 const DIGEST_LENGTH_MAX = 128;
@@ -58,14 +59,19 @@ export interface HeartbeatFrame {
    * to detect a damaged table.
    */
   readonly digests?: readonly DigestPoint[];
-  /** True if clients of the primary have recently waited for confirmations from replicas. */
+  /**
+   * True if the primary has recently had writes that waited for replicas. Replicas then store the log without
+   * delay, instead of pausing to batch it.
+   */
   readonly isAwaited?: boolean;
   /**
-   * True if the primary grants replicas the leases that `ack=step` uses: see `step-lease.ts`. Releases up to
-   * 0.7 omit this field.
+   * True if the primary grants read leases, which let a replica serve up-to-date reads for a limited time
+   * (see `step-lease.ts`). Releases up to 0.7 omit this field.
    */
   readonly keepsStep?: boolean;
-  /** The log after this LSN must be kept, because at least one member still needs it. */
+  /**
+   * The receiving replica must keep its log after this LSN, because a member of the cluster still needs it.
+   */
   readonly neededAfterLsn?: number;
 }
 
@@ -75,7 +81,7 @@ export type ControlFrame =
   | HeartbeatFrame
   | { readonly kind: 'end'; readonly reason: string }
   | ({ readonly kind: 'lease' } & StepGrant)
-  /** Announces the primary's `minAppliedLsn`: every lease holder has applied the log through `lsn`. */
+  /** Tells a replica that all replicas with a read lease have applied the log through `lsn`. */
   | { readonly kind: 'everywhere'; readonly lsn: number }
   /**
    * Carries a changed member list. `listCount` is the list's sequence number on this stream. The initial
@@ -88,7 +94,7 @@ export type StreamRecord =
   | {
       readonly type: 'frame';
       readonly header: FrameHeader;
-      /** The frame's header and payload. The log verifies the chain checksum before it appends the frame. */
+      /** The log frame's header and payload. Their checksum is verified later, when the frame is appended. */
       readonly bytes: Buffer;
     };
 

@@ -21,14 +21,14 @@ export interface StreamSessionOptions extends ConfirmationSenderOptions {
 /** The session stops reading the stream while more than this many received bytes wait to be committed. */
 const PENDING_BYTES_MAX = LIMITS.batchBytesMax;
 /**
- * A replica that serves at least this many reads within two turns of the event loop counts as busy. A busy
- * replica pauses the log stream briefly, so that it commits fewer and larger groups.
+ * A replica counts as busy if it serves at least this many reads within two turns of the event loop. A busy
+ * replica briefly stops reading the log stream, so that more frames share one disk sync.
  */
 const BUSY_READS = 8;
 const PAUSE_MS = 8;
 /**
- * A busy replica pauses the log stream only after chunks smaller than this. A larger chunk means that the
- * replica is catching up, and a pause would slow that down.
+ * A replica that is busy with reads may pause the log stream, but only after a network chunk smaller than
+ * this. A larger chunk means that the replica is catching up, and a pause would slow that down.
  */
 const SMALL_CHUNK_BYTES = 16 * KIB;
 
@@ -47,12 +47,12 @@ export class StreamSession {
   #streamId: string | undefined;
   #pending: FrameSource[] = [];
   /**
-   * The bytes of memory that the uncommitted frames keep alive. A frame is a slice of the network chunk in
-   * which it arrived, so even a small frame keeps the whole chunk alive.
+   * The memory held by the log frames that are received but not committed yet. It counts whole network
+   * chunks, because a frame is a slice of a chunk and keeps all of it from being freed.
    */
   #pendingBytes = 0;
   #lastChunk: ArrayBufferLike | undefined;
-  /** True if writes on the primary are waiting for confirmations from replicas. */
+  /** True if writes on the primary may be waiting for replicas, according to the primary's last heartbeat. */
   #isAwaited = true;
   #hasPaused = false;
   #isCommitting = false;
@@ -105,7 +105,8 @@ export class StreamSession {
     if (record.type === 'control' && record.control.kind === 'hello') {
       return this.#handleHello(record.control);
     }
-    // The hello frame identifies the upstream's cluster, so no other record is trusted before it.
+    // The stream must begin with a `hello` message, which says which cluster the sender belongs to. Nothing
+    // is trusted before that.
     if (this.#streamId === undefined) {
       throw new ShiplogError('peer-protocol', 'the peer did not say hello first');
     }
@@ -130,13 +131,16 @@ export class StreamSession {
     if (control.kind === 'lease') this.confirmations.noteGrant(control);
     if (control.kind === 'everywhere') this.confirmations.minAppliedLsn = control.lsn;
     this.#onControl(control);
-    // This must come after `#onControl`, which starts to save the new member list. Whenever no save is
-    // running, confirmations tell the primary that list number `listCount` is on disk. Raising the number
-    // before the save has started would make that claim false.
+    // Record the sequence number of a new member list only after `#onControl` has started to save the list.
+    // Whenever no save is running, this replica tells the primary that the list with this number is on disk.
+    // Setting the number earlier could report a list that is not saved.
     if (control.kind === 'members') this.confirmations.listCount = control.listCount;
   }
 
-  /** Starts sending confirmations. A hello frame that a proxy has duplicated is ignored. */
+  /**
+   * Handles the stream's opening message, and starts reporting this replica's progress to the sender. If a
+   * proxy delivers the message twice, the duplicate is ignored.
+   */
   #handleHello(hello: HelloFrame): void {
     if (hello.streamId === this.#streamId) return;
     if (this.#streamId !== undefined) {
@@ -162,20 +166,21 @@ export class StreamSession {
       this.#pendingBytes = 0;
       await this.#commit(group);
     }
-    // Do not `await` between the end of the loop and this line. A frame that arrived during the wait would
-    // see `#isCommitting` still true, so nothing would start a new loop to commit it.
+    // Clear the flag right after the loop, with no `await` in between. A frame that arrived during such a
+    // wait would find the flag still set, so no new loop would start to commit it.
     this.#isCommitting = false;
   }
 
   /**
-   * Pauses the stream for a few milliseconds if this node is busy with reads, so that several frames can
-   * share one commit. Even a commit of a single frame costs as much as about thirty reads.
+   * Pauses the log stream for a few milliseconds if this node is busy with reads, so that several log frames
+   * share one commit. That leaves more time for reads, since one commit costs as much as about thirty reads.
    *
-   * It never pauses while a client is waiting for replication, whether on the primary or on this node.
+   * It never pauses while a client of the primary or of this node is waiting for replication.
    */
   async #pauseIfBusy(): Promise<void> {
     const { clock, sink } = this.#options;
-    // Never pause twice in a row. The first chunk after a pause has already waited in the buffer.
+    // Do not pause if the previous call paused. The data that arrived during that pause has been delayed once
+    // already.
     const hasPaused = this.#hasPaused;
     this.#hasPaused = false;
     if (hasPaused || this.#isAwaited || sink.isAwaited) return;
@@ -200,8 +205,8 @@ export class StreamSession {
         },
         onDiskFull: (error, isFirst) => {
           if (this.#connection.signal.aborted) throw error;
-          // While the disk is full, this node retries the commit and stops reading the stream. The primary
-          // keeps the log that this node cannot store yet.
+          // Warn only at the first failure. While the disk is full, this replica keeps retrying and stops
+          // reading the stream. Meanwhile the primary keeps the log that the replica lacks.
           if (isFirst) {
             logger.warn('no disk space for the log; the stream waits', { retryMs: LIMITS.diskFullRetryMs });
           }
@@ -218,8 +223,9 @@ export class StreamSession {
 }
 
 /**
- * Throws if a peer's epoch number is implausibly far ahead. Call this before storing the number. Every
- * promotion needs a higher number than any seen so far, so one huge forged number could block them all.
+ * Throws if a peer's epoch number is implausibly far above this node's. Call this before storing the number.
+ * A new primary needs a higher epoch number than any before, so a forged number near the maximum would make
+ * failover impossible.
  */
 export function refuseOutOfReach({ number }: EpochRef, { history }: LogSink): void {
   const known = history.current?.number ?? 0;

@@ -36,8 +36,8 @@ export class UpstreamAddress {
       configuredFollow: follow ?? null,
       followsPrimary,
     } as const;
-    // Save the URL before using it, so that this node follows the same upstream after a restart. A full disk
-    // does not matter if these settings are already saved. After any other failure, the caller retries later.
+    // Save the URL before using it, so that this node follows the same node after a restart. Ignore a full
+    // disk if the same settings are already saved. Any other failure is thrown, and the caller retries later.
     await directory.setIdentity(change).catch((error: unknown) => {
       if (!isDiskFull(error) || !directory.hasSaved(change)) throw error;
     });
@@ -50,9 +50,8 @@ export class UpstreamAddress {
   }
 
   /**
-   * Uses a heartbeat to detect whether the upstream is the primary, and records it if so. `path` lists the
-   * nodes that the heartbeat has passed, starting with the primary. If there is only one, the upstream is the
-   * primary.
+   * If a heartbeat came straight from the primary, records that this replica follows the primary. `path`
+   * lists the nodes that the heartbeat has passed through, so one entry means that no replica relayed it.
    */
   noteHeartbeat({ path }: HeartbeatFrame): void {
     if (path.length === 1) this.trackPrimary();

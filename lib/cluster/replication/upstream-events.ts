@@ -1,4 +1,7 @@
-/** Handles what a replica receives from its upstream apart from the log: heartbeats, members and refusals. */
+/**
+ * Handles the messages other than log data that a replica gets from the node it follows: heartbeats, lists of
+ * cluster members, and errors that refuse the replica.
+ */
 import { type ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
@@ -37,15 +40,15 @@ export interface UpstreamEventsOptions {
 export class UpstreamEvents implements UpstreamListener {
   readonly #options: UpstreamEventsOptions;
   /**
-   * The last member list received, while it might still be outdated. Members that it omits are not removed
-   * yet. A heartbeat directly from the primary proves the list current and clears this field: see
-   * `onMembers`.
+   * The last list of cluster members received, while it may still be outdated. Members that the list omits
+   * are not removed yet. A heartbeat straight from the primary proves the list current, and clears this
+   * field.
    */
   #unconfirmedList: readonly Member[] | undefined = [];
   /** The node id of the primary, according to the last heartbeat. */
   #primaryNodeId: string | undefined;
-  // These log a repeated failure only once. Saving the primary's position and removing a vote are both
-  // retried at every heartbeat, so their failures would otherwise flood the log.
+  // These loggers report a repeated failure only once. Saving the primary's position and deleting an old
+  // failover vote are both retried at every heartbeat, so a lasting failure would flood the log.
   readonly #positionSaveFailure: LogOnce;
   readonly #voteRemovalFailure: LogOnce;
 
@@ -60,21 +63,21 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /**
-   * Handles a heartbeat. If the primary's log is ahead of this replica's, saves how far it goes. Should this
-   * replica be promoted later, that shows how many operations would be lost.
+   * Handles a heartbeat. If the primary's log is ahead of this replica's, saves the primary's position to
+   * disk. If this replica is promoted later, the saved position shows how many operations it lacks.
    */
   onHeartbeat(heartbeat: HeartbeatFrame): void {
     const { book, time, role, generation, upstreamAddress } = this.#options;
     const { epoch, lsn, path } = heartbeat;
     upstreamAddress.noteHeartbeat(heartbeat);
-    // Adopt the heartbeat's time only if it originates from a primary. `path` lists the nodes that the
-    // heartbeat has passed. An empty path means that the upstream has not heard from any primary.
+    // Set this node's cluster time from the heartbeat, but only if the heartbeat started at a primary. If it
+    // did not, its `path` (the nodes that it has passed through) is empty.
     if (path.length > 0) time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
     this.#removeFulfilledVotes();
     const saved = book.announced;
     const primaryNodeId = path[0];
-    // If the primary has changed, wake the waiting requests. Among them are forwarded writes that the former
-    // primary refused, which can now be sent to the new one.
+    // If the primary has changed, wake the requests that wait for a new one. For example, a forwarded write
+    // that the former primary refused can be resent.
     if (primaryNodeId !== this.#primaryNodeId) role.changes.fire();
     this.#primaryNodeId = primaryNodeId;
     const needsSaving =
@@ -98,8 +101,9 @@ export class UpstreamEvents implements UpstreamListener {
   async #savePrimaryPosition(position: AnnouncedPosition): Promise<boolean> {
     const { book, members } = this.#options;
     try {
-      // Save the member list before recording who the new primary is. A later failover skips the recorded
-      // primary, and so cannot ask it for its members. They must already be on this replica's disk.
+      // When the primary changes, save the list of cluster members before saving the new primary's id. A
+      // later failover assumes that the saved primary is down, and does not ask it who the members are. So
+      // the list must be on this replica's disk by then.
       if (book.announced?.primaryNodeId !== position.primaryNodeId) await members.save();
       await book.saveAnnounced(position);
       this.#positionSaveFailure.end();
@@ -117,8 +121,8 @@ export class UpstreamEvents implements UpstreamListener {
 
   #removeFulfilledVotes(): void {
     const { book, generation } = this.#options;
-    // Delete this node's votes for promotions that have succeeded. A failure is harmless, because the next
-    // heartbeat retries the deletion.
+    // This node saves each vote that it casts for another node to become primary. Delete a vote once the log
+    // has reached the epoch that it was for. A failure is harmless, because the next heartbeat retries.
     void fulfilVotes(book, generation.engine).then(
       () => this.#voteRemovalFailure.end(),
       (error: unknown) => this.#voteRemovalFailure.note(error),
@@ -126,27 +130,27 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /**
-   * Handles a member list from the upstream. New members are added at once. Removals wait for a heartbeat
-   * directly from the primary, which proves that the list is current.
+   * Handles a list of cluster members from the node that this replica follows. New members are added at once.
+   * Members are removed only after a heartbeat straight from the primary has proved the list current.
    *
-   * Removing a member too early is unsafe. If this node is promoted, it must ask every node that may have
-   * confirmed a write. Until the heartbeat arrives:
+   * Removing a member earlier could lose writes. If this node is promoted, it must ask every node that may
+   * have stored an acknowledged write, and it asks only the members that it knows. Before the heartbeat:
    * - the list may be an outdated one, passed on by a replica;
-   * - the removed member may have confirmed operations that have not arrived here yet.
+   * - the removed member may have stored operations that have not arrived here yet.
    *
-   * A node that is not a member applies removals at once, so its own list may be incomplete. When it joins
-   * the cluster, it therefore leaves itself out of its list until the heartbeat arrives.
+   * A node that is not a member itself applies removals at once, so it may have removed a member too early.
+   * When such a node joins, it does not list itself as a member until the heartbeat arrives.
    */
   onMembers(list: readonly Member[]): void {
     const { node, directory, members, upstreamAddress } = this.#options;
     const { nodeId } = directory.identity;
-    // Recognize this node in the list by its id, or by its name and URL. If this node was wiped, it has a new
-    // id, but the list may still have the old one.
+    // Find this node in the member list by its id, or else by its name and URL. A node whose data directory
+    // was wiped has a new id, while the list may still have its old one.
     const isOwn = (member: Member): boolean =>
       member.nodeId === nodeId || (member.name === node.name && member.url === node.advertiseUrl);
     const isMember = list.some(isOwn);
-    // A member must follow the primary directly, and switch when the primary changes. If it followed a
-    // replica, its confirmations would never reach the primary.
+    // A member of the cluster must stream directly from the primary, also after a failover. A replica reports
+    // its progress only to the node that it streams from, and the primary needs those reports.
     if (isMember) upstreamAddress.trackPrimary();
     const isListed = members.all.length === 0 || members.all.some((member) => member.nodeId === nodeId);
     const accepted =
@@ -172,8 +176,8 @@ export class UpstreamEvents implements UpstreamListener {
     const { members, role, upstream, fullDisk } = this.#options;
     try {
       const isSaved = await fullDisk.trySave('save the list of members', () => members.replace(list));
-      // Tell the primary at once that the list is saved. The primary waits to hear this from every replica
-      // before it counts a new member's confirmations.
+      // Tell the primary at once that the member list is saved. A new member does not count toward
+      // acknowledging writes until every replica has saved a list that includes it.
       if (isSaved) upstream.confirm();
     } catch (error) {
       role.fail(error);
@@ -200,8 +204,8 @@ export class UpstreamEvents implements UpstreamListener {
       case 'duplicate-node':
         upstream.noteRefused();
         return void this.#resolveDuplicateId(error).catch((cause: unknown) => {
-          // A full disk is not fatal here. The upstream will refuse this node again, and that refusal starts
-          // another attempt to take a new id.
+          // A full disk may keep this node from saving a new id, which is not fatal. The node reconnects with
+          // its old id, is refused as a duplicate again, and then makes another attempt.
           if (!isDiskFull(cause)) role.fail(cause);
         });
       default:
@@ -217,13 +221,13 @@ export class UpstreamEvents implements UpstreamListener {
   async #resolveDuplicateId({ message }: ShiplogError): Promise<void> {
     const { directory, role, generation, upstream, upstreamAddress, idChange, failover } = this.#options;
     const url = upstreamAddress.url!;
-    // Check whether this node is following itself, which also causes a `duplicate-node` refusal. In that case
-    // it needs another upstream, not another id.
+    // A node is also refused as a duplicate if the URL that it follows leads back to itself. Check for that
+    // case, because a new id would not fix it.
     const isOwn = await failover.peers.isOwn(url);
     const mayChange = (): boolean =>
       role.state === 'following' && upstreamAddress.url === url && failover.changeUnderWay === undefined;
-    // Keep the id if this node is following itself, or if its state allows no change right now. `Failover`
-    // will reconnect. If the id really is a duplicate, the upstream refuses again, and this method runs
+    // Keep the id if this node is connecting to itself, or if its role or the URL that it follows is
+    // changing. Just let `Failover` reconnect. If the id really is a duplicate, the next refusal leads here
     // again.
     if (isOwn || !mayChange()) return failover.wake();
     await failover.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {

@@ -1,5 +1,6 @@
 /**
- * Manages the replication stream from a node's upstream. At most one stream is open, across all role changes.
+ * Manages the stream over which this node receives the log from another node (its upstream). At most one such
+ * stream is open at a time, even while the node changes its role.
  */
 import type { TableFinding } from '../../protocol/digest-point.ts';
 import type { ShiplogError } from '../../base/errors.ts';
@@ -16,7 +17,10 @@ export interface UpstreamListener {
   onMembers(members: readonly Member[]): void;
   /** Is called when received operations have changed the epoch history. */
   onHistoryChanged(): void;
-  /** Is called when the upstream has ended the stream with a refusal that a retry would not resolve. */
+  /**
+   * Is called when the node that this replica follows has refused it for good, for example because their logs
+   * have diverged.
+   */
   onRefused(error: ShiplogError): void;
 }
 
@@ -24,7 +28,7 @@ export interface UpstreamLinkOptions {
   readonly node: ClusterOptions;
   readonly nodeId: () => string;
   readonly members: MemberList;
-  /** Returns true if this replica has seen its current upstream act as the primary. */
+  /** Returns true if the node that this replica follows is known to be, or to have been, the primary. */
   readonly followsPrimary: () => boolean;
   readonly listener: () => UpstreamListener;
   readonly onMinAppliedLsn: () => void;
@@ -35,7 +39,8 @@ export class UpstreamLink {
   readonly #options: UpstreamLinkOptions;
   #receiver: LogReceiver | undefined;
   /**
-   * The monotonic time at which the upstream last refused this node, because of its epoch history or its id.
+   * The monotonic time at which the upstream node last refused to stream to this node, because their logs
+   * conflict or this node's id is in use.
    */
   #refusedMs = Number.NEGATIVE_INFINITY;
   #lastHeartbeat: HeartbeatFrame | undefined;
@@ -78,8 +83,8 @@ export class UpstreamLink {
   }
 
   /**
-   * Reopens the stream. Does nothing for one heartbeat interval after the upstream has refused this node,
-   * because the upstream would only refuse again.
+   * Reopens the log stream. Does nothing if the upstream node refused this node less than one heartbeat
+   * interval ago, because it would only refuse again.
    */
   restart(url: string, engine: Engine): void {
     if (this.#nowMs() - this.#refusedMs >= LIMITS.heartbeatIntervalMs) this.start(url, engine);
@@ -142,7 +147,7 @@ export class UpstreamLink {
     return this.#lastHeartbeat;
   }
 
-  /** Returns true if recent heartbeats show that the stream leads to a running primary. */
+  /** Returns true if this replica has recently heard from the primary, directly or through other replicas. */
   get isFollowingPrimary(): boolean {
     return this.#receiver?.isFollowingPrimary() ?? false;
   }
@@ -152,10 +157,10 @@ export class UpstreamLink {
   }
 
   /**
-   * Returns the LSN through which every replica with an `ack=step` lease has applied the log.
+   * Returns the LSN that all replicas with a read lease have applied, as last reported by the primary.
    *
-   * Returns Infinity if there is no other replica to wait for. That is so in a cluster of two: the other
-   * member is the primary, which applies everything before sending it.
+   * Returns Infinity if this replica need not wait for any other. For example, in a cluster of two the only
+   * other node is the primary, which is never behind.
    */
   get minAppliedLsn(): number {
     return this.#receiver === undefined || this.#options.members.all.length <= 2
@@ -173,8 +178,8 @@ export class UpstreamLink {
   }
 
   /**
-   * Returns the time since this node last heard anything new from the primary, directly or through other
-   * replicas. Returns Infinity if there is no stream.
+   * Returns how long this node has heard nothing new from the primary, directly or through other replicas.
+   * Returns Infinity if this node is not replicating.
    */
   get silentMs(): number {
     return this.#receiver?.primarySilentMs() ?? Number.POSITIVE_INFINITY;

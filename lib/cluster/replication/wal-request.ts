@@ -132,7 +132,10 @@ export function refuseImposter(
   }
 }
 
-/** Throws if the reader's chain checksum differs from this log's checksum at the same LSN. */
+/**
+ * Throws if the requester's log differs from this node's, judging by their running checksums (`chain`) at the
+ * requester's last LSN.
+ */
 export function refuseOtherChain({ afterLsn, chain }: FollowerClaim, { point }: WalCursor): void {
   if (chain === undefined || chain === point.chain) return;
   throw new ShiplogError(
