@@ -11,7 +11,7 @@ export const GIB = 1024 * MIB;
 export const LIMITS = {
   keyBytesMax: 1 * KIB,
   valueBytesMax: 16 * MIB,
-  /** The size limit of a batch. Only a batch of a single operation may be larger. */
+  /** The size limit of a batch. A batch may exceed it only if the batch has just one operation. */
   batchBytesMax: 4 * MIB,
   /**
    * The most operations in a batch. The limit keeps SQLite's transactions short, since a batch is applied in
@@ -32,7 +32,7 @@ export const LIMITS = {
   readBytesMax: 16 * MIB,
   /** The size limit of the JSON request body that lists the keys of a multi-key read. */
   readBodyBytesMax: 8 * MIB,
-  /** The default and the maximum number of keys in one page of a listing. */
+  /** The default number of keys in one page of a listing. A client may ask for up to `listedKeysMax`. */
   listedKeys: 1_000,
   listedKeysMax: 10_000,
   /**
@@ -116,7 +116,7 @@ export const LIMITS = {
   /** How long committed operations may accumulate in memory before they are applied to SQLite. */
   applyDelayMs: 1_000,
   /**
-   * The most bytes of log after the last SQLite checkpoint. Above this limit, appends wait for a checkpoint.
+   * How many bytes the log may grow after an SQLite checkpoint. Further appends wait for the next checkpoint.
    */
   uncheckpointedBytesMax: 256 * MIB,
   /**
@@ -142,9 +142,9 @@ export const LIMITS = {
    */
   diskFreeBytesMin: GIB,
   /**
-   * An old log segment that a follower is reading is kept until free disk space falls below this value. It is
-   * lower than `diskFreeBytesMin`, because losing such a segment is costly: a new replica would have to start
-   * again from a snapshot.
+   * If free disk space falls below this value, the node deletes even the old log segments that followers are
+   * reading. The value is lower than `diskFreeBytesMin`, because losing such a segment is costly: a new
+   * replica would have to start again from a snapshot.
    */
   diskFreeBytesForReaders: 256 * MIB,
   /** The interval between retries of a write that found the disk full. */
@@ -153,12 +153,12 @@ export const LIMITS = {
   heartbeatIntervalMs: 1_000,
   /** A node drops a connection on which the peer has sent nothing for this long. */
   peerSilentMs: 10_000,
-  /** After this time without a heartbeat from the primary, a replica may vote for a promotion. */
+  /** A replica may vote for a promotion if it has had no heartbeat from the primary for this long. */
   primarySilentMs: 3_000,
   forwardTimeoutMs: 5_000,
   /** By default, a write waits this long for replicas to acknowledge it. */
   ackTimeoutMs: 5_000,
-  /** By default, a request waits this long for the node to reach the log position that it asks for. */
+  /** The default timeout for a request that waits for the node to reach a given log position. */
   positionWaitMs: 5_000,
   /** The longest timeout that a request may ask for. */
   requestWaitMsMax: 60_000,

@@ -35,7 +35,9 @@ function firstInvalidIndex(bytes: Buffer): number {
   return index;
 }
 
-/** Returns the length of the sequence that this byte starts, or 0 if it can't start one. */
+/**
+ * Returns the length of a UTF-8 sequence whose first byte is `lead`, or 0 if `lead` can't be a first byte.
+ */
 function sequenceLength(lead: number): number {
   if (lead < 0x80) return 1;
   if (lead < 0xc2) return 0;

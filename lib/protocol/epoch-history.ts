@@ -114,8 +114,8 @@ export class EpochHistory {
   }
 
   /**
-   * Returns true if the position's LSN belongs, in this history, to the epoch that the position names. LSN 0,
-   * the start of every log, always gives true.
+   * Returns true if this history assigns the position's LSN to the position's epoch. Always returns true for
+   * LSN 0, which is the start of every log.
    */
   contains(position: Position): boolean {
     if (position.lsn === 0) return true;
@@ -135,8 +135,9 @@ export class EpochHistory {
 /**
  * Returns the last LSN that two histories share, or 0 if they share no epoch.
  *
- * Take the newest epoch that is in both histories. It may end at a different LSN in each, and the lower one
- * is the result. If the epoch is still open, the end of the log counts: `ownEndLsn` or `otherEndLsn`.
+ * The function finds the newest epoch that is in both histories. That epoch may end at a different LSN in
+ * each history, and the result is the lower of the two LSNs. An epoch that is still open ends where its log
+ * ends, at `ownEndLsn` or `otherEndLsn`.
  */
 export function forkPoint(
   own: EpochHistory,

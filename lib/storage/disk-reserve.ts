@@ -44,7 +44,7 @@ export class DiskReserve {
 
   async #measure(): Promise<ShiplogError | undefined> {
     const { store, freeBytes, onRefused } = this.#options;
-    // Reserve no more space for deletes than the size of the table, which is enough to delete every row.
+    // Deleting every row takes no more space than the table's size, so the reserve need not be larger.
     const keptBytes = Math.min(DELETES_BYTES, store.sizeBytes());
     // The next checkpoint will extend the database file, so do not count that space as free. The checkpoint
     // must not fail: without it, neither the log nor SQLite's WAL can shrink.

@@ -1,4 +1,4 @@
-/** Shows the progress of a load as a bar, but only if the stream is a terminal. */
+/** Shows a progress bar during a benchmark run, but only if the output stream is a terminal. */
 import type { Writable } from 'node:stream';
 import type { SingleBar } from 'cli-progress';
 import type { LoadProgress } from './load-generator.ts';

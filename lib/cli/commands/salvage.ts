@@ -1,6 +1,7 @@
 /**
- * `shiplog salvage` lists, shows, writes back and archives salvage files. A salvage file holds operations
- * that a node had stored, but that the new primary lacked after a failover.
+ * The `shiplog salvage` commands. A salvage file holds operations that a node had stored, but that the new
+ * primary lacked after a failover. The commands list, show and archive these files, and can write their
+ * operations back to the cluster.
  */
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
@@ -482,10 +483,7 @@ Examples:
     });
 }
 
-/**
- * Marks a file of writes lost in a failover as handled, by moving it to `salvage/done/`. Returns its new
- * path.
- */
+/** Moves a salvage file to `salvage/done/`, which marks it as handled. Returns the file's new path. */
 function archiveFile(disk: Disk, { dataDirectory, name, path }: LocatedSalvage): Promise<string> {
   return withDirectoryOwner(dirname(path), () => markSalvageDone(disk, dataDirectory, name));
 }

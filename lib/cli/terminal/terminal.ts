@@ -64,7 +64,7 @@ export class Terminal {
     this.write(`${JSON.stringify(value, null, this.isInteractive ? 2 : 0)}\n`);
   }
 
-  /** Prints a table on a terminal. Elsewhere it prints the heading and each row as tab-separated lines. */
+  /** Prints a table. If the output is not a terminal, the heading and the rows are tab-separated lines. */
   table(heading: readonly string[], rows: readonly (readonly string[])[], spare?: readonly string[]): void {
     this.write(this.tableText(heading, rows, spare));
   }

@@ -40,15 +40,15 @@ export interface UpstreamEventsOptions {
 export class UpstreamEvents implements UpstreamListener {
   readonly #options: UpstreamEventsOptions;
   /**
-   * The last list of cluster members received, while it may still be outdated. Members that the list omits
-   * are not removed yet. A heartbeat straight from the primary proves the list current, and clears this
-   * field.
+   * The latest list of cluster members that this node has received, as long as that list is unconfirmed. An
+   * unconfirmed list may be outdated, so the members that it omits are not removed yet. A heartbeat straight
+   * from the primary confirms the list and clears this field.
    */
   #unconfirmedList: readonly Member[] | undefined = [];
   /** The node id of the primary, according to the last heartbeat. */
   #primaryNodeId: string | undefined;
-  // These loggers report a repeated failure only once. Saving the primary's position and deleting an old
-  // failover vote are both retried at every heartbeat, so a lasting failure would flood the log.
+  // Every heartbeat retries a failed save of the primary's position, and a failed removal of an old vote.
+  // These two loggers report a lasting failure only once, so that the retries do not flood the log output.
   readonly #positionSaveFailure: LogOnce;
   readonly #voteRemovalFailure: LogOnce;
 
@@ -70,8 +70,8 @@ export class UpstreamEvents implements UpstreamListener {
     const { book, time, role, generation, upstreamAddress } = this.#options;
     const { epoch, lsn, path } = heartbeat;
     upstreamAddress.noteHeartbeat(heartbeat);
-    // Set this node's cluster time from the heartbeat, but only if the heartbeat started at a primary. If it
-    // did not, its `path` (the nodes that it has passed through) is empty.
+    // `path` lists the nodes that the heartbeat has passed through, starting with the primary. An empty path
+    // means that the heartbeat does not come from a primary, so its time is ignored.
     if (path.length > 0) time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
     this.#removeFulfilledVotes();
     const saved = book.announced;
@@ -101,9 +101,9 @@ export class UpstreamEvents implements UpstreamListener {
   async #savePrimaryPosition(position: AnnouncedPosition): Promise<boolean> {
     const { book, members } = this.#options;
     try {
-      // When the primary changes, save the list of cluster members before saving the new primary's id. A
-      // later failover assumes that the saved primary is down, and does not ask it who the members are. So
-      // the list must be on this replica's disk by then.
+      // When the primary changes, save the member list first and the new primary's id second. Once that id is
+      // saved, a failover assumes that this primary is the node that failed, and does not ask it for the
+      // member list. So this replica must already have the list on disk.
       if (book.announced?.primaryNodeId !== position.primaryNodeId) await members.save();
       await book.saveAnnounced(position);
       this.#positionSaveFailure.end();
@@ -131,15 +131,15 @@ export class UpstreamEvents implements UpstreamListener {
 
   /**
    * Handles a list of cluster members from the node that this replica follows. New members are added at once.
-   * Members are removed only after a heartbeat straight from the primary has proved the list current.
+   * Members are removed only after a heartbeat straight from the primary has confirmed the list.
    *
    * Removing a member earlier could lose writes. If this node is promoted, it must ask every node that may
    * have stored an acknowledged write, and it asks only the members that it knows. Before the heartbeat:
    * - the list may be an outdated one, passed on by a replica;
    * - the removed member may have stored operations that have not arrived here yet.
    *
-   * A node that is not a member itself applies removals at once, so it may have removed a member too early.
-   * When such a node joins, it does not list itself as a member until the heartbeat arrives.
+   * A node outside the membership removes members at once, so its saved list may be incomplete. When such a
+   * node joins, it therefore leaves itself out of its saved list until a heartbeat has confirmed the members.
    */
   onMembers(list: readonly Member[]): void {
     const { node, directory, members, upstreamAddress } = this.#options;
@@ -214,9 +214,9 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /**
-   * Gives this node a new id, because another process is using the current one. This is called after the
-   * upstream has refused this node as a duplicate for several seconds. One of the two processes must be
-   * running on a copy of the other's data directory.
+   * Gives this node a new id. Called after the upstream has refused this node as a duplicate for several
+   * seconds. Such a refusal means that another process uses the same id, so one of the two data directories
+   * must be a copy of the other.
    */
   async #resolveDuplicateId({ message }: ShiplogError): Promise<void> {
     const { directory, role, generation, upstream, upstreamAddress, idChange, failover } = this.#options;
@@ -226,9 +226,10 @@ export class UpstreamEvents implements UpstreamListener {
     const isOwn = await failover.peers.isOwn(url);
     const mayChange = (): boolean =>
       role.state === 'following' && upstreamAddress.url === url && failover.changeUnderWay === undefined;
-    // Keep the id if this node is connecting to itself, or if its role or the URL that it follows is
-    // changing. Just let `Failover` reconnect. If the id really is a duplicate, the next refusal leads here
-    // again.
+    // Keep the id, and let `Failover` reconnect, in these cases:
+    // - This node is connecting to itself.
+    // - This node is changing its role or its upstream.
+    // If the id really is a duplicate, the next refusal calls this method again.
     if (isOwn || !mayChange()) return failover.wake();
     await failover.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
       const { followsPrimary } = directory.identity;

@@ -6,15 +6,16 @@ export interface NodeWatches {
   /**
    * Opens a watch. It yields each change of the selected keys once, in log order, until the signal aborts.
    * @throws ShiplogError with one of these codes:
-   * - `position-compacted`: the start is too old. `extra.oldest` is the earliest possible start.
-   * - `position-lost`: a failover discarded the start. `extra.fork` is the last position that survived.
+   * - `position-compacted`: `request.start` is too old. `extra.oldest` is the earliest possible start.
+   * - `position-lost`: a failover discarded the position `request.start`. `extra.fork` is the last position
+   *   that survived.
    * - any code of `Reads.waitFor` or `Reads.listKeys`.
    */
   open(request: WatchRequest, signal: AbortSignal): Promise<Watch>;
 }
 
 export interface WatchRequest {
-  /** If both `prefixes` and `keys` are empty, the watch covers all keys. */
+  /** The key prefixes to watch. If both `prefixes` and `keys` are empty, the watch covers all keys. */
   readonly prefixes: readonly string[];
   readonly keys: readonly string[];
   /**

@@ -17,8 +17,8 @@ import { announcesBody } from '../request/request-body.ts';
  */
 const COUNT_MAX = 256;
 /**
- * When too many pipelined requests wait in total, the connection with the most is closed. A connection is
- * never closed for that reason if it has at most this many waiting.
+ * If too many pipelined requests wait in total, the connection with the most is closed. But that connection
+ * stays open if it has no more than this number of waiting requests.
  */
 const GUARANTEED_COUNT = 16;
 /** The estimated heap size of one header name or value. */

@@ -41,7 +41,7 @@ export class OpenStreams {
     return this.#open.get(res)?.hasWrites === true;
   }
 
-  /** Registers `res` as a stream until it closes, and returns the signal that tells it to end. */
+  /** Registers `res` as an open stream. Returns a signal that aborts when the stream should end. */
   open(res: ServerResponse, { hasWrites = false }: { readonly hasWrites?: boolean } = {}): AbortSignal {
     const controller = new AbortController();
     // Check the access token again. The request may have waited for this node to catch up with the log, and

@@ -68,8 +68,8 @@ export function idempotentRequestOf(
 function otherSpellingOf(key: string): string | undefined {
   if (!QUOTED_KEY.test(key)) return JSON.stringify(key);
   const bare = JSON.parse(key) as string;
-  // A key whose own text is in quotes, such as "\"abc\"", can't be sent without outer quotes. It would then
-  // read "abc", which means the different key abc. Return undefined for such a key.
+  // If the key is still in quotes after one pair was removed, it has no bare spelling. A header with that
+  // text would be unquoted again, and so would name a different key.
   return QUOTED_KEY.test(bare) ? undefined : bare;
 }
 

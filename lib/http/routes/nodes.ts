@@ -19,14 +19,15 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
     const freshness = request.head.reading;
     await untilShown(request, node, freshness);
     verifyStep(request, node);
-    // `min` is the log position that the snapshot must at least include. If the client demands every
-    // acknowledged write (`read=step`), that is this node's current position.
+    // The snapshot must include the log at least up to the position `min`. With `read=step`, the client
+    // demands every acknowledged write, so `min` is this node's current position.
     const min = freshness.isSure ? node.reads.visiblePosition() : freshness.min;
     await transportRoute(options, (request) => node.peers.serveSnapshot(request, min))(ctx);
   });
   const routes: Readonly<Record<string, NodeRoute>> = {
     'POST /peer/confirm': transportRoute(options, (request) => node.peers.servePeer(request), 'endless'),
-    // A replica forwards many client writes over this one request. Its TLS certificate is checked for each.
+    // A replica forwards many client writes over this one request. The replica's TLS certificate is checked
+    // again for each write.
     'POST /peer/writes': (ctx) =>
       transportRoute(
         options,

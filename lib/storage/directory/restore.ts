@@ -49,12 +49,13 @@ export async function restoreDirectory(
       databasePath: generation.databasePath,
       clusterId,
     });
-    // First point the CURRENT file at the restored data, and only then save the role `primary`. After a crash
-    // in between, a node with data but no role starts as a primary. In the other order, it would have a role
-    // but no data, and would refuse to start.
+    // First point the CURRENT file at the restored data, and only then save the role `primary`. A crash
+    // between the two steps leaves data without a role, and such a node starts as a primary. The opposite
+    // order could leave a role without data, and such a node refuses to start.
     await directory.setCurrent({ generation, clusterId, base: { lsn, chain }, history, kept: [] });
-    // Record the database file's size and modification time (`closedTable`), as a clean shutdown does. If
-    // someone copies the directory before its first start, matching values show that the copy is consistent.
+    // Record the database file's size and modification time (`closedTable`), as a clean shutdown does.
+    // Someone may copy the directory before a node has run on it. If the copied file still has this size and
+    // time, the node knows that the copy is consistent.
     await directory.setIdentity({ role: 'primary', closedTable: markOfClosedTable(generation.databasePath) });
     return { clusterId, lsn };
   } finally {

@@ -48,9 +48,9 @@ const PAGE_ROWS_MAX = 1_000;
 const PAGE_LENGTH_MAX = 1024 * 1024;
 
 /**
- * How much a background worker raises its Unix nice value, which lowers its priority. On a core that it
- * shares with the main thread, the worker then gets about a tenth of the time. On an idle core it runs at
- * full speed.
+ * A background worker adds this number to its Unix nice value, which lowers its priority. If the worker
+ * shares a core with the main thread, it gets about a tenth of the CPU time. On an idle core it runs at full
+ * speed.
  */
 const NICENESS = 10;
 
@@ -90,7 +90,7 @@ class SqliteWorker {
     adoptFile: ({ path, clusterId }) => adoptDatabaseFile(path, clusterId),
   };
 
-  /** Returns the file that a call writes: the path in its request, or else the open database. */
+  /** Returns the path of the file that a request works on. The default is the open database's path. */
   pathOf(request: StoreCallMessage['request']): string {
     const { path } = (request ?? {}) as { readonly path?: string };
     return path ?? this.#database?.name ?? '';
@@ -177,7 +177,7 @@ class SqliteWorker {
 
   #pin(): { readonly lsn: number; readonly chain: number } {
     const database = this.#databaseOrThrow();
-    // Open a read transaction and read from it at once. SQLite fixes a transaction's snapshot at its first
+    // Open a read transaction and read from it at once. SQLite takes a transaction's snapshot at the first
     // read, not at BEGIN.
     database.exec('BEGIN');
     const { lsn, chain } = readAppliedState(database);
@@ -306,8 +306,8 @@ function freeBytesAfterCheckpoint(database: Database): number {
     (database.pragma('page_size', { simple: true }) as number);
   // Subtract the bytes that the next checkpoint will add to the database file.
   //
-  // Measure that growth before the free space, because a checkpoint may run between the two measurements. The
-  // free space is then at worst underestimated, which is safe. In the other order it could be overestimated.
+  // Measure that growth first and the free space second. If a checkpoint runs between the two measurements,
+  // the result is too low, which is safe. In the opposite order, the result could be too high.
   const growthBytes = bytesLacking(database.name, tableBytes);
   return freeBytesBeside(database.name) - growthBytes;
 }

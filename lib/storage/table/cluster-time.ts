@@ -14,28 +14,27 @@ export interface ClusterTimeOptions {
   readonly clock: SuspendClock;
   /** Returns true while this node is the primary. */
   readonly leads: () => boolean;
-  /**
-   * How far this machine's clock was ahead of cluster time (the shared clock by which keys expire) when the
-   * node last ran. Default: 0.
-   */
+  /** How far this machine's clock was ahead of cluster time when the node last ran. Default: 0. */
   readonly clockAheadMs?: number | undefined;
 }
 
 /**
- * When cluster time (the clock by which keys expire) differs from the primary's wall clock, cluster time runs
- * this much faster or slower until the two agree. 0.01 is 1 %.
+ * The rate at which the primary corrects cluster time (0.01 is 1 %). If cluster time differs from the
+ * primary's wall clock, cluster time runs this much faster or slower until the two agree.
  */
 const PRIMARY_SHARE = 0.01;
 /**
- * A replica that is ahead of the primary's time runs its clock this much slower (0.05 is 5 %) to close the
- * gap. This must exceed `PRIMARY_SHARE`, because the primary may be slowing its own clock by that much.
+ * The rate at which a replica corrects its clock (0.05 is 5 %). If the replica's clock is ahead of the
+ * primary's, it runs this much slower until the gap has closed. The rate must exceed `PRIMARY_SHARE`, because
+ * the primary may be slowing its own clock by that much.
  */
 const REPLICA_SHARE = 0.05;
 /**
  * If a replica's clock is at least this far ahead of the time in a heartbeat, the clock is set back at once.
  *
- * A smaller gap may just be a delayed heartbeat. A gap of this size can not be, because the connection would
- * have timed out first. So the replica's clock is wrong, as can happen to a former primary that was cut off.
+ * A smaller gap may just mean that the heartbeat was delayed. But no heartbeat is delayed this long, because
+ * the connection would time out first. So the replica's clock must be wrong. This can happen to a former
+ * primary that was cut off from the cluster.
  */
 const LATE_MS_MAX = 15_000;
 
@@ -46,15 +45,15 @@ export class ClusterTime {
   /** The monotonic time at which `#ms` was last updated. */
   #atMs: number;
   /**
-   * The lead of this replica's clock over the primary's. Each heartbeat sets it, and it shrinks while the
-   * replica slows its clock down.
+   * How far this replica's clock is ahead of the primary's. Each heartbeat updates the value. Between
+   * heartbeats the value shrinks, because the replica runs its clock slower.
    */
   #aheadMs = 0;
-  /** False until this node has received a primary's time or has become the primary. */
+  /** Whether this node knows cluster time. It learns the time from a primary, or by becoming the primary. */
   #isKnown = false;
   /**
-   * Heartbeats that arrive before this monotonic time may not set the clock back. It is set when the machine
-   * wakes from sleep, because old heartbeats may still be waiting in a socket then.
+   * After the machine wakes from sleep, old heartbeats may still be waiting in a socket. So no heartbeat may
+   * set the clock back until this monotonic time.
    */
   #wakingUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -71,7 +70,10 @@ export class ClusterTime {
     return Math.floor(this.#ms);
   }
 
-  /** False while this node relies on its own clock because it has neither seen a primary nor been one. */
+  /**
+   * Whether this node knows cluster time. Until the node has heard from a primary or has become the primary,
+   * it only guesses the time from its own clock.
+   */
   get isKnown(): boolean {
     return this.#isKnown;
   }
@@ -92,7 +94,7 @@ export class ClusterTime {
     this.#isKnown = true;
     this.#aheadMs = Math.max(0, this.#ms - primaryMs);
     // If this node's clock is only a little ahead of the time in the heartbeat, the heartbeat may just be
-    // late. So do not set the clock back. `#advance` runs it slower instead, until the gap has closed.
+    // late. So do not set the clock back. Instead, `#advance` slows the clock down until the gap has closed.
     if (!isOwnGuess && this.#aheadMs > 0 && this.#aheadMs < LATE_MS_MAX) return;
     this.#ms = primaryMs;
     this.#aheadMs = 0;
