@@ -1,6 +1,7 @@
 /**
- * Tracks the requests that wait until reads on this node show a position. One loop checks them all whenever
- * the visible LSN, the epoch history or the role changes.
+ * Tracks the requests that wait for this node to reach a log position. A position is reached when reads can
+ * see its write. One loop checks the requests whenever reads can see more of the log, and whenever the node's
+ * role or epoch history changes.
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { Broadcast } from '../base/async/broadcast.ts';
@@ -20,8 +21,8 @@ export interface PositionWaiter {
   readonly awaited: Position;
   onShown(): void;
   /**
-   * Called if the position will not become visible here. The error is `position-lost`, or `not-ready` if this
-   * node no longer serves reads.
+   * Called if reads on this node will never see the awaited position. The error is `position-lost`, or
+   * `not-ready` if this node has stopped serving reads.
    */
   onNeverShown(error: Error): void;
 }
@@ -43,8 +44,8 @@ export class AwaitedPositions {
   }
 
   /**
-   * Registers a callback object that waits until reads on this node can see a log position. It is called at
-   * once if the position is already visible, or can never become visible.
+   * Registers a waiter for a log position. The waiter is notified when reads on this node can see the
+   * position, or when it is clear that they never will. The notification may come before `add` returns.
    */
   add(waiter: PositionWaiter): void {
     this.#waiters.add(waiter);
@@ -95,10 +96,10 @@ export class AwaitedPositions {
   }
 
   /**
-   * Checks the requests that wait for a position. There may be hundreds, so a request is normally checked
-   * only once its LSN is visible. All requests are checked in two cases:
+   * Checks the requests that wait for a position. There may be hundreds, so it normally skips those whose LSN
+   * this node has not reached. It checks all requests in two cases:
    * - The epoch history has changed.
-   * - The node no longer serves reads.
+   * - The node has stopped serving reads.
    */
   #checkWaiters(): void {
     const engine = servesReads(this.#host.state()) ? this.#host.engine() : undefined;

@@ -42,7 +42,7 @@ export interface PeerApi {
   serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse>;
   /** Serves `POST /peer/writes`, the lasting connection on which a replica forwards its clients' writes. */
   serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse;
-  /** Serves every other route under `/peer/`. */
+  /** Serves all routes under `/peer/` except `/peer/writes`. */
   servePeer(request: TransportRequest): Promise<TransportResponse>;
 }
 

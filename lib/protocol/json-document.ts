@@ -11,7 +11,7 @@ const SHAPE_CHECK_BYTES_MIN = 4 * KIB;
 export interface DocumentShape {
   /** The deepest level of nesting. */
   readonly depthMax: number;
-  /** The total number of object fields and array elements. */
+  /** The maximum number of object fields and array elements in the whole document. */
   readonly entriesMax: number;
 }
 
@@ -55,7 +55,10 @@ export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShap
   return parsed as JsonObject;
 }
 
-/** @throws ShiplogError `bad-request` naming a field that is not among `known`. */
+/**
+ * Checks that the object has only the fields listed in `known`.
+ * @throws ShiplogError `bad-request`, which names the first unknown field.
+ */
 export function checkFields(object: JsonObject, known: readonly string[], what: string): void {
   for (const name of Object.keys(object)) {
     if (!known.includes(name)) {
@@ -127,7 +130,10 @@ export function kindOf(parsed: unknown): string {
   return typeof parsed === 'object' ? 'an object' : `a ${typeof parsed}`;
 }
 
-/** Returns the JSON parser's message without its quote of the input, which may be long or secret. */
+/**
+ * Returns the JSON parser's error message. It removes any excerpt of the input, because the input may be long
+ * or secret.
+ */
 export function parserMessageOf(error: unknown): string {
   return (error as Error).message.replace(/, "?\.{0,3}"[^]* is not valid JSON$/, '').slice(0, 200);
 }
@@ -185,7 +191,10 @@ function withinShape(bytes: Buffer, { depthMax, entriesMax }: DocumentShape): Bu
   return kept.length === 0 ? bytes : Buffer.concat([...kept, bytes.subarray(keptFrom)]);
 }
 
-/** Returns the index of the bracket that closes the one at `start`, or the length if there is none. */
+/**
+ * Returns the index of the closing bracket for the array or object at `start`. Returns `bytes.length` if that
+ * bracket is missing.
+ */
 function endOfNested(bytes: Buffer, start: number): number {
   let depth = 0;
   for (let index = start; index < bytes.length; index += 1) {
@@ -198,7 +207,10 @@ function endOfNested(bytes: Buffer, start: number): number {
   return bytes.length;
 }
 
-/** Returns the index of the quote that closes the string at `start`, or the length if there is none. */
+/**
+ * Returns the index of the closing quote for the string at `start`. Returns `bytes.length` if that quote is
+ * missing.
+ */
 function endOfString(bytes: Buffer, start: number): number {
   let index = start + 1;
   for (;;) {

@@ -11,9 +11,9 @@ import type { DataOperation, PutOperation } from './operation.ts';
 import type { RowContent } from './row.ts';
 
 /**
- * A put whose deadline can be computed only when the put executes. There are two cases:
- * - It has a TTL, which starts at execution.
- * - It keeps whatever deadline the key has at that moment.
+ * A put whose expiry time is unknown until the put executes. There are two cases:
+ * - The put has a TTL, which starts at execution.
+ * - The put keeps the expiry time that the key has at that moment.
  */
 export interface TimedPut {
   readonly kind: 'timed-put';
@@ -22,7 +22,7 @@ export interface TimedPut {
   readonly expiry: Expiry;
 }
 
-/** An operation that changes when a key expires, and keeps its value. */
+/** An operation that changes a key's expiry time and keeps the key's value. */
 export interface Touch {
   readonly kind: 'touch';
   readonly key: string;
@@ -34,10 +34,11 @@ export type DerivedOperation = Increment | TimedPut | Touch;
 export type RequestedOperation = DataOperation | DerivedOperation;
 
 /**
- * A request with an idempotency key that has to be looked up under two ids.
+ * A request that may have two ids.
  *
- * The id is derived from the key's text, and a client may send the same key bare (abc) or quoted ("abc"). To
- * recognize a retry in either spelling, the node looks up the ids of both.
+ * A request's id is derived from the text of its idempotency key. A client may send the same key bare (abc)
+ * or quoted ("abc"), and each spelling gives a different id. To recognize a retry, the node looks up both
+ * ids.
  */
 export interface AliasedRequest extends IdempotentRequest {
   /**
@@ -63,12 +64,12 @@ export function setsDeadline(operation: RequestedOperation): boolean {
 }
 
 /**
- * Computes the plain put that the log records for an operation that depends on the key's row or on the time.
- *
- * There are two cases without a put:
- * - If an increment is refused, returns the reason.
- * - If a `Touch` (a change of expiry) finds no such key, returns undefined.
+ * Converts an operation into a plain put for the log. The result depends on the key's current row or on the
+ * time.
  * @param present returns the key's current row.
+ * @returns the put, except in two cases:
+ * - If an increment is refused, the result is the reason.
+ * - If a `Touch` (a change of expiry) does not find its key, the result is undefined.
  */
 export function derive(
   wanted: DerivedOperation,
@@ -137,8 +138,8 @@ export function putIn(
 /**
  * Returns a stand-in operation that takes about as many bytes in the log as `wanted` will.
  *
- * The stand-in is too small for an operation that changes only a key's expiry. The log records that as a put
- * of the key's whole value, which is not known yet.
+ * For a `Touch` (a change of expiry), the stand-in underestimates the size. A `Touch` is logged with the
+ * key's whole value, and that value is not known yet.
  */
 export function sizePlaceholderOf(wanted: RequestedOperation): DataOperation {
   if (!isDerived(wanted)) return wanted;

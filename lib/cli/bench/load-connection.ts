@@ -24,7 +24,10 @@ export interface LoadConnectionOptions {
    * `sinceMs` is the time from which the request's latency is measured.
    */
   readonly onAnswer: (connection: LoadConnection, kind: RequestKind, sinceMs: number, status: number) => void;
-  /** The connection calls this once per socket read, after `onAnswer` for all responses in that read. */
+  /**
+   * The connection calls this after each chunk of data from the socket. By then it has called `onAnswer` for
+   * every response in the chunk.
+   */
   readonly onRead: (connection: LoadConnection) => void;
   /** The connection calls this when it is lost, with the requests that will never get a response. */
   readonly onLost: (

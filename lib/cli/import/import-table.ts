@@ -5,7 +5,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { type TableFormat, columnName } from './import-format.ts';
 import type { KeyValue } from './key-value.ts';
 
-/** All line endings are accepted, because a file that several programs wrote to may mix them. */
+/** The accepted line endings. A file may mix them if several programs have written to it. */
 const LINE_ENDS = ['\r\n', '\n', '\r'];
 
 /**

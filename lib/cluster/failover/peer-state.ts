@@ -32,7 +32,7 @@ export interface PeerState {
   readonly isEnded: boolean;
   /** True if the peer has consistent data to serve. */
   readonly isReady: boolean;
-  /** True while the peer has a live stream from its upstream that carries the primary's heartbeats. */
+  /** True if the peer has recently heard from the primary, directly or through other replicas. */
   readonly isFollowing: boolean;
   /** The peer's votes for promotions that have neither succeeded nor been withdrawn. */
   readonly promises: readonly Vote[];
@@ -52,8 +52,11 @@ export interface PeerState {
    */
   readonly startedMs?: number;
   /**
-   * The wall-clock time at which the peer became the primary on a copy of another node's data directory. It
-   * is absent if the peer's directory is not a copy.
+   * The wall-clock time at which the peer took over a copied data directory. It is absent if the directory is
+   * not a copy, or if the peer took it over as a replica.
+   *
+   * A copy has the same node id as the original. This time helps to decide which of the two stays the
+   * primary.
    */
   readonly copiedMs?: number;
   /**
@@ -134,7 +137,7 @@ export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerSta
   );
 }
 
-/** Returns true if the node `first` has older news of the primary's log than the node `second`. */
+/** Compares the latest log position that each node knows of. Returns true if `first` knows the older one. */
 export function knowsOlderPosition(first: PeerState, second: PeerState): boolean {
   const [one, other] = [latestKnownPosition(first), latestKnownPosition(second)];
   return one.number === other.number ? one.lsn < other.lsn : one.number < other.number;

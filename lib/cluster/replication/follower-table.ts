@@ -25,7 +25,7 @@ export interface StreamRef {
   readonly nodeId: string | undefined;
 }
 
-/** Keeps one record for each node that follows this node, or has followed it since it started. */
+/** Keeps one record in memory for each follower of this node, including disconnected followers. */
 export class FollowerTable {
   readonly #options: FollowerTableOptions;
   readonly #followers = new Map<string, Follower>();

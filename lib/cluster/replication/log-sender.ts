@@ -46,8 +46,8 @@ export interface LogSenderOptions {
   readonly leases: Pick<LeaseGranter, 'minAppliedLsn' | 'mustAnnounce' | 'revoke'>;
   readonly knownWrites: Pick<KnownWrites, 'refuseOutdated'>;
   /**
-   * Builds the next heartbeat for a follower. It carries the primary's latest log position that this node
-   * knows of.
+   * Builds the next heartbeat for a follower. The heartbeat says where the primary's log ends, as far as this
+   * node knows.
    */
   readonly heartbeat: () => HeartbeatFrame;
   /** Resolves once this node has applied its log through `lsn`. */
@@ -150,8 +150,9 @@ export class LogSender implements LogHolder {
       this.#remove(stream);
     }
     for (const stream of this.#streams.values()) {
-      // Drop an anonymous reader that has stopped reading, because its stream keeps old log from being
-      // deleted. Such a reader sends no confirmations, so reading is its only sign of life.
+      // Drop a reader without a node id, such as curl, if it has stopped reading. Its stream prevents the
+      // deletion of old log segments. Such a reader sends no confirmations, so reading is its only sign of
+      // life.
       if (stream.nodeId === undefined && clock.monotonicMs() - stream.pulledMs > LIMITS.answerIdleMs) {
         stream.dropping.abort(new Error('the watcher reads nothing'));
       }
@@ -273,8 +274,8 @@ export class LogSender implements LogHolder {
             yield encodeControl({ kind: 'salt', salt: salt.toString('hex') });
           }
           // A follower on an older release must not be sent a kind of write that it cannot decode. This node
-          // learns which kinds a chunk contains only by applying it. So wait until the chunk is applied here,
-          // and then refuse the follower if it is too old.
+          // has to apply a chunk to learn which kinds the chunk contains. So wait until the chunk is applied
+          // here. Then refuse the follower if its release is too old.
           if (stream.writeLevel < OWN_WRITE_LEVEL) {
             await this.#options.untilVisible(chunk.throughLsn, gone);
             knownWrites.refuseOutdated(stream.writeLevel);
@@ -290,8 +291,8 @@ export class LogSender implements LogHolder {
             members: this.#nextList(stream),
             listCount: stream.listCount,
           });
-          // Send a heartbeat right after a new list of cluster members. The follower removes a member from
-          // its own list only once a heartbeat has shown that the new list is current.
+          // Send a heartbeat right after a new list of cluster members. The follower does not remove a member
+          // from its own list until a heartbeat shows that the new list is current.
           heartbeatDueMs = 0;
         }
         if (clock.monotonicMs() >= heartbeatDueMs) {

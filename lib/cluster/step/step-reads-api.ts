@@ -1,4 +1,7 @@
-/** Defines the checks that make a read consistent with writes at `ack=step`. */
+/**
+ * With `ack=step`, a cluster guarantees that reads see every acknowledged write. This file defines the checks
+ * that a read needs for that guarantee.
+ */
 import type { ShiplogError } from '../../base/errors.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
@@ -6,8 +9,8 @@ import type { StepDoubt } from '../../protocol/status-document.ts';
 /** Lets a read find out whether this node is "in step": up to date with every acknowledged write. */
 export interface StepReadsApi {
   /**
-   * The reason why reads on this node may miss an acknowledged write. It is undefined if they can't miss one,
-   * or if the cluster does not offer that guarantee (`ack=step`).
+   * The reason why reads on this node may miss an acknowledged write. It is undefined if this node is up to
+   * date, or if the cluster does not use `ack=step`.
    */
   readonly doubt: StepDoubt | undefined;
   /** This is true if reads on this node show every write that any node has acknowledged. */
@@ -20,8 +23,8 @@ export interface StepReadsApi {
   untilSure(waitMs: number, signal?: AbortSignal): Promise<void>;
   notSure(): ShiplogError;
   /**
-   * Delays a read until every node that serves up-to-date reads has applied the write that the read saw.
-   * Otherwise a client could read the new value here, and then the old value on another node.
+   * Delays the response to a read until the key's last write is applied on every node that serves
+   * up-to-date reads. Otherwise a client could get the new value here, and then the old value elsewhere.
    * @param lsn the LSN of the key's last write, or undefined if the key does not exist.
    * @returns undefined if no wait is needed.
    */

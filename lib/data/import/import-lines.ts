@@ -53,7 +53,8 @@ export class ImportLines {
   }
 
   /**
-   * Parses the next line. Returns its operation, or undefined if the line has none or is skipped.
+   * Parses the next line and returns its operation. Returns undefined for a blank line, for an export's
+   * header or footer, and for a line that an earlier attempt has imported.
    * @throws ShiplogError if the line is invalid.
    */
   take(line: Buffer): RequestedOperation | undefined {

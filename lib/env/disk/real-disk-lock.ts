@@ -91,7 +91,7 @@ interface FileNames {
   readonly fileMark: string;
 }
 
-/** Returns the identifiers of the lock file. It must not open the file, as closing it would drop the lock. */
+/** Returns the lock file's identifiers. Never open the file here: closing it would drop the lock. */
 async function namesOf(path: string): Promise<FileNames> {
   const { dev, ino, birthtimeNs } = await stat(path, { bigint: true });
   // `fileMark` lets a node detect that its data directory is a copy. It is the file's creation time, which

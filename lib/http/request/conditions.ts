@@ -6,7 +6,8 @@
  *
  * `If-Match` accepts an ETag in any of these forms, because they all name the same write:
  * - with or without the JSON suffix;
- * - marked as weak, or with a name such as `-gzip` appended. Proxies do this when they compress a response.
+ * - marked as weak, or with a compression suffix such as `-gzip`. Proxies make these changes when they
+ *   compress a response.
  *
  * An ETag in any other format never matches.
  */

@@ -1,11 +1,11 @@
 /**
- * A fast parser for the body of a batch that has only unconditional sets:
+ * A fast parser for a batch request that has only unconditional `set` operations:
  *
  *   {"operations":[{"set":"key","value":"text"}, …]}
  *
- * It encodes the sets directly into the log's format, without creating strings or objects. It accepts any
- * white space, and any escape but `\u`. For any other body, valid or not, it returns undefined, and the
- * caller falls back to `JSON.parse`.
+ * It encodes the operations directly into the log's format, without creating strings or objects. The body may
+ * have any white space, and any escape except `\u`. If the body does not have this form, the parser returns
+ * undefined, and the caller falls back to `JSON.parse`.
  */
 import { LIMITS } from '../../base/limits.ts';
 import {
@@ -43,8 +43,8 @@ export function plainSetsIn(body: ByteRange): EncodedPuts | undefined {
 class Scanner {
   readonly #body: ByteRange;
   /**
-   * The output buffer, which receives the batch's sets in the log's binary format. That format is shorter
-   * than the JSON, so a buffer as large as the request body is always enough.
+   * The output buffer, which receives the parsed operations in the log's binary format. That format is
+   * shorter than the JSON, so a buffer as large as the request body is always enough.
    */
   readonly #payload: Buffer;
   #index: number;

@@ -68,7 +68,10 @@ export class TlsReloader {
     this.#noticeExpiry();
   }
 
-  /** Reads the files now, and reports an error again even if it is unchanged. */
+  /**
+   * Reads the files immediately. If they are invalid, `onInvalid` is called, even if the same error has been
+   * reported before.
+   */
   reload(): void {
     this.#lastError = '';
     for (const reloader of this.#reloaders) reloader.reload();

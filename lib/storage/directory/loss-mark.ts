@@ -30,8 +30,8 @@ export class LossMark {
   }
 
   /**
-   * Throws if an earlier run left a marker file, which means that the data directory vanished. Call it when
-   * the node has no data and is about to create a new cluster.
+   * Throws if a marker file says that the data directory vanished during an earlier run. Call this method
+   * when the node has no data and is about to create a new cluster.
    * @throws ShiplogError `data-directory-invalid`.
    */
   async refuseEmptyPlace(): Promise<void> {

@@ -40,7 +40,7 @@ export interface VisibleTableOptions {
   readonly metrics: Metrics;
   /** Called after each transaction of the store. */
   readonly onApplied: () => void;
-  /** The store failed for good: the node has to stop. */
+  /** Called if the store fails permanently. The node must then stop. */
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -51,7 +51,10 @@ interface DigestRequest {
 
 /** A buffer of unapplied operations is full at this many operations, or at `BUFFER_BYTES`. */
 const BUFFER_OPERATIONS_MAX = 65_536;
-/** Only transactions of at least this size measure the store's speed. Fixed costs dominate smaller ones. */
+/**
+ * The store's speed is measured only on transactions of at least this size. In a smaller transaction, fixed
+ * costs take most of the time.
+ */
 const MEASURED_BYTES_MIN = 1 * MIB;
 /**
  * The largest buffer that is kept for reuse after its operations are applied. Very large values can make a
@@ -79,7 +82,8 @@ export class VisibleTable implements Backlog {
   readonly applied: Watermark;
   readonly #options: VisibleTableOptions;
   /**
-   * The buffers of operations that the store has not applied yet, oldest first. New batches go into the last.
+   * The buffers of operations that the store has not applied yet, oldest first. New batches go into the last
+   * buffer.
    */
   readonly #pending: PendingRows[] = [new PendingRows()];
   /** The cleared buffers of the last transaction, which are kept for reuse. */
@@ -88,8 +92,9 @@ export class VisibleTable implements Backlog {
   #appliedBytesPerMs = 0;
   #plan = planApplying(0, 0);
   /**
-   * If not 0, the next SQLite transaction applies at most this many buffers of operations. That makes it end
-   * at the same LSN on all nodes, so that they can compare their tables there (see `COMMON_END_MS`).
+   * The maximum number of buffers that the next SQLite transaction may apply, or 0 for no such limit. The
+   * limit makes all nodes end a transaction at the same LSN, where they can compare their tables (see
+   * `COMMON_END_MS`).
    */
   #buffersToCommonEnd = 0;
   readonly #cache: RowCache;
@@ -116,11 +121,14 @@ export class VisibleTable implements Backlog {
   #stoppedAtMs: number | undefined;
   readonly #stopping = new AbortController();
   #failure: Error | undefined;
-  /** The error of the last transaction, while the store is out of disk space. */
+  /** The error of the last transaction if it failed on a full disk. Otherwise undefined. */
   #fullDisk: ShiplogError | undefined;
   /** Fires when the loop that applies logged operations to SQLite ends. `stop` waits for this. */
   readonly #idle = new Broadcast();
-  /** Fires after each attempt at a transaction and on a stop, so that waiting callers check again. */
+  /**
+   * Wakes the callers that wait for the store. It fires after each attempt at a transaction, and when the
+   * table begins to stop.
+   */
   readonly #progress = new Broadcast();
 
   constructor(options: VisibleTableOptions) {
@@ -157,7 +165,7 @@ export class VisibleTable implements Backlog {
     return this.#writeLevel;
   }
 
-  /** The cache of recently read rows. It always reflects the visible state. */
+  /** The cache of recently read rows. Writes update it, so it is never out of date. */
   get cachedRows(): RowCache {
     return this.#cache;
   }
@@ -257,7 +265,10 @@ export class VisibleTable implements Backlog {
     return undefined;
   }
 
-  /** Makes batches that are durable in the log visible to reads, and queues them for the store. */
+  /**
+   * Makes the batches visible to reads, and queues them for the store. The batches must already be durable in
+   * the log.
+   */
   show(batches: readonly Batch[]): void {
     for (const batch of batches) {
       const isCommonEnd = this.#isCommonEnd(batch);
@@ -274,8 +285,9 @@ export class VisibleTable implements Backlog {
 
   /**
    * Returns true if the next SQLite transaction should end before this batch, because the batch's timestamp
-   * starts a new interval. All nodes then end a transaction at the same LSN, and can compare their tables. A
-   * node that is still busy with a transaction skips this, because larger transactions help it catch up.
+   * starts a new interval. All nodes then end a transaction at the same LSN, and can compare their tables.
+   *
+   * Returns false if a transaction is still running, because larger transactions help a busy node catch up.
    */
   #isCommonEnd({ wallMs }: Batch): boolean {
     if (this.#isApplying || this.#buffersToCommonEnd > 0 || this.#pending.at(-1)!.isEmpty) return false;
@@ -400,11 +412,11 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * At shutdown, writes the operations that are so far only in the log to SQLite. If time or disk space runs
-   * out, the next start replays the rest from the log.
+   * Applies the pending operations to SQLite at shutdown. If time or disk space runs out, the next start
+   * replays the rest from the log.
    *
-   * This helps to detect a log that gets truncated while the node is stopped. The next start then finds
-   * operations in SQLite that the log lacks.
+   * An up-to-date SQLite table helps to detect damage to the log. If the log is truncated after the shutdown,
+   * the next start finds operations in SQLite that the log lacks.
    */
   async applyRest(): Promise<void> {
     const { clock, store, logger } = this.#options;
@@ -460,7 +472,10 @@ export class VisibleTable implements Backlog {
     });
   }
 
-  /** Stops applying for good, and wakes the waiting commits so that they see the failure. */
+  /**
+   * Records a permanent failure, after which no more operations are applied to SQLite. Wakes the callers of
+   * `waitForCapacity`, so that they receive the error.
+   */
   #fail(error: unknown): void {
     this.#failure = error instanceof Error ? error : new Error(messageOf(error));
     this.#becomeIdle();
@@ -496,9 +511,9 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Cuts the list of batches after the first one that reaches an LSN for which a table checksum was
-   * requested. The SQLite transaction then ends there, so that the checksum can be taken before later writes
-   * are applied.
+   * Returns the batches for the next SQLite transaction. If a table checksum was requested at some LSN, the
+   * result ends with the batch that reaches that LSN. The checksum can then be taken before later writes are
+   * applied.
    */
   #upToDigest(batches: readonly Batch[]): readonly Batch[] {
     const last = batches.findIndex(({ lastLsn }) =>
