@@ -58,7 +58,7 @@ export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'> {
   /** Returns the open storage engine and its group commit queue, or undefined while the node has no data. */
   readonly target: () => WriteTarget | undefined;
   /**
-   * Checks that every member is new enough to read this kind of log record:
+   * Checks that every member is new enough to read log records of the given `kind`:
    * - `expiry`: a key that expires.
    * - `answers`: the stored result of a request with an idempotency key.
    * @throws ShiplogError `outdated-member` if a member is too old.

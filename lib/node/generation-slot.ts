@@ -24,7 +24,8 @@ export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, Deriv
 /**
  * The clock offset is saved only after it has changed by at least this much. A restart loses smaller changes.
  *
- * The offset is how far this machine's clock is from the cluster time, by which keys expire.
+ * Keys expire according to the cluster time. The clock offset is the difference between the cluster time and
+ * this machine's clock.
  */
 const CLOCK_SAVE_THRESHOLD_MS = 1_000;
 
@@ -99,8 +100,8 @@ export class GenerationSlot implements CurrentGeneration {
   }
 
   /**
-   * Returns true if this node may commit writes. A primary may, even while it stops, so that it can finish
-   * the writes that it has accepted.
+   * Returns true if this node may commit writes. A primary may still commit during its shutdown, so that it
+   * can finish the writes that it has accepted.
    */
   #mayCommit(): boolean {
     const { state } = this.#options.role;

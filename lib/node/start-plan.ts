@@ -37,7 +37,8 @@ export function planStart(facts: StartFacts): StartPlan {
   // configuration file: the primary then reads its own URL there.
   const follow = facts.follow === facts.advertiseUrl ? undefined : facts.follow;
   // Start as a replica if an operator has copied a primary's data directory and set the option `follow`.
-  // Ignore an unchanged `follow`: it may be left over from the time when that primary was itself a replica.
+  // Ignore `follow` if it equals the value saved in the directory. That value may be left over from a time
+  // when the primary was a replica.
   if (
     facts.hasData &&
     facts.storedRole === 'primary' &&
@@ -65,7 +66,7 @@ export function planStart(facts: StartFacts): StartPlan {
       "this data directory is a replica's, but nothing says whom to follow: set follow (--follow URL)",
     );
   }
-  // The peers are asked even if an upstream is stored, because that node may have moved in the meantime.
+  // Ask the peers for the primary even if an upstream URL is stored, because that URL may be out of date.
   if (facts.follow === undefined && facts.peers.length > 0 && !facts.isNewCluster) {
     return {
       kind: 'ask-peers',
@@ -74,9 +75,10 @@ export function planStart(facts: StartFacts): StartPlan {
     };
   }
   if (upstreamUrl !== undefined) return { kind: 'join', upstreamUrl };
-  // At this point, the option `follow` can only be unset or name this very node. In the second case, the node
-  // may be the first of a new cluster, or a primary that has lost its disk. Founding a cluster is not safe
-  // yet, so plan to join one. `Recovery.beginWithoutData` decides for good once the port is open.
+  // Here the option `follow` is either unset or names this node itself. A node that names itself may be the
+  // first of a new cluster, but it may also be a primary that has lost its disk. So founding a cluster is not
+  // safe yet, and the plan is to join one. After the node has opened its port, `Recovery.beginWithoutData`
+  // makes the final choice between joining and founding.
   if (facts.follow !== undefined && !facts.isNewCluster && facts.storedRole === null) {
     return { kind: 'join', upstreamUrl: facts.follow };
   }

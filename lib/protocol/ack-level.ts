@@ -14,7 +14,7 @@ export type AckLevel = 'memory' | 'local' | 'step' | 'all' | number;
 /** The ack levels at which a write is synced to disk before the client gets its response. */
 export type SyncedAck = Exclude<AckLevel, 'memory'>;
 
-/** The durability that a write has reached. A number counts the replicas that have synced it. */
+/** The durability that a write has reached. A number says how many replicas have synced the write. */
 export type ReachedAck = 'memory' | 'local' | number;
 
 /**
@@ -25,7 +25,7 @@ const COUNT_PATTERN = /^[1-9]\d{0,3}$/;
 export const SYNCED_ACK_EXPECTED = 'local, step, all, or a number of replicas from 1 on';
 export const ACK_LEVEL_EXPECTED = `memory, ${SYNCED_ACK_EXPECTED}`;
 
-/** Returns undefined if the text names no level. The caller reports the error. */
+/** Parses an ack level. Returns undefined if the text is invalid, and the caller then reports the error. */
 export function parseAckLevel(text: string): AckLevel | undefined {
   if (text === 'memory' || text === 'local' || text === 'step' || text === 'all') return text;
   return COUNT_PATTERN.test(text) ? Number(text) : undefined;

@@ -19,7 +19,7 @@ export interface NodeStatus {
    * new primary.
    */
   readonly role: NodeRole;
-  /** The current state of the state machine that manages the node's role, as one word. */
+  /** A state machine manages the node's role. This is the one-word name of its current state. */
   readonly state: string;
   readonly url: string;
   readonly dataDirectory: string;
@@ -45,8 +45,8 @@ export interface NodeStatus {
   /** The long-running tasks that are under way, such as a snapshot download, with their progress. */
   readonly tasks: readonly TaskStatus[];
   /**
-   * This node's vote for a new primary, while that promotion is unfinished; otherwise null. The vote is kept
-   * on disk, so it survives a restart.
+   * This node's vote to promote a node to primary. It is null if there is no vote, or if the promotion has
+   * finished. The vote is kept on disk, so it survives a restart.
    */
   readonly promise: VoteStatus | null;
   /**
@@ -65,7 +65,7 @@ export interface NodeStatus {
 }
 
 export interface DiskStatus {
-  /** The bytes that the table and the log use. */
+  /** The disk space that the table and the log occupy. */
   readonly usedBytes: number;
   /** The free disk space, or null if it could not be measured. */
   readonly freeBytes: number | null;

@@ -34,8 +34,8 @@ export async function verifyDataDirectory(
         'there is no CURRENT file in it (for a wal directory: shiplog wal verify)',
     );
   }
-  // Load two metadata files, only to see whether they are damaged: the list of cluster members, and this
-  // node's votes on who becomes primary. A node refuses to start if either is damaged.
+  // Load the member list and this node's votes for a new primary, only to check their files for damage. A
+  // node refuses to start if either file is damaged.
   await MemberList.load(disk, path);
   await VoteBook.load(disk, path, identity?.nodeId ?? '');
   const bars = { log: terminal.progress('log'), table: terminal.progress('table') };
@@ -128,9 +128,10 @@ function conclude(
 ): void {
   if (isSound) {
     const olderCount = table?.olderCount ?? 0;
-    // No damage was found, but the check may be incomplete. It compares the SQLite table with the log, so it
-    // can't vouch for rows older than the log's first record. Report the directory as sound only if the log
-    // reaches back to the very first write. (LSN 1 may be missing, because it is never a write.)
+    // No damage was found, but the check may be incomplete. The check compares the SQLite table with the log,
+    // so it can't vouch for rows that are older than the log. Report the directory as sound only if the log
+    // reaches back to the very first write. LSN 1 may be missing, because that record only begins the first
+    // epoch.
     if (olderCount === 0 && log.start.lsn <= 1) return terminal.success(`${path} is sound`);
     const unchecked = olderCount === 0 ? 'whether older rows are missing' : `${olderCount} older rows`;
     terminal.fail(

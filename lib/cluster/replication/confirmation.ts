@@ -23,18 +23,18 @@ export interface Confirmation {
    */
   readonly isReady: boolean;
   /**
-   * The sequence number of the last list of cluster members that the replica has received and saved. Lists
-   * are numbered from 1 on each stream. The value is 0 while the last list is not on disk yet.
+   * The sequence number of the last member list that the replica has received. Lists are numbered from 1 on
+   * each stream. If the replica has not saved that list to disk yet, the value is 0.
    */
   readonly listCount?: number | undefined;
   /**
-   * Set if the replica asks for a read lease, a time-limited right to serve up-to-date reads (see
-   * `step-lease.ts`). The value is the request's sequence number.
+   * The sequence number of a request for a read lease, if the replica is asking for one. A read lease is a
+   * time-limited right to serve up-to-date reads (see `step-lease.ts`).
    */
   readonly leaseRequest?: number | undefined;
   /**
-   * Set to acknowledge that the primary's grant of a read lease has reached the replica. The value is the
-   * sequence number of the replica's request for that lease.
+   * Tells the primary that the replica has received a read lease. The value is the sequence number of the
+   * request that the primary granted.
    */
   readonly receivedGrant?: number | undefined;
   /**
@@ -83,7 +83,10 @@ export class ConfirmationDecoder {
     tooLong: () => new ShiplogError('bad-request', 'a confirmation is too long'),
   });
 
-  /** @throws ShiplogError `bad-request` at the first line that is not a valid confirmation. */
+  /**
+   * Yields a confirmation for each line that `chunk` completes.
+   * @throws ShiplogError `bad-request` at the first line that is not a valid confirmation.
+   */
   *push(chunk: Uint8Array): Generator<Confirmation> {
     for (const line of this.#splitter.lines(chunk)) {
       yield parseConfirmation(line.toString('latin1'));
@@ -108,7 +111,7 @@ function parseConfirmation(line: string): Confirmation {
   };
 }
 
-/** Returns undefined if the text is not JSON. */
+/** Parses JSON. Returns undefined if the text is not valid JSON. */
 function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);

@@ -159,8 +159,7 @@ export class UpstreamLink {
   /**
    * Returns the LSN that all replicas with a read lease have applied, as last reported by the primary.
    *
-   * Returns Infinity if this replica need not wait for any other. For example, in a cluster of two the only
-   * other node is the primary, which is never behind.
+   * Returns Infinity if this replica need not wait for another replica, for example in a cluster of two.
    */
   get minAppliedLsn(): number {
     return this.#receiver === undefined || this.#options.members.all.length <= 2
@@ -178,8 +177,8 @@ export class UpstreamLink {
   }
 
   /**
-   * Returns how long this node has heard nothing new from the primary, directly or through other replicas.
-   * Returns Infinity if this node is not replicating.
+   * Returns the time since the primary's last sign of life. A sign of life also counts if another replica
+   * passed it on. Returns Infinity if this node is not replicating.
    */
   get silentMs(): number {
     return this.#receiver?.primarySilentMs() ?? Number.POSITIVE_INFINITY;

@@ -43,8 +43,8 @@ export class LeaseGranter {
   readonly #leases: GrantedLeases;
   #minAppliedLsn = Number.POSITIVE_INFINITY;
   /**
-   * When no replica holds a lease, this node asks the other members whether it is still the primary. This
-   * flag is true once it has asked. The flag is cleared when a replica holds a lease again.
+   * True if the other members have been asked who the primary is. This node asks them when no replica holds a
+   * lease. The flag is cleared when a replica holds a lease again.
    */
   #hasCheckedRole = false;
   #isCheckingRole = false;
@@ -82,10 +82,10 @@ export class LeaseGranter {
 
   /**
    * Returns true if this replica holds a lease and must be sent the current `minAppliedLsn`. That LSN tells
-   * the replica which writes all other lease holders have applied, so that its reads can return them.
+   * the replica which writes all other lease holders have applied. The replica's reads can then return those
+   * writes.
    *
-   * A cluster of two never needs it. The only other node is the primary, which applies each write before it
-   * sends it.
+   * A cluster of two has no other lease holder, so the result is always false there.
    */
   mustAnnounce({ nodeId, announcedLsn }: LeaseStream): boolean {
     return (
@@ -98,9 +98,12 @@ export class LeaseGranter {
   }
 
   /**
-   * Makes writes wait for every disconnected member for one lease period, as if it held a lease. After a
-   * restart or a promotion, this node can't know which replicas still hold an earlier lease. Such a replica
-   * serves reads as up to date, so no write may be acknowledged without it until that lease has expired.
+   * Assumes that every disconnected member holds a lease. Writes then wait for those members for up to one
+   * lease period.
+   *
+   * After a restart or a promotion, this node can't know which replicas still hold an earlier lease. Such a
+   * replica considers its reads up to date. So a write must not be acknowledged until that replica has
+   * applied the write or the lease has expired.
    */
   presumeLeases(): void {
     const { keepsStep, membership, followers } = this.#options;
@@ -168,8 +171,8 @@ export class LeaseGranter {
    * Recomputes the LSN that all replicas with a lease have applied. Writes at `ack=step` wait for this LSN.
    *
    * If there are no leases, the replicas may have switched to a new primary while this node was frozen or cut
-   * off. So this node asks the other members who the primary is. Until that check ends, it sets the LSN to
-   * -1, which keeps the writes waiting.
+   * off. So this node asks the other members who the primary is. The LSN is -1 until that check ends, which
+   * keeps the writes waiting.
    */
   #updateMinAppliedLsn(): void {
     const { followers, membership, keepsStep } = this.#options;

@@ -1,4 +1,4 @@
-/** Opens watches: decides where each one starts, and how much of the log watchers may see on this node. */
+/** Opens watches. Decides where each watch starts, and which writes a watcher may see on this node. */
 import type { Broadcast } from '../../base/async/broadcast.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
@@ -18,8 +18,8 @@ import type { NodeWatches, Watch, WatchRequest } from './watch-api.ts';
 export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine'> {
   readonly clock: Clock;
   /**
-   * These events prompt a new check of how much of the log watchers may see. They fire when the node's role,
-   * its storage engine or the result of `minAppliedLsn` may have changed.
+   * The events after which this node recomputes the highest LSN that watchers may see. An event fires when
+   * the node's role, its storage engine or `minAppliedLsn` may have changed.
    */
   readonly triggers: readonly Broadcast[];
   /**
@@ -77,8 +77,8 @@ export class Watches implements NodeWatches {
       await this.#reads.waitFor(position, LIMITS.positionWaitMs, signal);
     } catch (error) {
       if (!isShiplogError(error, 'position-lost')) throw error;
-      // A failover has discarded the client's position. Tell the client, in the field `fork`, the last
-      // position of the same epoch that survived. `fork` is null if this node knows of none.
+      // A failover has discarded the client's position. Find the last position that survived in the client's
+      // epoch, and report it in the field `fork`. That field is null if this node knows of no such position.
       const epoch = engine.history.epochs.find(
         ({ number, id }) => number === position.epochNumber && id.startsWith(position.epochTag),
       );
@@ -106,11 +106,11 @@ export class Watches implements NodeWatches {
   }
 
   /**
-   * Returns the highest LSN that watchers may see. Normally they see whatever reads on this node see.
+   * Returns the highest LSN that watchers may see. Normally that is the same LSN as for reads.
    *
-   * At `ack=step`, the primary waits for a set of up-to-date replicas. If this node is such a replica, or
-   * their primary, its watchers see a write only once the whole set has applied it. So a failover cannot undo
-   * an event that a client has received.
+   * At `ack=step`, the primary waits for a set of up-to-date replicas. On that primary and those replicas,
+   * watchers see a write only after the whole set has applied it. So a failover cannot undo an event that a
+   * client has received.
    */
   #shownLsn(engine: Engine): number {
     const host = this.#host;

@@ -72,8 +72,8 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   async next(): Promise<IteratorResult<Uint8Array>> {
     while (this.#filledBytes === 0) {
       if (this.#missingBytes === 0) {
-        // The body is complete, so close the socket. node:http can't reuse it for another request: we read
-        // the body directly from the socket, so node:http never saw the response end.
+        // The body is complete, so close the socket. The body bypassed node:http, which therefore considers
+        // the response unfinished and can't reuse the socket.
         this.#socket?.destroy();
         return { done: true, value: undefined };
       }
@@ -91,8 +91,8 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   }
 
   /**
-   * Appends received bytes to the next chunk of the body. Returns false to pause the socket if that chunk has
-   * no room for the bytes of another socket read.
+   * Appends received bytes to the next chunk of the body. Returns false if another socket read might not fit
+   * into that chunk. The socket then pauses.
    */
   #take(bytes: Buffer): boolean {
     assert(this.#filledBytes + bytes.length <= CHUNK_BYTES, 'a paused connection was read');

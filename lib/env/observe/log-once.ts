@@ -1,7 +1,7 @@
 import { messageOf } from '../../base/errors.ts';
 import type { LogFields, Logger } from './logger.ts';
 
-/** Logs the failure of a repeated action only once, until the action succeeds or fails in a different way. */
+/** Logs the failures of a repeated action. Skips a failure if the previous attempt failed in the same way. */
 export class LogOnce {
   readonly #logger: Logger;
   readonly #message: string;

@@ -1,7 +1,8 @@
 /**
  * Defines every option of a node: its type, default and description, and whether it can change at run time.
- * The names in the file (`dataDir`), the environment (`SHIPLOG_DATA_DIR`) and the flags (`--data-dir`) all
- * come from this table.
+ *
+ * Each option has three names, which all come from this table: a key in the configuration file (`dataDir`),
+ * an environment variable (`SHIPLOG_DATA_DIR`) and a flag (`--data-dir`).
  */
 import { GIB, LIMITS, MIB } from '../../base/limits.ts';
 import { isLoopback } from '../../protocol/node-url.ts';
@@ -26,7 +27,10 @@ const LARGEST_WRITE_BYTES = LIMITS.valueBytesMax + 1 * MIB;
 const filePath = path('a file');
 const hostName = text('a host name or address', /^[A-Za-z0-9._:-]{1,253}$/);
 
-/** All options, by their name in the file. Options marked `live` take effect without a restart. */
+/**
+ * All options, keyed by their name in the configuration file. Options marked `live` take effect without a
+ * restart.
+ */
 export const OPTIONS = {
   name: optional({
     type: text('1 to 64 letters, digits, dots, dashes or underscores', /^[A-Za-z0-9._-]{1,64}$/),

@@ -1,6 +1,6 @@
 /**
- * A bitmap of the request ids that may have an idempotency record. If an id's bit is 0, it has no record, and
- * no query is needed. That is the usual case, since nearly every request is new.
+ * A bitmap of the request ids that may have an idempotency record. If an id's bit is 0, the id has no record,
+ * and no query is needed. That is the usual case, since nearly every request is new.
  *
  * An id is already a hash, so its first three bytes serve as the index of its bit.
  */

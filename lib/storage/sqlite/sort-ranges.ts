@@ -1,6 +1,6 @@
 /**
- * Each pass of the radix sort compares this many bytes. Four bytes and a 32-bit index fit into one 64-bit
- * integer.
+ * Each pass of the radix sort compares this many bytes of each string. Four bytes and the string's 32-bit
+ * index fit into one 64-bit integer.
  */
 const BYTES_PER_PASS = 4;
 
@@ -8,8 +8,8 @@ const BYTES_PER_PASS = 4;
  * Sorts byte strings, and returns their indexes in sorted order. String `i` is `bytes[starts[i], ends[i])`.
  * Strings that differ only in trailing zero bytes count as equal.
  *
- * This is a radix sort from the first bytes to the last. Each pass uses the native integer sort, which is
- * several times as fast as a sort with a comparison function.
+ * This is a radix sort that starts with each string's leading bytes. Each pass uses the native integer sort,
+ * which is several times as fast as a sort with a comparison function.
  */
 export function sortRanges(bytes: Uint8Array, starts: Uint32Array, ends: Uint32Array): Uint32Array {
   const entries = new BigUint64Array(starts.length);

@@ -5,9 +5,9 @@
  * Invalid bytes at the end are either damage or a torn tail: an unfinished write that the next start drops.
  * Verification tells them apart as recovery does (FORMAT.md, "The end of the log").
  *
- * It differs from recovery in two ways:
- * - It also reads the segments that the store no longer needs.
- * - It continues after damage, so that it can report all of it.
+ * Verification differs from recovery in two ways:
+ * - It also reads the segments that SQLite no longer needs.
+ * - It continues past damage, so that it can report every damaged place.
  */
 import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch-history.ts';
 import { isShiplogError } from '../../base/errors.ts';
@@ -41,10 +41,7 @@ export interface LogVerificationOptions {
 
 export interface LogVerification {
   readonly clusterId: string | undefined;
-  /**
-   * The readable segments, oldest first. If the log has a gap that SQLite has already applied, the segments
-   * before the gap are obsolete and left out.
-   */
+  /** The readable segments, oldest first. Obsolete segments are left out (see `leftOverCount`). */
   readonly segments: readonly Segment[];
   /**
    * The number of obsolete segments, which the node removes at its next start. They come before a gap in the
@@ -315,9 +312,10 @@ class LogVerifier {
   }
 
   /**
-   * Checks that the log covers the range that it should:
-   * - If it starts at the position recorded at its creation (`base`), the checksums there must match.
-   * - It must include the last LSN that SQLite has applied.
+   * Checks where the log starts and ends:
+   * - `base` is the start position that was recorded when the log was created. If the log still starts at
+   *   that LSN, the running checksum at the start must equal the one in `base`.
+   * - The log must reach the last LSN that SQLite has applied, and must not start after that LSN.
    */
   #checkReach(start: LogPoint, end: LogPoint, fileCount: number): void {
     const { applied, base, directory } = this.#options;
@@ -377,11 +375,11 @@ class LogVerifier {
   }
 
   /**
-   * Builds the epoch history at the start of the log, which may be in the middle of an epoch.
+   * Builds the epoch history at the start of the log. The log may start in the middle of an epoch.
    *
-   * A log record carries only its epoch's number, so the epoch's id has to be looked up. The segment header
-   * has the id, unless it names another epoch because the segment was created for a write that never
-   * happened. In that case the id comes from the database.
+   * A log record carries its epoch's number, but not the epoch's id. The id normally comes from the segment
+   * header. But the header may name a different epoch, if the segment was created for a write that never
+   * happened. The id then comes from the database.
    */
   #seededHistory(
     segment: Segment,

@@ -108,7 +108,7 @@ export interface WalOptions {
    * position. The data directory's CURRENT file records it.
    */
   readonly base: LogPoint;
-  /** The point up to which the store has applied the log, and the epoch history at that point. */
+  /** The position up to which SQLite has applied the log, and the epoch history at that position. */
   readonly applied: LogPoint & { readonly history: EpochHistory };
   /**
    * The LSN up to which SQLite's data survives a crash. The log keeps all later operations. The default is
@@ -160,7 +160,7 @@ export class Wal {
     this.#checkpointedLsn = options.checkpointedLsn ?? options.applied.lsn;
     this.durable = new Watermark('durable', recovered.end.lsn);
     this.#wallOffsetMs = options.clock.wallMs() - options.clock.monotonicMs();
-    // Clamp creation times that lie in the future: the clock may have been set back since.
+    // If the clock was set back, a segment's creation time may lie in the future. Use the current time then.
     for (const segment of recovered.segments) segment.begunMs = Math.min(segment.begunMs, this.#nowMs);
     this.#tail = new WalTail(options.tailBytesMax ?? LIMITS.tailBytesMax);
   }
@@ -249,8 +249,8 @@ export class Wal {
   }
 
   /**
-   * Appends one group of frames and syncs it. Calls must not overlap. Resolves with the logged batches once
-   * they would survive a power cut. Their payloads are valid until the next call.
+   * Appends one group of frames and syncs it. Calls must not overlap.
+   * @returns the logged batches, after they are durable. Their payloads are valid until the next call.
    * @throws ShiplogError `disk-full`: nothing was written, and a later call may succeed.
    * @throws ShiplogError `log-poisoned`: the group may or may not survive, and the log accepts no more
    * appends.
@@ -344,8 +344,8 @@ export class Wal {
         source.bytes.copy(bytes, offset);
         sealFrameHeader(bytes, offset, segment.frameSeed);
       }
-      // Check the order of epoch-end and epoch-begin records. The last argument says whether the previous
-      // record is in this log. It is not if the log is still empty, as just after installing a snapshot.
+      // Check the order of epoch-end and epoch-begin records. The last argument says whether this log holds
+      // the previous record. An empty log does not hold it, for example just after a snapshot is installed.
       ended = endAfter(ended, firstLsn, source.control, end.lsn > this.start.lsn);
       history = historyAfter(history, { firstLsn, epochNumber, chainBefore: end.chain }, source.control);
       end = { lsn: firstLsn + operationCount - 1, chain: frame.chain };
@@ -376,9 +376,11 @@ export class Wal {
       });
       // Sync the truncation. Otherwise a power cut could bring back parts of the failed write.
       //
-      // The sync also protects the previous write, whose end may share a page with the failed one. The kernel
-      // may have dropped that page, but the truncation rewrites it. If the sync fails, the log refuses all
-      // appends.
+      // The sync also protects the previous write, which may share its last page with the failed write. The
+      // kernel may have dropped that page when the write failed. Truncating and syncing writes the page
+      // again.
+      //
+      // If the sync fails, the log refuses all further appends.
       await this.#sync(file);
       throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
         cause: error,
@@ -491,8 +493,8 @@ export class Wal {
   }
 
   /**
-   * Creates the reserve file, which sets disk space aside for epoch-begin and epoch-end records. If this
-   * fails, it only logs a warning: no acknowledged write depends on the reserve.
+   * Creates the reserve file, which sets disk space aside for epoch-begin and epoch-end records. A failure
+   * causes only a warning, because no acknowledged write depends on the reserve file.
    */
   async #keepReserve(): Promise<void> {
     if (this.#isReserveHeld) return;
@@ -508,8 +510,7 @@ export class Wal {
       this.#isReserveHeld = true;
     } catch (error) {
       logger.warn('no disk space is held back for control records', { path, reason: messageOf(error) });
-      // Remove the partly written file. It was meant to set disk space aside, but would only take the last
-      // free space from the log.
+      // Remove the partly written reserve file. It would only use up free space that the log needs.
       await disk
         .remove(path)
         .catch((cause: unknown) =>
@@ -569,11 +570,11 @@ export class Wal {
    * Records that `segment` is damaged. Replicas that need this segment then get HTTP 410 and fetch a
    * snapshot.
    *
-   * The node keeps running, because stopping could lose data: until SQLite's next checkpoint, this node may
-   * have the damaged operations only in memory.
+   * The node keeps running, because stopping could lose data. Until SQLite's next checkpoint, the only intact
+   * copy of the segment's operations on this node may be in memory.
    *
-   * If the damaged segment is the last one, the next write starts a new segment. A restart before that write
-   * fails, because recovery always reads the last segment.
+   * If the damaged segment is the last one, the next write starts a new segment. Until then the node can't be
+   * restarted, because recovery always reads the last segment.
    */
   noteDamage(segment: Segment, error: Error): void {
     const index = this.#segments.indexOf(segment);
@@ -609,7 +610,8 @@ export class Wal {
       this.#segments.shift();
       this.#damagedCount = Math.max(0, this.#damagedCount - 1);
       await this.#options.disk.remove(segment.path);
-      // Sync after each removal, so that a crash can undo only the latest one and never leaves a gap.
+      // Sync after each removal. Otherwise a crash could bring back an older segment but not a newer one,
+      // which would leave a gap in the log.
       await this.#options.disk.syncDirectory(this.directory);
       const isNeeded =
         needs.neededAfterLsn !== null && this.#segments[0].header.before.lsn > needs.neededAfterLsn;
