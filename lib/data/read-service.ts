@@ -1,6 +1,6 @@
 /**
- * Serves reads of keys, key listings and exports. It also lets a request wait until a given log position is
- * visible on this node.
+ * Serves key reads, key listings and exports. A request can also wait here until this node's reads include
+ * every write up to a given log position.
  */
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -44,7 +44,7 @@ export class ReadService implements Reads {
       : { value: row.value, position: engine.history.positionOf(row.lsn), expiresAtMs: row.expiresAtMs };
   }
 
-  /** Reads one row. If SQLite fails, it stops the node, so that clients move to another node. */
+  /** Reads one row. If SQLite fails, this method stops the node, so that clients move to another node. */
   #readRow(engine: Engine, key: string): StoredRow | undefined {
     try {
       return engine.table.get(key);
@@ -79,10 +79,11 @@ export class ReadService implements Reads {
   }
 
   /**
-   * Returns the storage engine once SQLite has applied every write that is visible to reads now.
+   * Waits until SQLite has applied every write that reads could see at the time of the call. Then returns the
+   * storage engine.
    *
-   * The wait uses the longest timeout allowed for a request. Under heavy writes, SQLite can be hundreds of
-   * thousands of rows behind.
+   * The wait uses the longest timeout allowed for a request, because SQLite can be hundreds of thousands of
+   * rows behind under heavy writes.
    */
   async appliedEngine(): Promise<Engine> {
     const engine = this.#host.readableEngine();

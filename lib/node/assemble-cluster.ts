@@ -1,8 +1,8 @@
 /**
  * Creates and connects the parts that make a node a member of a cluster.
  *
- * Each part is given only parts that were created before it. A part that must call a later one gets a
- * callback. No callback runs until all parts exist.
+ * The parts are created in order, and each constructor receives only parts that already exist. To call a part
+ * that is created later, a part uses a callback. No callback runs until all parts exist.
  */
 import { Broadcast } from '../base/async/broadcast.ts';
 import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
@@ -36,8 +36,8 @@ export interface AssemblyOptions {
   readonly book: VoteBook;
   readonly live: () => LiveNodeOptions;
   /**
-   * Returns the free disk space in bytes. If space is low, it first deletes unused snapshots.
-   * Deleting those is better than deleting log that replicas need.
+   * Returns the free disk space in bytes. If space is low, this function first deletes unused snapshots.
+   * Otherwise the node might have to delete log segments that replicas still need.
    */
   readonly freeBytes: () => Promise<number>;
 }
@@ -79,9 +79,9 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     'start-receiver': () => {
       if (generation.engine !== undefined) upstream.start(upstreamAddress.url!, generation.engine);
     },
-    // Stop receiving the log, but do not wait for the stream to close. Other role changes close it
-    // beforehand. Only taking the node out of service ("fencing") finds it open, and that must not be
-    // delayed.
+    // Stop receiving the log, but do not wait for the stream to close. The stream can still be open here only
+    // when the node is being fenced (taken out of service), and fencing must not be delayed. Every other role
+    // change closes the stream beforehand.
     'stop-receiver': () => void upstream.stop(),
     'drop-followers': () => generation.dropFollowers('this node is not the primary any more'),
     bootstrap: () => replacement.begin(),

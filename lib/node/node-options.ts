@@ -24,7 +24,8 @@ export interface NodeOptions extends ClusterOptions {
   /** Returns the memory that request bodies currently use. The HTTP server supplies it for the metrics. */
   readonly requestBodyBytes?: () => number;
   /**
-   * Returns the current access tokens that this node presents to its peers. It is absent if they need none.
+   * Returns the current access tokens that this node presents to its peers. This function is absent if the
+   * peers require no token.
    */
   readonly peerTokens?: () => readonly string[];
   /** Holds the initial values of the options that can be reloaded while the node runs. */
@@ -37,6 +38,6 @@ export interface LiveNodeOptions {
   readonly queueBytesMax: number;
   /** A write that names no ack level gets this one. */
   readonly ackDefault: AckLevel;
-  /** A write that names a lower ack level is raised to this one. */
+  /** The lowest ack level allowed. A write that asks for a lower level gets this level instead. */
   readonly ackMinimum: AckLevel;
 }

@@ -80,8 +80,8 @@ export interface DeletesCommit extends ResultCallbacks<Deletion> {
   readonly kind: 'deletes';
   readonly keys: readonly string[];
   /**
-   * Returns whether a key should still be deleted. The queue asks right before it logs the delete, because
-   * the key may have been written since the caller found it.
+   * Returns whether a key should still be deleted. The key may have been written since the caller found it,
+   * so the write queue calls this function right before it adds the delete to the log.
    */
   readonly shouldDelete: (key: string) => boolean;
   /** Why the keys are deleted. The log records this, and the change feed shows it. */
@@ -97,8 +97,8 @@ export type CommitCondition = (currentLsn: number | null) => boolean;
 export interface BatchedOperation {
   readonly operation: RequestedOperation;
   /**
-   * The operation is written only if this holds. In a batch, a condition does not see the effects of the
-   * batch's earlier operations.
+   * The operation is written only if this function returns true. In a batch, the function does not see the
+   * effects of the batch's earlier operations.
    */
   readonly condition?: CommitCondition | undefined;
 }
@@ -132,8 +132,8 @@ export type BatchOutcome =
   /**
    * The batch was written.
    * - `lsns` has the LSN of each operation. An entry is null if the operation deleted a missing key.
-   * - `endLsn` is the LSN of the batch's last write. If the batch changed no key, it is the LSN as of which
-   *   the keys were missing.
+   * - `endLsn` is the LSN of the batch's last write. A batch that deletes only missing keys has no such
+   *   write. Its `endLsn` is a point in the log at which all those keys were missing.
    */
   | {
       readonly outcome: 'written';

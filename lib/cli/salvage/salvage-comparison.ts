@@ -101,8 +101,8 @@ export class SalvageComparison {
   }
 
   /**
-   * Compares the newest saved write of each key with the key's current value in the cluster. Yields the
-   * results in batches, in the order of the file.
+   * Compares each key's newest write in the salvage file with the key's current value in the cluster. Yields
+   * the results in batches, in the order of the file.
    */
   async *classified(): AsyncGenerator<readonly ClassifiedWrite[], void> {
     const abandoned = {
@@ -114,7 +114,7 @@ export class SalvageComparison {
     }
   }
 
-  /** Yields the newest saved write of each key, in batches, while showing a progress bar named `label`. */
+  /** Yields each key's newest write in the salvage file, in batches. Shows a progress bar named `label`. */
   async *batches(label: string): ReturnType<LastWrites['batches']> {
     const bar = this.#context.terminal.progress(label);
     try {

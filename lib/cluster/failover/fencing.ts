@@ -36,15 +36,15 @@ export class Fencing {
   }
 
   /**
-   * Fences the node: it stops acknowledging writes and disconnects its followers. This takes effect before
-   * the method returns. All code that revokes the primary's role calls this method.
+   * Fences the node. By the time this method returns, the node has stopped acknowledging writes and has
+   * disconnected its followers. All code that revokes the primary's role calls this method.
    *
-   * The caller needs no lock. Do not call it on a node that is stopping or has failed.
+   * The caller does not need to hold a lock. Do not fence a node that is stopping or has failed.
    */
   fence(kind: FenceKind, reason: string): void {
     const { logger, role, generation } = this.#options;
     if (role.state === 'fenced') return;
-    // Log only a warning if a newer primary has taken over, because this node will follow that primary by
+    // If a newer primary has taken over, a warning is enough, because this node will follow that primary by
     // itself. In all other cases an operator must step in, so log an error.
     if (kind === 'superseded') {
       logger.warn(
@@ -78,8 +78,8 @@ export class Fencing {
    */
   async diverge(cause: string, code?: ErrorCode): Promise<void> {
     const { logger, role, upstream, upstreamAddress } = this.#options;
-    // Reword an `other-cluster` error. Its text comes from the node that this node follows, and says "this
-    // node" about the sender. In the local log, those words would point to the wrong node.
+    // Reword an `other-cluster` error. The upstream wrote the error's text, and calls itself "this node"
+    // there. Someone who reads the local log would take those words to mean the local node.
     const reason =
       code === 'other-cluster'
         ? `${upstreamAddress.url} belongs to another cluster than this node's data: ` +
@@ -109,10 +109,10 @@ export class Fencing {
   }
 
   /**
-   * Returns true if this node may discard the operations that the primary lacks in order to rejoin, even
-   * those that it did not write itself. The discarded operations are saved to a file for review.
+   * Returns true if this node may rejoin by discarding every operation that the primary lacks. This includes
+   * operations that other nodes wrote. The discarded operations are saved to a file for review.
    *
-   * That is allowed in either of these cases:
+   * Discarding is allowed in either of these cases:
    *
    * - An operator ran `rejoin`.
    * - No acknowledged write depends on this node's copy of those operations.

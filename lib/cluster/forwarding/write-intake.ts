@@ -94,8 +94,8 @@ export class WriteIntake {
     this.#idleTimer.restart(LIMITS.peerSilentMs);
     try {
       for await (const chunk of body) {
-        // Execute no more writes once the connection is ending. The primary's last message tells the replica
-        // which write was read last, and the replica relies on later writes never being executed.
+        // Execute no more writes if the connection is ending. The primary's closing message names the last
+        // write that the primary has read. The replica assumes that no write after that one is ever executed.
         if (this.#isEnding) return;
         this.#idleTimer.restart(LIMITS.peerSilentMs);
         for (const message of incoming.push(chunk)) this.#handle(message);
@@ -105,7 +105,7 @@ export class WriteIntake {
       }
       this.#end();
     } catch (error) {
-      // Most connections end by breaking, so only protocol errors are logged.
+      // Log only protocol errors. A broken connection is normal, and not worth a warning.
       if (error instanceof ShiplogError) {
         this.#options.logger.warn('a connection for the writes of a replica ended', {
           reason: messageOf(error),
@@ -198,7 +198,7 @@ export class WriteIntake {
   }
 }
 
-/** Routes the response to one forwarded write back to its connection. */
+/** Answers one forwarded write, over the connection on which the write arrived. */
 class Sender implements ForwardedWriteSender {
   readonly #intake: WriteIntake;
   readonly #number: number;

@@ -2,12 +2,12 @@
  * Stores the list of the cluster's nodes. The primary adds replicas as they connect, and every node saves a
  * copy.
  *
- * A member is "settled" once every other replica has saved a list that contains it. Until then, its
- * confirmations do not count toward acknowledging a write. Otherwise a failover could lose that write: the
- * node being promoted asks only the members that it knows.
+ * A member is "settled" when every other replica has saved a list that contains it. Only settled members
+ * count toward acknowledging a write. The reason is that, in a failover, the candidate for primary contacts
+ * only the members in its own list. It could miss a write that only an unlisted member holds.
  *
- * The URLs of removed members are kept too, so that a removed primary can be told of its successor if it
- * comes back.
+ * The URLs of removed members are kept too. If a removed primary comes back, it can then be told which node
+ * has replaced it.
  */
 import * as v from 'valibot';
 import { LIMITS } from '../../base/limits.ts';
@@ -139,9 +139,9 @@ export class MemberList {
     const known = this.all.find((each) => each.nodeId === nodeId);
     if (known !== undefined && matches(known, { nodeId, name, url, writeLevel })) return this.save();
     if (known === undefined && this.all.length >= LIMITS.membersMax) return;
-    // A member keeps its `isSettled` flag (every replica knows of it) even if its URL changes. A replica that
-    // still has the old URL can't overlook the member in a failover: it fails to reach the member, and so its
-    // promotion is refused unless forced.
+    // A member keeps its `isSettled` flag when its URL changes. This is safe even if a replica that has only
+    // the old URL tries to become the primary. That replica still knows that the member exists. It fails to
+    // reach the member, so the promotion is refused unless an operator forces it.
     const level = writeLevel ?? known?.writeLevel;
     const member = {
       nodeId,
@@ -154,8 +154,8 @@ export class MemberList {
   }
 
   /**
-   * Marks all members as settled, which lets their confirmations count toward acknowledging writes. Call this
-   * only once every replica has saved the current list.
+   * Marks all members as settled, so that they count toward acknowledging writes. Every replica must have
+   * saved the current list before this call.
    */
   async settle(): Promise<void> {
     if (this.all.every((member) => member.isSettled === true)) return;
@@ -197,8 +197,10 @@ export class MemberList {
   }
 
   /**
-   * Saves the list if it differs from the file, which also retries a failed save. All changes that arrive
-   * during a save share the next save, so a peer cannot queue up unbounded work.
+   * Saves the list if it differs from the file. Calling this method again therefore retries a failed save.
+   *
+   * All changes that arrive during one save are written together by the next save, so a peer cannot queue up
+   * unbounded work.
    */
   save(): Promise<void> {
     this.#nextSave ??= this.#file.write(

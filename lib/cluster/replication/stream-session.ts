@@ -27,8 +27,8 @@ const PENDING_BYTES_MAX = LIMITS.batchBytesMax;
 const BUSY_READS = 8;
 const PAUSE_MS = 8;
 /**
- * A replica that is busy with reads may pause the log stream, but only after a network chunk smaller than
- * this. A larger chunk means that the replica is catching up, and a pause would slow that down.
+ * A replica that is busy with reads may pause the log stream only if the last network chunk was smaller than
+ * this size. A larger chunk means that the replica is catching up, and a pause would slow it down.
  */
 const SMALL_CHUNK_BYTES = 16 * KIB;
 
@@ -58,7 +58,7 @@ export class StreamSession {
   #isCommitting = false;
   #committing: Promise<void> = Promise.resolve();
   #sinkError: SinkFailure | ShiplogError | undefined;
-  /** Explains why this node has stopped reading the stream, such as a full disk. */
+  /** The reason why this node has stopped reading the stream. For example, the disk may be full. */
   stallReason: string | undefined;
 
   constructor(
@@ -131,9 +131,9 @@ export class StreamSession {
     if (control.kind === 'lease') this.confirmations.noteGrant(control);
     if (control.kind === 'everywhere') this.confirmations.minAppliedLsn = control.lsn;
     this.#onControl(control);
-    // Record the sequence number of a new member list only after `#onControl` has started to save the list.
-    // Whenever no save is running, this replica tells the primary that the list with this number is on disk.
-    // Setting the number earlier could report a list that is not saved.
+    // Set `listCount`, the sequence number of the new member list, after the call to `#onControl`. That call
+    // marks the member list as unsaved and starts to save it. If the number were set first, this replica
+    // could tell the primary that the new list is on disk when only the old list is.
     if (control.kind === 'members') this.confirmations.listCount = control.listCount;
   }
 
@@ -158,7 +158,10 @@ export class StreamSession {
     this.#committing = this.#commitAll();
   }
 
-  /** Commits groups until none is pending. The next group accumulates while the current group syncs. */
+  /**
+   * Commits the pending frames in groups, until no frame is left. The frames that arrive while one group is
+   * being synced form the next group.
+   */
   async #commitAll(): Promise<void> {
     while (this.#pending.length > 0 && this.#sinkError === undefined) {
       const group = this.#pending;
@@ -166,8 +169,8 @@ export class StreamSession {
       this.#pendingBytes = 0;
       await this.#commit(group);
     }
-    // Clear the flag right after the loop, with no `await` in between. A frame that arrived during such a
-    // wait would find the flag still set, so no new loop would start to commit it.
+    // Clear `#isCommitting` right after the loop, with no `await` in between. If a frame arrived during such
+    // an `await`, the flag would still be set, so no new loop would start to commit the frame.
     this.#isCommitting = false;
   }
 
@@ -175,7 +178,7 @@ export class StreamSession {
    * Pauses the log stream for a few milliseconds if this node is busy with reads, so that several log frames
    * share one commit. That leaves more time for reads, since one commit costs as much as about thirty reads.
    *
-   * It never pauses while a client of the primary or of this node is waiting for replication.
+   * There is no pause if a client is waiting for replication, either on the primary or on this node.
    */
   async #pauseIfBusy(): Promise<void> {
     const { clock, sink } = this.#options;
@@ -205,8 +208,8 @@ export class StreamSession {
         },
         onDiskFull: (error, isFirst) => {
           if (this.#connection.signal.aborted) throw error;
-          // Warn only at the first failure. While the disk is full, this replica keeps retrying and stops
-          // reading the stream. Meanwhile the primary keeps the log that the replica lacks.
+          // Warn only at the first failure, because this replica keeps retrying until the disk has space.
+          // Meanwhile it does not read the stream, and the primary retains the unread part of the log.
           if (isFirst) {
             logger.warn('no disk space for the log; the stream waits', { retryMs: LIMITS.diskFullRetryMs });
           }

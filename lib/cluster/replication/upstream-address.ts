@@ -25,8 +25,8 @@ export class UpstreamAddress {
   }
 
   /**
-   * Makes this node a replica of `upstreamUrl`, and saves that so that it survives a restart. It does not
-   * open the stream.
+   * Makes this node a replica of `upstreamUrl`. The role and the URL are saved, so they survive a restart.
+   * This method does not open the log stream.
    */
   async set(upstreamUrl: string, followsPrimary: boolean): Promise<void> {
     const { directory, follow } = this.#options;
@@ -36,8 +36,9 @@ export class UpstreamAddress {
       configuredFollow: follow ?? null,
       followsPrimary,
     } as const;
-    // Save the URL before using it, so that this node follows the same node after a restart. Ignore a full
-    // disk if the same settings are already saved. Any other failure is thrown, and the caller retries later.
+    // Save the URL before using it, so that this node follows the same upstream after a restart. Ignore a
+    // full disk if node.json already holds the values in `change`. Any other failure is thrown, and the
+    // caller retries later.
     await directory.setIdentity(change).catch((error: unknown) => {
       if (!isDiskFull(error) || !directory.hasSaved(change)) throw error;
     });

@@ -1,6 +1,6 @@
 /**
- * Lists and counts keys in SQLite. SQLite lags behind the log, so the caller must first wait until it has
- * applied every write that is visible to reads.
+ * Lists and counts keys in SQLite. SQLite lags behind the log, so the caller must first wait until SQLite has
+ * applied every write that reads can already see.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { type KeyRange, boundsOf } from '../../protocol/key-range.ts';
@@ -16,7 +16,7 @@ import type { KeyCount, KeyList, KeyListRequest } from '../read-api.ts';
 export interface Listed {
   readonly store: Store;
   readonly history: EpochHistory;
-  /** Rows that have expired by this time are left out. If it is undefined, expiry is not checked. */
+  /** The time against which expiry is checked; expired rows are left out. Undefined disables the check. */
   readonly nowMs: number | undefined;
 }
 

@@ -18,15 +18,13 @@ import type { KeyRemoval } from '../write-api.ts';
 
 export interface RemovalParts {
   /**
-   * Where the keys to delete are listed from. SQLite (`store`) must have caught up with the log, or recently
-   * written keys would be missed.
+   * The source for listing the keys to delete. SQLite (`store`) must have caught up with the log, or the
+   * listing would miss recently written keys.
    */
   readonly listed: Pick<Listed, 'store' | 'nowMs'>;
   readonly table: VisibleTable;
   readonly clock: Clock;
-  /**
-   * Deletes the given keys. At commit time it calls `shouldDelete` for each key, and skips the key on false.
-   */
+  /** Deletes the given keys, except those for which `shouldDelete` returns false at commit time. */
   readonly deleteFound: (
     keys: readonly string[],
     shouldDelete: (key: string) => boolean,
@@ -114,8 +112,8 @@ async function untilStoreApplied({ table, clock }: RemovalParts): Promise<void> 
 }
 
 function sumOf(before: KeyRemoval, { deleted, position }: KeyRemoval): KeyRemoval {
-  // Keep the highest log position, which is not always that of the latest batch. A batch that found the write
-  // queue full is retried, and may then be logged after the next batch.
+  // Keep the highest log position. Batches can reach the log out of order: if the write queue is full, a
+  // batch is retried, and the next batch may overtake it.
   const isLater = position !== null && position.lsn > (before.position?.lsn ?? 0);
   return { deleted: before.deleted + deleted, position: isLater ? position : before.position };
 }

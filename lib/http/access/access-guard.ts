@@ -10,8 +10,8 @@ import { scopeOf } from './route-scopes.ts';
 
 export class AccessGuard {
   /**
-   * The tokens, indexed by the digest of their secret, so that a look-up takes the same time for any number
-   * of tokens. Its timing can leak information only about digests, which do not reveal a secret.
+   * The tokens, indexed by the digest of their secret. A look-up therefore takes the same time for any number
+   * of tokens. An attacker who times look-ups can learn only about digests, which do not reveal a secret.
    */
   readonly #tokens: ReadonlyMap<string, readonly AccessToken[]> | undefined;
 
@@ -47,8 +47,8 @@ export class AccessGuard {
   /**
    * Returns whether the access token of a running request is still accepted.
    *
-   * The request's `url` must be just its route, such as `/get/` without the key. middleware/admission.ts
-   * shortens it that way before any route runs.
+   * The request's `url` must be just its route, such as `/get/` without the key. The code in
+   * middleware/admission.ts shortens `url` to that form before any route runs.
    */
   allowsStill({ method, url, headers }: IncomingMessage): boolean {
     try {

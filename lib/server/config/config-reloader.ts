@@ -1,4 +1,4 @@
-/** Applies changes to the configuration file while the node runs. */
+/** Reloads the configuration file when it changes, and applies the new options to the running node. */
 import { isDeepStrictEqual } from 'node:util';
 import { isShiplogError } from '../../base/errors.ts';
 import type { Clock } from '../../env/time/clock.ts';

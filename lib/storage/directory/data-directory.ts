@@ -35,9 +35,8 @@ export interface Identity {
   /** The URL of the node that this replica last followed (its upstream). */
   readonly upstreamUrl: string | null;
   /**
-   * The value of the `follow` setting (the URL to replicate from) at the time `upstreamUrl` was stored. A
-   * start normally uses the stored `upstreamUrl`. It uses the setting only if an operator has changed it
-   * since.
+   * The value that the `follow` setting (the URL to replicate from) had when `upstreamUrl` was stored. At
+   * startup, the node follows `upstreamUrl`, unless an operator has changed the setting to another value.
    */
   readonly configuredFollow: string | null;
   /**
@@ -49,13 +48,13 @@ export interface Identity {
   /**
    * The id of the last epoch in which this node was the primary.
    *
-   * A later primary may lack some writes of that epoch. This node may then export those writes to a file for
-   * the operator, drop them from its data, and rejoin the cluster.
+   * The id shows which writes this node made itself. If a later primary lacks some of those writes, this node
+   * is allowed to export them to a file for the operator, drop them, and rejoin the cluster.
    */
   readonly reignEpochId: string | null;
   /**
-   * The id of the epoch in which this node last took over as the primary. The node may have opened more
-   * epochs since. They count as the same term until the node starts to follow another node.
+   * The id of the first epoch in this node's latest unbroken period as the primary. That period can span
+   * several epochs, and `reignEpochId` is the last of them.
    */
   readonly reignBeganIn?: string | undefined;
   /**
@@ -64,8 +63,8 @@ export interface Identity {
    */
   readonly fence: Fence | null;
   /**
-   * Set if this node replaced its data with a snapshot after it had agreed to another node's promotion to
-   * primary. The value is the id of the epoch that the promotion begins.
+   * The id of the epoch that another node's promotion to primary begins. Set only if this node agreed to the
+   * promotion and afterwards replaced its own data with a snapshot.
    *
    * The snapshot may hold writes that the new primary lacks. This field permits this node to export those
    * writes to a file for the operator, and to rejoin the cluster without them.
@@ -116,14 +115,13 @@ export interface Fence {
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
   /**
-   * True if this node was taken out of service because its log checksum differs from that of the node it
-   * followed. Both logs should hold the same operations, so one of them is damaged. Reconnecting would not
-   * help.
+   * True if this node was taken out of service because it and its upstream have different log checksums. Both
+   * logs should hold the same operations, so one of the logs is damaged. Reconnecting would not help.
    */
   readonly isDamage?: boolean;
   /**
-   * True if this node was fenced because it followed a node of a different cluster. Its own cluster may be
-   * perfectly healthy.
+   * True if this node was taken out of service because it tried to replicate from a different cluster. This
+   * does not mean that anything is wrong with the node's own cluster.
    */
   readonly isForeign?: boolean;
 }
@@ -214,11 +212,11 @@ export class DataDirectory {
         lockMark: stored?.lockMark ?? lock.fileMark,
       };
       const directory = new DataDirectory(disk, options.logger, path, lock, identity, current);
-      // The node is running again, so erase the note that the database was closed cleanly (`closedTable`).
-      // Keep the note in a copied directory. There it proves that the files were not copied in the middle of
-      // a write.
+      // `closedTable` records that the database was closed cleanly. Erase it, because the node is running
+      // again. The exception is a copied directory, where `closedTable` proves that the files were not copied
+      // in the middle of a write.
       //
-      // Write node.json in both cases, to find out early whether the directory is writable.
+      // Write node.json even if nothing changes, to find out early whether the directory is writable.
       if (identity.role !== null) {
         await directory
           .setIdentity(directory.isCopy ? {} : { closedTable: undefined })
@@ -305,7 +303,7 @@ export class DataDirectory {
 
   /**
    * Creates an empty `gen-NNNNNN` directory (a generation) to hold a new database and its log. First removes
-   * any such directories that interrupted attempts have left behind.
+   * leftover generations, such as one that an interrupted snapshot download left behind.
    */
   async newGeneration(): Promise<Generation> {
     // Log the removal of leftover directories only at debug level. A new replica that can not get a snapshot
@@ -326,8 +324,8 @@ export class DataDirectory {
   }
 
   /**
-   * Switches the node to another database and log, by atomically replacing the CURRENT file that names their
-   * directory. The caller must have synced their files, and must let this call finish before `close`.
+   * Switches the node to another database and log, by atomically replacing the CURRENT file. The caller must
+   * sync the new database and log first, and must not call `close` until this call has finished.
    */
   async setCurrent(current: Current): Promise<void> {
     await this.#disk.syncDirectory(current.generation.directory);
@@ -372,8 +370,9 @@ export class DataDirectory {
   }
 
   /**
-   * Checks that the data directory has not been removed or replaced, and that its subdirectory with the
-   * database and log still exists.
+   * Checks that two directories are still in place:
+   * - the data directory, which must not have been removed or replaced
+   * - the subdirectory that holds the database and the log
    * @returns the path of the missing directory, or undefined if both are in place.
    */
   async findMissing(): Promise<string | undefined> {
@@ -392,8 +391,8 @@ export class DataDirectory {
 }
 
 /**
- * Creates a directory and its missing parents, and syncs the parent of each. Otherwise a power cut could lose
- * a new directory together with the acknowledged writes in it.
+ * Creates a directory and its missing parents. Syncs the parent of every new directory, because a power cut
+ * could otherwise lose the new directory and the acknowledged writes in it.
  */
 async function makeDurableDirectory(disk: Disk, path: string): Promise<void> {
   const parents: string[] = [];
@@ -410,7 +409,7 @@ export function generationNamed(path: string, name: string): Generation {
 }
 
 /**
- * Reads and checks the directory's metadata as a start does, but without locking the directory.
+ * Reads the directory's metadata and runs the startup checks on it. Does not lock the directory.
  * @throws ShiplogError `data-directory-invalid`.
  */
 export async function readDataDirectory(

@@ -2,8 +2,8 @@
  * Detects whether a database file is unchanged since a node closed it. A clean stop records the file's size
  * and modification time for this purpose.
  *
- * A complete copy of the closed file counts as unchanged. A copy made while the node was still writing does
- * not. Such a copy may look sound, but it can mix old and new pages.
+ * A complete copy of the closed file counts as unchanged. A copy that was made while the node was still
+ * writing counts as changed. Such a copy may look sound, but it can mix old and new pages.
  */
 import { statSync } from 'node:fs';
 

@@ -1,26 +1,26 @@
 /**
- * Runs SQLite's checkpoints, which copy its WAL into the database file. It has its own thread and connection,
- * so that writes can continue meanwhile.
+ * Runs SQLite's checkpoints, which copy SQLite's WAL into the database file. The checkpointer has its own
+ * thread and connection, so that writes can continue during a checkpoint.
  *
- * Each checkpoint reports a log position that survives a crash:
+ * A checkpoint reports the position in Shiplog's log up to which the database is durable. The steps are:
  *
- *  1. Read the applied position. If read later, it might include commits that step 2 has not copied.
- *  2. Run `PRAGMA wal_checkpoint(PASSIVE)`. It syncs the WAL and copies its frames. It returns `log`, the
- *     number of frames when it began, and `checkpointed`, the number that are now copied.
- *  3. Report the position if the result is not busy and `checkpointed = log`. A long reader, such as an
- *     export, makes `checkpointed` fall short.
+ *  1. Read the position that the database has applied. This step comes first, because a position read after
+ *     step 2 might include commits that step 2 did not copy.
+ *  2. Run `PRAGMA wal_checkpoint(PASSIVE)`, which syncs the WAL and copies the WAL's frames.
+ *  3. Report the position if SQLite was not busy and copied every frame that existed when step 2 began
+ *     (`result.checkpointed === result.log`). A long read, such as an export, can prevent a full copy.
  *
  * Why the position is durable:
- * - Step 2 synced the WAL. (`synchronous = OFF` would skip that; see `openWriter`.)
+ * - Step 2 synced the WAL. (`synchronous = OFF` would skip the sync; see `openWriter`.)
  * - The database file may not be synced yet, but SQLite always syncs it before restarting the WAL.
  * - The WAL can't be checkpointed and restarted between steps 1 and 2, as there is only one checkpointer.
  *
  * Why the WAL does not grow forever:
- * - SQLite can restart the WAL only when all frames are copied. Under constant writes, this thread never gets
- *   that far. So the writer thread copies the last frames itself (`SqliteWriter.emptyWal`), when the WAL
- *   reaches `WAL_BYTES_MAX` or writes pause.
- * - A long reader keeps the writer thread from emptying the WAL too. The WAL then grows until Shiplog's own
- *   log is too far ahead of the last checkpoint. From then on, commits wait.
+ * - SQLite can restart the WAL only when all frames are copied. Under constant writes, the checkpointer never
+ *   catches up. So the writer thread copies the last frames itself (`SqliteWriter.emptyWal`). It does so when
+ *   the WAL reaches `WAL_BYTES_MAX`, or when writes pause.
+ * - During a long read, even the writer thread cannot empty the WAL. The WAL's growth is limited anyway,
+ *   because commits wait when Shiplog's log gets too far ahead of the last checkpoint.
  */
 import type { Database } from 'better-sqlite3';
 import { assert } from '../../base/errors.ts';
@@ -59,7 +59,7 @@ export class SqliteCheckpointer {
       const [result] = this.#database.pragma('wal_checkpoint(PASSIVE)') as [
         { readonly busy: number; readonly log: number; readonly checkpointed: number },
       ];
-      // A busy checkpoint has not started, and reports -1 for the other numbers.
+      // If SQLite reports `busy`, the checkpoint did not start, and `log` and `checkpointed` are both -1.
       if (result.busy !== 0) continue;
       assert(result.log >= 0, 'the database has left WAL mode');
       walBytes = result.log * this.#frameBytes;
