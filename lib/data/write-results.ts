@@ -1,6 +1,6 @@
 /**
- * Converts between the group commit, which identifies a write by its LSN, and clients, which use positions
- * (epoch and LSN).
+ * Converts the conditions and results of writes between two forms. The group commit identifies a write by its
+ * LSN. Clients identify a write by its position, which is an epoch and an LSN.
  */
 import { ShiplogError, expectedError, unreachable } from '../base/errors.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
@@ -107,8 +107,8 @@ function writtenAt(position: Position | null, count: string | undefined): BatchW
 }
 
 /**
- * Returns the details of a refused write. If newer writes have become visible since the refusal, the details
- * include `decidedAt`, the log position at which the write was refused.
+ * Returns the details of a refused write. `decidedAt` is the log position at which the write was refused. It
+ * is included only if clients can already read writes that come after that position.
  *
  * For example, a client tries to take a lock by creating a key, and is refused. It then watches the key from
  * `decidedAt`. A watch that started later could miss the release of the lock.
@@ -141,8 +141,8 @@ export function notCounted(
     extra === undefined
       ? ''
       : `nothing is written: operation ${extra.operation} (the first is 0) can't be carried out, `;
-  // Omit the stack trace, because capturing one is costly and this error is common. A client that uses a
-  // counter as a rate limiter gets it all the time.
+  // Omit the stack trace, because it is costly to capture and this error is common. For example, a client
+  // that uses a counter as a rate limiter is refused all the time.
   return expectedError(code, where + message, {
     ...(retryAfterS !== undefined && { retryAfterS }),
     ...(extra !== undefined && { extra }),
@@ -155,8 +155,8 @@ export interface AwaitedAck {
   readonly level: AckLevel;
   readonly timeoutMs: number;
   /**
-   * False if the write was refused, for example because its condition failed. Such a response waits for
-   * replicas too, because it depends on earlier writes that a failover could still lose.
+   * True if the write was carried out. False if it was refused, for example because its condition failed. A
+   * refusal waits for replicas too, because it depends on earlier writes that a failover could still lose.
    */
   readonly isWritten: boolean;
 }

@@ -202,7 +202,8 @@ export class WriteRouter implements WriteRouting {
    * Waits for a new primary after a forwarded write has failed, and returns where to resend the write. A
    * primary counts as new if its URL differs from `formerUrl` or its epoch differs from `epochId`.
    *
-   * Returns undefined if this node refuses writes, or once `forwardTimeoutMs` has passed since `sentMs`.
+   * Returns undefined if this node refuses writes, or if no new primary appears within `forwardTimeoutMs` of
+   * `sentMs`.
    */
   async #routeAfter(
     formerUrl: string,

@@ -4,8 +4,8 @@ import { ShiplogError, unexpectedText } from '../base/errors.ts';
 import { kindOf } from './json-document.ts';
 
 /**
- * When a written key expires: after a time to live, or, with `keep`, at its current deadline.
- * A write without an `Expiry` makes the key permanent.
+ * The expiry that a write gives its key. With `ttlMs`, the key expires after that time to live. With `keep`,
+ * the key keeps its current deadline. A write without an `Expiry` makes the key permanent.
  */
 export type Expiry = { readonly ttlMs: number } | 'keep';
 
@@ -17,7 +17,7 @@ const EXPECTED = 'a duration like 500ms, 30s, 5min, 1.5h or 7d, or keep, or neve
 
 /**
  * Parses a `ttl` parameter. Returns undefined for `never`.
- * @param name names the parameter in error messages.
+ * @param name the parameter's name, for error messages.
  * @throws ShiplogError `bad-request`.
  */
 export function parseTtl(name: string, text: string): Expiry | undefined {

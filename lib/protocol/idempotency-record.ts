@@ -2,8 +2,8 @@
  * An idempotency record stores the outcome of a request with an idempotency key, so that a retry gets the
  * same response.
  *
- * The request's writes come right before the record in the log. Their LSNs follow from that, and are not
- * stored.
+ * In the log, the request's writes come right before the record. The record does not store their LSNs,
+ * because they can be computed from the record's own LSN.
  *
  * The outcome is one of:
  *

@@ -23,14 +23,16 @@ export interface PageRange extends KeyRange {
 }
 
 /**
- * The detail that a listing gives per key: none, the log position of its last write, or its value too.
- * `key` is cheapest, because SQLite then reads only its index.
+ * What a listing returns for each key:
+ * - `key`: only the key. This is cheapest, because SQLite then reads only its index.
+ * - `position`: the key and the log position of its last write.
+ * - `value`: the key, that position and the value.
  */
 export type KeyDetail = 'key' | 'position' | 'value';
 
 /**
- * A key range whose bounds are bytes. They need not be valid UTF-8.
- * For example, the keys that start with `a` have the upper bound `a` followed by the byte 0xff.
+ * A key range whose bounds are bytes. The bounds need not be valid UTF-8. For example, the prefix `a` has a
+ * two-byte upper bound: the letter `a`, then 0xff.
  */
 export interface KeyBounds {
   /** The inclusive lower bound. */

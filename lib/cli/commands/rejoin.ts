@@ -11,8 +11,9 @@ import { clientOf } from '../connection/node-client.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 
 /**
- * A rejoining node first saves the writes that the primary lacks to a "salvage file". The command waits this
- * long for that file, to print its path. After that, `shiplog status` shows the path.
+ * A rejoining node may have writes that the primary lacks. The node first saves those writes in a "salvage
+ * file". The command waits this long for the file, in order to print its path. If the file takes longer, the
+ * user can find the path with `shiplog status`.
  */
 const SALVAGE_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 200;

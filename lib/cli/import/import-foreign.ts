@@ -42,7 +42,7 @@ export function consulEntryOf(piece: string): ForeignEntry {
   };
 }
 
-/** Parses an entry of etcd, which omits fields that are empty or zero. */
+/** Parses an entry of an etcd export. The export omits fields that are empty or zero. */
 export function etcdEntryOf(piece: string): ForeignEntry {
   const { key, value = '', lease = 0 } = JSON.parse(piece) as Fields;
   return {
@@ -54,9 +54,9 @@ export function etcdEntryOf(piece: string): ForeignEntry {
 }
 
 /**
- * Converts a Consul or etcd entry to a record for the import, or returns undefined to leave it out. The
- * user's command-line flags decide what happens to temporary keys, binary data and Consul's per-key flags.
- * @throws ChoiceNeededError if the entry has one of these, and the user gave no flag for it.
+ * Converts a Consul or etcd entry to a record for the import, or returns undefined to leave the entry out.
+ * Command-line options decide what happens to temporary keys, binary data and Consul's per-key flags.
+ * @throws ChoiceNeededError if the entry needs such an option, and the user has not given it.
  */
 export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext): ImportRecord | undefined {
   const { leased, binary, flags } = choices;

@@ -156,7 +156,7 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
   'SHIPLOG_FOLLOW',
   'SHIPLOG_PEERS',
   'SHIPLOG_NEW_CLUSTER',
-  // The variables below name credentials. If the user has set them, they are probably for another cluster.
+  // Do not inherit credentials either. If the user has set any, they are probably for another cluster.
   'SHIPLOG_TOKEN_FILE',
   'SHIPLOG_CERT_FILE',
   'SHIPLOG_KEY_FILE',

@@ -1,4 +1,4 @@
-/** Builds the commands that messages suggest, quoted so that the user can paste them into a shell. */
+/** Builds shell commands to suggest to the user. They are quoted, so that the user can paste them. */
 
 /** The credential flags of the current command, which a suggested command has to repeat. */
 export interface ClientFiles {

@@ -50,8 +50,8 @@ export function findClone(
   // Use the replicas to detect an unreachable clone (another process with this node's id). If a replica
   // receives the log from a primary with this id, but not from this process, the sender must be a clone.
   //
-  // All replicas whose primary has this id must agree on that. One alone could be out of date: a replica that
-  // follows another replica is slow to notice that the primary is gone.
+  // Require this evidence from every replica whose primary has this id. A single replica could be out of
+  // date: if it follows another replica, it is slow to notice that the primary is gone.
   const witnesses = answers.filter(
     ({ nodeId, heard }) => nodeId !== own.nodeId && heard?.primaryNodeId === own.nodeId,
   );
@@ -82,10 +82,11 @@ export function findClone(
 /**
  * Returns true if the peer is a clone: another process with this node's id.
  *
- * Such a process is ignored in two cases:
+ * Even with the same id, the peer does not count as a clone in these cases:
  *
- * - It is in an earlier epoch than this node. It stops taking writes once it learns of the later epoch.
- * - It belongs to another cluster, or its log has nothing in common with this node's.
+ * - The peer is in an earlier epoch than this node. It will stop taking writes when it learns of the later
+ *   epoch.
+ * - The peer belongs to another cluster, or its log has nothing in common with this node's.
  */
 export function isClone(own: PeerState, peer: PeerState): boolean {
   if (peer.nodeId !== own.nodeId || isSameProcess(own, peer)) return false;
@@ -111,10 +112,11 @@ export function givesWay(own: PeerState, clone: PeerState, forkLsn: number): boo
 }
 
 /**
- * A quick check of whether this node might have to step down for `clone`, another process with its id.
+ * Checks quickly whether this node might have to step down for `clone`, another process with the same node
+ * id.
  *
- * - False: this node stays the primary. The costly search for where the logs fork can be skipped.
- * - True: the caller must find the fork, and then ask `givesWay`.
+ * If the result is false, this node stays the primary. If it is true, the caller must run the costly search
+ * for the LSN at which the two logs fork, and then ask `givesWay`.
  */
 export function mayGiveWay(own: PeerState, clone: PeerState): boolean {
   return (

@@ -25,9 +25,9 @@ const CONTROL_HEADER_BYTES = 16;
 const CONTROL_KINDS = ['salt', 'hello', 'heartbeat', 'end', 'members', 'lease', 'everywhere'] as const;
 type ControlKind = (typeof CONTROL_KINDS)[number];
 /**
- * A heartbeat carries recent checksums of the primary's table. These constants limit their number and their
- * length, and the decoder drops the excess. Without the limits, a heartbeat could be too large for a replica
- * to relay.
+ * A heartbeat carries recent checksums of the primary's table. These constants limit the number of checksums
+ * and the length of each one. The decoder drops the excess. Without the limits, a heartbeat could be too
+ * large for a replica to relay.
  */
 const DIGEST_COUNT_MAX = 256;
 const DIGEST_LENGTH_MAX = 128;
@@ -52,7 +52,7 @@ export interface HeartbeatFrame {
    * up to 0.6 omit this field.
    */
   readonly timeMs?: number;
-  /** The ids of the nodes that the heartbeat has passed, from the primary to the sender. */
+  /** The ids of the nodes that the heartbeat has passed through, from the primary to the sender. */
   readonly path: readonly string[];
   /**
    * The most recent checksums of the primary's table, each with its LSN. A replica compares them with its own
@@ -70,7 +70,8 @@ export interface HeartbeatFrame {
    */
   readonly keepsStep?: boolean;
   /**
-   * The receiving replica must keep its log after this LSN, because a member of the cluster still needs it.
+   * A member of the cluster still needs the part of the log that follows this LSN. The receiving replica must
+   * keep that part.
    */
   readonly neededAfterLsn?: number;
 }
@@ -94,7 +95,7 @@ export type StreamRecord =
   | {
       readonly type: 'frame';
       readonly header: FrameHeader;
-      /** The log frame's header and payload. Their checksum is verified later, when the frame is appended. */
+      /** The log frame's header and payload. The checksum is verified later, when the frame is appended. */
       readonly bytes: Buffer;
     };
 
@@ -179,8 +180,8 @@ export class StreamDecoder {
   }
 
   /**
-   * Adds bytes from `chunk` to the partly received record. One call completes at most the header or, if the
-   * header is already complete, the rest of the record.
+   * Adds bytes from `chunk` to the partly received record. If the record's header is incomplete, the call
+   * copies no further than the end of the header. Otherwise it copies no further than the end of the record.
    * @returns the number of bytes consumed.
    */
   #buffer(chunk: Buffer): number {

@@ -24,7 +24,8 @@ export function freeBytesBeside(path: string): number {
 /**
  * Returns how many bytes a file must grow to reach `sizeBytes`. Returns 0 if the current size can't be read.
  *
- * This must not open the file. Closing it afterwards would drop any POSIX lock that this process holds on it.
+ * This function must not open the file. Closing the file afterwards would drop any POSIX lock that this
+ * process holds on the file.
  */
 export function bytesLacking(path: string, sizeBytes: number): number {
   try {

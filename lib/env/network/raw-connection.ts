@@ -14,7 +14,7 @@ export interface RawConnection {
 export interface RawHandlers {
   /** Receives incoming bytes. The buffer is reused after the call. */
   readonly onBytes: (bytes: Buffer) => void;
-  /** Called once if the connection ends for any reason other than `close`. */
+  /** Called if the connection ends for any reason other than `close`. It is called at most one time. */
   readonly onLost: (error: Error) => void;
 }
 

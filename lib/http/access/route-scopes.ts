@@ -1,4 +1,4 @@
-/** The table of the scope that each route needs on a node with tokens. An `open` route needs no token. */
+/** Defines which scope each route needs when the node uses access tokens. An `open` route needs no token. */
 import type { Router } from '@koa/router';
 
 import type { Scope } from '../../protocol/access-token.ts';
@@ -12,7 +12,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /keys': 'client-read',
   'GET /watch': 'client-read',
   'GET /export': 'client-read',
-  // Downloading a snapshot, as a backup does, needs only read access. It has the same rows as `/export`.
+  // Backups download a snapshot. Read access is enough, because a snapshot has the same rows as `/export`.
   'GET /snapshot': 'client-read',
 
   // These routes describe the node and its cluster, and reveal no keys or values.
@@ -29,8 +29,8 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'POST /import': 'client-write',
   'GET /import': 'client-write',
 
-  // The health checks need no token, because their callers may be unable to send one. They answer only yes or
-  // no.
+  // The health checks need no token, because their callers may be unable to send one. A health check answers
+  // only yes or no.
   'GET /healthz': 'open',
   'GET /readyz': 'open',
   'GET /primary': 'open',

@@ -61,8 +61,8 @@ export class InputBuffer {
   readonly #views: Buffer[] = [];
 
   /**
-   * Sends the socket's input to `onBytes` instead of its stream. The bytes are valid only during the
-   * callback.
+   * Makes the socket read into the shared buffer and pass its input to `onBytes`. The input bypasses the
+   * socket's stream. The bytes are valid only during the callback.
    *
    * The caller must still listen for `data` events, which deliver:
    * - any bytes that were put back with `socket.unshift`;
@@ -174,7 +174,10 @@ export class SocketOutlet implements Outlet {
 
 // ——— Controlling how node:http treats a connection ———
 
-/** Makes the server finish its responses when a client closes its sending side. By default it drops them. */
+/**
+ * Makes the server finish its responses when a client closes its sending side. By default, node:http drops
+ * the unfinished responses.
+ */
 export function allowHalfOpen(server: Server): void {
   Object.assign(server, { httpAllowHalfOpen: true });
 }
@@ -182,9 +185,9 @@ export function allowHalfOpen(server: Server): void {
 /**
  * Gives a connection to a node:http server, as if the server had accepted it.
  *
- * Returns a function that detaches the connection from that server again, between two requests. The function
- * returns false and changes nothing if that is not possible. For example, another request may have begun, or
- * this version of Node.js may not expose its HTTP parser.
+ * Returns a function that takes the connection back between two requests. If the connection can't be taken
+ * back, the function changes nothing and returns false. For example, another request may have begun, or this
+ * version of Node.js may not expose its HTTP parser.
  */
 export function lend(socket: Socket, accept: (socket: Socket) => void): () => boolean {
   const before = listenersOf(socket);
@@ -195,8 +198,8 @@ export function lend(socket: Socket, accept: (socket: Socket) => void): () => bo
   return () => {
     const { parser, _httpMessage: answer } = internalsOf(socket);
     if (parser?.finish === undefined || answer != null || !socket.readable || !socket.writable) return false;
-    // Leave the connection with node:http if its parser is in the middle of another request. `finish` returns
-    // an error in that case, and the parser can still continue afterwards.
+    // Do not take the connection back if the parser is in the middle of another request. `finish` returns an
+    // error in that case, and the parser can still continue afterwards.
     if (parser.finish() !== undefined) return false;
     for (const [event, listener] of added) socket.off(event, listener);
     // Pretend to node:http that the socket has closed, so that node:http frees the socket's parser.

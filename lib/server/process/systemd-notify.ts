@@ -47,8 +47,8 @@ export class SystemdNotify {
   }
 
   /**
-   * Tells systemd that the service is up, and starts the watchdog pings. `prove` is a liveness check: each
-   * ping is sent only after it resolves.
+   * Tells systemd that the service is up, and starts the watchdog pings.
+   * @param prove a liveness check that runs before each ping. The ping is sent only if the check resolves.
    */
   async ready(status: string, prove: () => Promise<void>): Promise<void> {
     await this.#send('READY=1', `STATUS=${status}`);

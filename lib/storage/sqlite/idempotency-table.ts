@@ -97,8 +97,9 @@ export class IdempotencyTable {
   }
 
   /**
-   * Call this after a rollback, which may have undone the creation of the table of idempotency records. The
-   * next write then checks for the table, counts its rows and prepares its statements again.
+   * Discards the prepared statements. Call this after a rollback, because the rollback may have undone the
+   * creation of the `answers` table. The next write then checks for the table, counts its rows and prepares
+   * the statements again.
    */
   noteRollback(): void {
     this.#statements = undefined;

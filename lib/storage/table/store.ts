@@ -22,7 +22,7 @@ export interface AppliedState extends LogPoint {
 
 export interface TableDigest extends LogPoint {
   readonly rowCount: number;
-  /** SHA-256, hex, over all rows in the order of their keys' bytes. */
+  /** The SHA-256 of all rows, in hex. The rows are hashed in the order of their keys' bytes. */
   readonly sha256: string;
 }
 
@@ -30,8 +30,8 @@ export interface TableDigest extends LogPoint {
 export interface RowsCheck extends DigestPoint {
   readonly rowCount: number;
   /**
-   * Whether the rows are still as this node wrote them. The first scan after a start can not tell, and gives
-   * null. It only computes the digest that later scans compare with.
+   * Whether the rows are still as this node wrote them. It is null for the first scan after the node starts.
+   * That scan only computes the digest that later scans are checked against.
    */
   readonly isSound: boolean | null;
 }
@@ -73,7 +73,8 @@ export interface TableCopy extends LogPoint {
 export interface ListedRange {
   readonly bounds: KeyBounds;
   /**
-   * Keys that have expired by this time are left out. Undefined if no key in the table has an expiry time.
+   * The current time, used to leave out expired keys. It is undefined if no key in the table has an expiry
+   * time.
    */
   readonly nowMs: number | undefined;
   /** Keys that were last written after this LSN are left out. */
@@ -111,7 +112,7 @@ export interface KeyPage {
   /** The LSN of the table state that the page was read from. */
   readonly lsn: number;
   readonly entries: readonly ListedKey[];
-  /** False if more entries follow this page. */
+  /** True if this is the last page of the listing. */
   readonly isLast: boolean;
 }
 
@@ -131,24 +132,24 @@ export interface Store {
    */
   readonly rollingDigest: DigestPoint | undefined;
 
-  /** Reads an applied row. The call is synchronous because it is on the path of every read. */
+  /** Reads a key's row from the table. The call is synchronous because it is on the path of every read. */
   get(key: string): StoredRow | undefined;
 
   /**
    * Loads the rows of these keys into memory, so that `get` does not have to wait for the disk.
-   * @returns undefined if they are probably in memory already. Otherwise a promise, which never rejects.
+   * @returns a promise that never rejects, or undefined if the rows are probably in memory already.
    */
   prefetch(keys: readonly string[]): Promise<void> | undefined;
 
   /**
-   * Returns the applied idempotency record of a request, if there is one.
-   * @param requestId 16 bytes.
+   * Returns a request's idempotency record, if the store has one.
+   * @param requestId the request's 16-byte id.
    */
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined;
 
   /**
-   * Returns up to `countMax` keys whose deadline is at or before `untilMs`, starting after `after`. They are
-   * ordered by deadline, then by key bytes.
+   * Returns up to `countMax` keys whose deadline is at or before `untilMs`. The keys are ordered by deadline,
+   * then by their bytes. If `after` is given, only keys that come later in this order are returned.
    */
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[];
 
@@ -161,16 +162,17 @@ export interface Store {
   apply(batches: readonly Batch[]): Promise<void>;
 
   /**
-   * Reads the next few thousand rows of a full table scan, which delays `apply` by a few milliseconds at
-   * most. At the end of the table, compares the checksum of the scanned rows with `rollingDigest`.
-   * @returns the result, or undefined if more rows remain.
+   * Reads the next few thousand rows of a full table scan. One call delays `apply` by a few milliseconds at
+   * most. The call that reaches the end of the table compares the checksum of the scanned rows with
+   * `rollingDigest`.
+   * @returns the scan's result, or undefined if more rows remain.
    * @throws ShiplogError `store-failed`.
    */
   checkRows(): Promise<RowsCheck | undefined>;
 
   /**
    * Makes the applied transactions durable in the database file. It may run concurrently with `apply`.
-   * @returns the position that now survives a crash without the log, or undefined if a reader blocked the
+   * @returns the log position through which the table is durable, or undefined if a reader blocked the
    * checkpoint.
    */
   checkpoint(): Promise<LogPoint | undefined>;
@@ -186,8 +188,9 @@ export interface Store {
    * Starts computing a SHA-256 of all rows as they are at this moment. That takes about 20 s per million
    * rows.
    *
-   * The computation uses one read transaction. The caller must not call `apply` until `begun` resolves, which
-   * means that the transaction is open. While it is open, checkpoints can not cover later writes.
+   * The computation uses one read transaction, and `begun` resolves when that transaction is open. The caller
+   * must not call `apply` before then. Until the transaction ends, checkpoints can not include any write that
+   * was applied after it began.
    */
   beginDigest(): { readonly begun: Promise<void>; readonly digest: Promise<TableDigest> };
 
@@ -197,13 +200,13 @@ export interface Store {
    */
   endDigests(): void;
 
-  /** Returns the bytes in use in the database file, which is about the size of a snapshot. */
+  /** Returns how many bytes of the database file are in use. A snapshot has about this size. */
   sizeBytes(): number;
 
-  /** Returns the bytes of the database file that deleted rows have left free. */
+  /** Returns how many bytes of the database file are free because rows were deleted. */
   unusedBytes(): number;
 
-  /** Returns the bytes by which the next checkpoint will extend the database file. */
+  /** Returns how many bytes the next checkpoint will add to the database file. */
   growthBytes(): number;
 
   /**
@@ -219,9 +222,10 @@ export interface Store {
   readonly givesSpaceBack: boolean;
 
   /**
-   * Runs one step of a vacuum: copies the next slice of rows into a new database file. Unlike the old file,
-   * the new one shrinks when rows are deleted. Reads and writes continue, delayed by a few milliseconds at
-   * most. A failure leaves the table unchanged.
+   * Runs one step of a vacuum. A vacuum moves the table to a new database file that can shrink when rows are
+   * deleted. Each step copies the next slice of rows.
+   *
+   * Reads and writes continue, delayed by a few milliseconds at most. A failure leaves the table unchanged.
    * @returns whether more steps are needed.
    * @throws ShiplogError `store-failed` or `disk-full`; the next call starts over.
    */
@@ -231,13 +235,13 @@ export interface Store {
   countRows(): Promise<number>;
 
   /**
-   * Lists keys in byte order, from the currently applied state or a later one.
+   * Lists one page of keys in byte order. The page reflects at least everything applied so far.
    * @throws ShiplogError `store-failed`.
    */
   keyPage(request: KeyPageRequest): Promise<KeyPage>;
 
   /**
-   * How many keys there are in the range, counted one by one.
+   * Counts the keys in the range, one by one.
    * @throws ShiplogError `store-failed`.
    */
   countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }>;
@@ -261,8 +265,9 @@ export interface Store {
   copyTable(path: string): Promise<TableCopy>;
 
   /**
-   * Closes the store once running work has finished. That can take minutes if the whole table is being copied
-   * or checksummed. With `isProcessEnding`, such work is aborted instead, and its callers get an error.
+   * Waits for work in progress to finish, and then closes the store. The wait can take minutes if the whole
+   * table is being copied or checksummed. With `isProcessEnding`, the copy or checksum is aborted instead,
+   * and its caller gets an error.
    */
   close(options?: { readonly isProcessEnding: boolean }): Promise<void>;
 }

@@ -10,8 +10,8 @@
  *   u64  LSN of the row's last write, plus 2^63 if the row has a deadline
  *   u64  the deadline, only if there is one
  *
- * Without the lengths, the rows ("a", "bc") and ("ab", "c") would hash the same. Without the LSN, so would
- * two different writes of the same value.
+ * Without the lengths, the rows ("a", "bc") and ("ab", "c") would hash the same. Without the LSN, two
+ * different writes of the same value would hash the same.
  */
 import { createHash } from 'node:crypto';
 import type { StoredRow } from '../../protocol/row.ts';
@@ -49,7 +49,7 @@ export class TableDigester {
     return { rowCount: this.#rowCount, sha256: this.#hash.digest('hex') };
   }
 
-  /** Adds a 64-bit number to the digest. `highBits` is added to its upper 32 bits. */
+  /** Hashes a 64-bit number: `value + (highBits * 2^32)`. */
   #addUint64(value: number, highBits = 0): void {
     this.#addUint32(Math.floor(value / 2 ** 32) + highBits);
     this.#addUint32(value % 2 ** 32);

@@ -1,7 +1,9 @@
 /**
  * Verifies the data directory of a stopped node. It first checks the log and the database separately. Then it
- * checks that they agree on every row, on the epoch history, and on the last applied LSN and the log's
- * checksum there.
+ * checks that they agree on:
+ * - every row
+ * - the epoch history
+ * - the last applied LSN, and the log's checksum at that LSN
  *
  * The files are verified in place, under the directory's lock. Verifying a copy of the database file would
  * not do: a killed node leaves part of its table in SQLite's -wal file.
@@ -56,7 +58,10 @@ export interface DirectoryVerification {
    * The log position and epoch history stored in the database, or undefined if the database is unreadable.
    */
   readonly applied: AppliedState | undefined;
-  /** The result of comparing rows with the log, or undefined if log or database is too damaged for that. */
+  /**
+   * The result of comparing the rows with the log. It is undefined if the log or the database is too damaged
+   * to compare.
+   */
   readonly table: TableVerification | undefined;
   /** The first findings, up to a limit. `findingCount` counts all of them. */
   readonly findings: readonly Finding[];
@@ -131,10 +136,10 @@ export async function verifyGeneration(
 }
 
 /**
- * Returns the temporary files that opening the database will create: SQLite's -wal and -shm files. If a -wal
- * file exists already, it may hold data, so the result is empty.
+ * Returns the files that the caller must delete after verifying: the -wal and -shm files that SQLite will
+ * create when it opens the database. Deleting them is safe, because the caller holds the directory's lock.
  *
- * The caller deletes the returned files after verifying. That is safe, because it holds the directory's lock.
+ * Returns no files if a -wal file exists already, because that file may hold data.
  */
 async function filesOfReader(disk: Disk, databasePath: string): Promise<string[]> {
   if (await disk.exists(`${databasePath}-wal`)) return [];
@@ -172,7 +177,7 @@ function readOrReport<Result>(findings: FindingList, path: string, read: () => R
 }
 
 /**
- * Turns an error that means database damage into a finding.
+ * Returns a finding if the error means that the database is damaged.
  * @throws for any other error, because the verification itself has then failed.
  */
 function unreadableDatabase(error: unknown, path: string): Finding {
@@ -206,7 +211,7 @@ function checkApplied(
   const { atApplied, endState } = log;
   if (atApplied === undefined) {
     // The database's last applied LSN should be the end of a batch in the log, but no such batch was found.
-    // Report that only if the log is undamaged. Otherwise the batch may just be unreadable, which is already
+    // If the log is damaged, add no finding: the batch may just be unreadable, and the damage is already
     // reported.
     if (endState.state !== 'damaged') {
       report(`the database has applied LSN ${applied.lsn}, which is not the end of a batch in the log`);
@@ -238,8 +243,8 @@ function historyDifference(
   }
   for (const [index, epoch] of logged.entries()) {
     const own = stored.epochs[stored.epochs.length - logged.length + index];
-    // The log shows an epoch's first LSN only if the epoch began within the log. That holds for all epochs
-    // but the oldest, which may have begun before the oldest segment that still exists.
+    // The log shows an epoch's first LSN only if the epoch began within the log. The log's oldest epoch may
+    // have begun earlier, in a segment that this node does not have.
     const isBegunInLog = startLsn === 0 || index > 0;
     const isSame =
       own !== undefined &&
