@@ -1,7 +1,7 @@
 /**
  * Assembles a node, starts it and stops it.
  *
- *   assemble-cluster   creates the role, the upstream, the open generation and failover
+ *   assemble-cluster   creates the parts for the node's role, replication, storage and failover
  *   data-host          connects those parts to the services that clients use
  *   peer-service       serves the requests of other nodes
  *   admin-service      executes an operator's commands
@@ -94,8 +94,9 @@ export class Node implements NodeApi {
       members,
       book,
       live,
-      // When disk space is low, delete unused snapshots before deleting any log. A replica that has just
-      // installed a snapshot still needs the log after it, and would otherwise have to start over.
+      // When disk space is low, delete unused snapshots first, so that less of the log has to be deleted. A
+      // replica that has just installed a snapshot needs the log records that are newer than the snapshot.
+      // Without those records, the replica would have to start over.
       freeBytes: () => this.#snapshots.reclaimSpace(LIMITS.diskFreeBytesMin),
     });
     const { role, generation, upstream, upstreamAddress, readGate, step, acknowledgements } = this.#cluster;
@@ -213,9 +214,9 @@ export class Node implements NodeApi {
    */
   static async start(options: NodeOptions): Promise<Node> {
     const { environment, logger, dataDirectory, isNewCluster, follow, peers } = options;
-    // Refuse to found a new cluster if a marker file (`LossMark`) says that this node's data directory
-    // vanished during an earlier run. Check this before creating a new directory, which would be in the way
-    // if an operator wants to move the old one back.
+    // Do not create a new cluster if this node's data directory vanished during an earlier run. A marker file
+    // (`LossMark`) records such a loss. Check the marker before creating the directory, because a new
+    // directory would be in the way if an operator wants to move the old directory back.
     const wouldFound = !isNewCluster && follow === undefined && peers.length === 0;
     if (wouldFound && !(await environment.disk.exists(dataDirectory))) {
       await new LossMark(environment.disk, dataDirectory).refuseEmptyPlace();
@@ -250,9 +251,9 @@ export class Node implements NodeApi {
   }
 
   /**
-   * Completes the start. Call it once other nodes can reach this one.
+   * Completes the start. Call it after this node has become reachable for other nodes.
    *
-   * A primary first asks the other members whether it has been replaced, and only then accepts writes. It
+   * Before a primary accepts writes, it asks the other members whether it has been replaced. The primary
    * waits only briefly for their answers.
    */
   async takeUpRole(): Promise<void> {
@@ -271,9 +272,9 @@ export class Node implements NodeApi {
     } else if (this.#firstEvent !== 'recovered-as-primary') role.apply(this.#firstEvent);
     else await this.#beginAsPrimary();
     if (isEnding(this.#state)) return;
-    // If the data directory was copied from another node, record that it now belongs to this node. This
-    // erases the evidence of the copy, so it must come after the check for whether the original node is still
-    // running.
+    // If the data directory was copied from another node, record that it now belongs to this node. Recording
+    // the new owner erases the evidence of the copy. So the code above must first have checked whether the
+    // original node is still running.
     await fullDisk.trySave('note that this data directory is in use', () =>
       directory.own(this.#options.environment.clock.wallMs()),
     );
@@ -295,9 +296,9 @@ export class Node implements NodeApi {
       }
       if (this.#state !== 'starting') return;
       for (const peer of answers) {
-        // A peer with a longer log in the same epoch normally means that this primary has lost data and must
-        // step down. Skip that check while another process uses this node's id. That process is probably the
-        // real primary, so its replicas are expected to be ahead of this outdated copy.
+        // Normally this primary steps down if a peer has a longer log in the same epoch, because the primary
+        // must have lost data. But ignore the longer log if another process (`clone`) uses this node's id.
+        // The clone is probably the real primary, so its replicas are expected to be ahead of this process.
         const isRival =
           peer.nodeId !== own.nodeId && (clone === undefined || judgePeer(own, peer).kind !== 'ahead');
         if (isRival && failover.judgeRival(peer)) return;
@@ -334,10 +335,11 @@ export class Node implements NodeApi {
   }
 
   /**
-   * Resolves once this node has shown that it still works. The systemd watchdog restarts the node otherwise.
+   * Resolves when this node has shown that it still works. If the promise does not resolve, the systemd
+   * watchdog restarts the node.
    * - A primary, or a replica that is replicating, must complete a disk write.
-   * - Any other node passes at once, for example one that waits for an operator. It appends nothing to its
-   *   log, and a restart would not help it.
+   * - Any other node needs no proof, because it appends nothing to its log and a restart would not help it.
+   *   An example is a node that waits for an operator.
    */
   async proveAlive(): Promise<void> {
     const state = this.#state;
@@ -348,16 +350,22 @@ export class Node implements NodeApi {
 
   // ——— stop ———
 
-  /** Begins a clean stop: refuses new writes and ends the replication streams. Running requests continue. */
+  /**
+   * Begins a clean stop: refuses new writes and ends the replication streams. Requests that have already
+   * started continue.
+   */
   beginStop(): void {
     if (this.#state !== 'stopping') this.#cluster.role.apply('stop-requested');
     this.#cluster.generation.downstream?.close('the node is stopping');
-    // Tell the primary to stop waiting for this replica. Writes at `ack=step` wait until the replicas have
-    // applied them, so they would stall while this one shuts down.
+    // Tell the primary to stop waiting for this replica. A write with `ack=step` waits until the replicas
+    // have applied it, so such writes would stall during this replica's shutdown.
     void this.#cluster.upstream.leaveStep();
   }
 
-  /** Completes the stop: finishes the writes, syncs and closes the files. Call it after the last response. */
+  /**
+   * Completes the stop. It finishes the pending writes, and then syncs and closes the files. Call it after
+   * the last response has been sent.
+   */
   stop(): Promise<void> {
     assert(this.#state === 'stopping' || this.#state === 'failed', 'beginStop comes first');
     this.#stopped ??= this.#shutDown();
@@ -389,7 +397,7 @@ export class Node implements NodeApi {
   }
 }
 
-/** Wraps the transport so that every request of this node to a peer carries its access token. */
+/** Wraps the transport so that this node sends an access token with every request to a peer. */
 function withPeerTokens(options: NodeOptions): NodeOptions {
   const { environment, peerTokens } = options;
   if (peerTokens === undefined) return options;

@@ -21,13 +21,14 @@ export interface StoreProvider {
   markOf(path: string): string | undefined;
   isAsClosed(path: string, mark: string): boolean;
   /**
-   * Returns an identity of the database file that changes if the file is replaced. Undefined if it is
-   * missing.
+   * Returns a fingerprint of the database file. The fingerprint changes if the file is replaced. Returns
+   * undefined if the file is missing.
    */
   fileMarkOf(path: string): string | undefined;
   /**
-   * Checks the whole table against its log, before either is opened.
-   * @returns a description of the damage, or undefined if both are sound.
+   * Checks that the whole database and the log are intact and agree with each other. Call it before opening
+   * the database or the log.
+   * @returns a description of the damage, or undefined if there is none.
    */
   findDamage(disk: Disk, current: Current): Promise<string | undefined>;
 }
@@ -46,7 +47,8 @@ export interface Verifier {
 
 /**
  * Returns the provider of SQLite stores.
- * @param idempotencyBounds limit the age and number of idempotency records. Default: 24 hours, a million.
+ * @param idempotencyBounds the limits on the age and number of idempotency records. The defaults are 24 hours
+ * and one million records.
  */
 export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvider => ({
   create: (path, clusterId) => Promise.resolve(createSqliteDatabase(path, { clusterId })),
@@ -60,8 +62,9 @@ export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvid
       { disk, comparesValues: false },
       { ...generation, clusterId, base },
     );
-    // A database file that was copied from a running node may mix old and new pages. Detecting that takes all
-    // log records after the LSN stored in the file. If the log starts later, report the file as damaged.
+    // A database file that was copied from a running node may mix old and new pages. To detect such a mix,
+    // the verification needs every log record after `fileLsn`, the LSN stored in the file. If the log starts
+    // later than that, report the file as damaged.
     const fileLsn = lsnOfFileAlone(generation.databasePath);
     if (findings.length === 0 && fileLsn !== undefined && fileLsn < log.start.lsn) {
       return `store.sqlite is of LSN ${fileLsn}, the log begins after LSN ${log.start.lsn}`;

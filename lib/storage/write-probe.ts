@@ -1,9 +1,9 @@
 /**
- * Checks that this node can still write to its disk. If the disk hangs, the probe never finishes, which a
- * watchdog can detect.
+ * Checks that this node can still write to its disk. If the disk hangs, the probe never finishes, and a
+ * watchdog can detect the hang.
  *
  * If a commit has finished since the last probe, the disk works. Otherwise the probe writes and syncs a few
- * bytes itself. It uses a temporary file on the log's disk, so that an idle node's log does not grow.
+ * bytes in a temporary file on the log's disk. Writing to the log itself would make an idle node's log grow.
  */
 import { isDiskFull } from '../base/errors.ts';
 import type { Committer } from './committer.ts';

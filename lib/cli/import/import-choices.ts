@@ -1,6 +1,6 @@
 /**
- * Handles data that Shiplog can't store unchanged, or that can be read in two ways. An import never changes
- * such data silently. Either it stops and asks the user to choose with a flag, or it reports what it did.
+ * Handles imported data that is ambiguous or that Shiplog can't store unchanged. An import never changes such
+ * data silently. The import either stops and asks the user to choose with a flag, or reports what it did.
  */
 import { ShiplogError } from '../../base/errors.ts';
 

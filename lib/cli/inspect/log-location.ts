@@ -10,8 +10,8 @@ export interface LogLocation {
   /** The cluster's id. It is undefined if the user named a directory of segments, not a data directory. */
   readonly clusterId?: string;
   /**
-   * The point where the log begins: the LSN that precedes its first record, and the log's checksum up to that
-   * LSN. It is known only if the user named a data directory, not a bare directory of log files.
+   * The point where the log begins: the LSN before the first record, and the log's checksum up to that LSN.
+   * Undefined if the user named a directory of segments, not a data directory.
    */
   readonly base?: LogPoint;
 }

@@ -1,9 +1,7 @@
-/** Wraps prose between words. A command stays on one line, so that the user can copy and run it. */
+/** Breaks long lines of text at spaces. A shell command stays on one line, so that the user can copy it. */
 import { stripVTControlCharacters } from 'node:util';
 
-/**
- * Matches the programs that begin a suggested shell command in a message. Such a command is never wrapped.
- */
+/** Matches the name of a program, such as `curl`, that a message may tell the user to run. */
 const PROGRAM = /(?:(?:bin\/)?shiplog|bin\/promote|npm|curl|[jy]q|iconv|etcdctl|[a-z]*cat) /;
 /**
  * Matches a shell command that a message suggests, through to the end of the line. The command must come at
@@ -21,7 +19,7 @@ export function wrapLines(text: string, width: number): string {
     .join('\n');
 }
 
-/** Like `wrapLines`, but first joins the unindented lines that continue a sentence. */
+/** Like `wrapLines`, but first removes the line breaks inside sentences. Indented lines are not joined. */
 export function wrapParagraphs(text: string, width: number): string {
   return wrapLines(text.replaceAll(/(?<=^\S.*[^.:\n])\n(?=\S)/gm, ' '), width);
 }

@@ -15,8 +15,9 @@ export class Imports implements NodeImports {
   /** The imports that have an id, keyed by that id, oldest first. */
   readonly #named = new Map<string, NamedImport>();
   /**
-   * For each import id, identifies the newest retry that is waiting for the running import to stop. If
-   * several retries wait, only the newest may start. Each is identified by an error object that it created.
+   * For each import id, the newest retry that is waiting for the running import to stop. If several retries
+   * wait, only the newest may start. Each retry creates its own `Error` in `supersede`, and this map uses
+   * that object to identify the retry.
    */
   readonly #latest = new Map<string, Error>();
 

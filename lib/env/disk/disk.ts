@@ -4,8 +4,8 @@
  * Recovery assumes only this about a crash:
  * - Written bytes are sure to survive only after `sync`.
  * - Creating, renaming or removing a file is sure to survive only after `syncDirectory`.
- * - Unsynced bytes may survive in any combination, whatever their write order. The gaps may or may not be
- *   zeros.
+ * - Unsynced bytes may survive in any combination, whatever their write order. Where bytes were lost, the
+ *   file may hold zeros or other data.
  */
 import { DiskFullError } from '../../base/errors.ts';
 
@@ -15,8 +15,8 @@ export interface Disk {
   list(directory: string): Promise<string[]>;
   exists(path: string): Promise<boolean>;
   /**
-   * Returns true if the path is a pipe, socket or terminal, which can be read only once. A missing path is
-   * false.
+   * Returns true if the path is a pipe, socket or terminal, which can be read only once. Returns false if the
+   * path does not exist.
    */
   isStream(path: string): Promise<boolean>;
   /**
@@ -69,8 +69,9 @@ export interface DiskFile {
   readAt(offset: number, into: Uint8Array): Promise<number>;
   size(): Promise<number>;
   /**
-   * Prepares a range past the end of the file for many writes of about `writeBytes` each, so that syncing
-   * them is cheaper. This may extend the file with zeros, which are not synced. It never rejects.
+   * Prepares a range past the end of the file, so that small writes to the range are cheaper to sync.
+   * `writeBytes` is the typical size of one write. The method may extend the file with zeros, and does not
+   * sync the zeros. It never rejects.
    */
   prepareSmallWrites?(offset: number, length: number, writeBytes: number): Promise<void>;
   truncate(sizeBytes: number): Promise<void>;
@@ -86,7 +87,7 @@ export interface DiskLock {
    */
   readonly fileMark: string;
   /**
-   * Returns true if the locked file is still at its path. It is not if the file or a parent directory was
+   * Returns true if the locked file is still at its path. Returns false if the file or a parent directory was
    * removed, renamed, unmounted or replaced.
    */
   isInPlace(): Promise<boolean>;

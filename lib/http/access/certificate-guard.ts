@@ -53,8 +53,7 @@ function scopesIn(socket: Socket, nowMs: number): readonly Scope[] {
   // if the client sent no certificate.
   if (!(socket instanceof TLSSocket) || !socket.authorized) return [];
   const certificate = socket.getPeerX509Certificate();
-  // TLS does not verify the certificate again when it resumes a session, so check here that it has not
-  // expired.
+  // Check that the certificate has not expired. TLS skips certificate checks when it resumes a session.
   if (certificate === undefined || certificate.validToDate.getTime() < nowMs) return [];
   const names = certificate.subjectAltName ?? '';
   // `names` is a comma-separated list, in which Node.js quotes any name that itself contains a comma. Remove

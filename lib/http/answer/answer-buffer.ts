@@ -22,9 +22,10 @@ const ETAG_BEGINNING = `\r\n${ETAG_HEADER}: "`;
 export class AnswerBuffer {
   readonly #keepAliveS: number;
   /**
-   * Holds the serialized responses until they are sent. It can't overflow, because it is emptied once it
-   * holds `FULL_BYTES`, and one response adds less than twice `LARGE_ANSWER_BYTES`. A head or a body of
-   * `LARGE_ANSWER_BYTES` or more goes directly to the socket instead.
+   * Holds the serialized responses until they are sent. The buffer can't overflow, for two reasons:
+   * - It is emptied as soon as it holds `FULL_BYTES`.
+   * - One response adds less than 2 * `LARGE_ANSWER_BYTES`, because a head or body of `LARGE_ANSWER_BYTES` or
+   *   more goes directly to the socket.
    */
   readonly #writer = new ByteWriter(Buffer.allocUnsafeSlow(2 * FULL_BYTES + 2 * LARGE_ANSWER_BYTES));
   /**

@@ -1,11 +1,12 @@
 /**
  * Serves one client connection directly from its socket, without node:http and Koa (the "fast path").
  *
- * It handles data requests such as `/get` and `/set`, and responds in request order. For any other request,
- * it first answers all earlier ones, and then passes the connection to node:http.
+ * This class handles data requests such as `/get` and `/set`, and responds in request order. When any other
+ * request arrives, the class answers all earlier requests and then passes the connection to node:http.
  *
- * To bound its memory, the connection stops reading while the client does not read its responses, or while
- * `PENDING_MAX` requests are unanswered.
+ * To bound memory use, the connection pauses its input in two cases:
+ * - The client is not reading the responses.
+ * - `PENDING_MAX` requests are unanswered.
  */
 import type { Socket } from 'node:net';
 
@@ -26,8 +27,8 @@ export const PENDING_MAX = 256;
 /** If a request head arrives in more chunks than this, the connection is handed over to node:http. */
 const HEAD_CHUNKS_MAX = 16;
 /**
- * An idle connection stays open this much longer than its Keep-Alive header says, because a request may be in
- * transit. node:http does the same.
+ * The extra time that an idle connection stays open after the timeout in the Keep-Alive header. A request
+ * sent just before the timeout may still be in transit. node:http waits extra time too.
  */
 const KEEP_ALIVE_EXTRA_MS = 1_000;
 /**
@@ -69,10 +70,7 @@ export class FastConnection implements Requester {
   /** The bytes that were received but not yet consumed as requests. */
   #rest: Buffer = EMPTY;
   #restChunks = 0;
-  /**
-   * A buffer that collects a request that arrives in several chunks. It is large enough for the whole
-   * request. Undefined if no such buffer is in use.
-   */
+  /** If a request arrives in several chunks, this buffer collects them. It has room for the whole request. */
   #memory: Buffer | undefined;
   /**
    * The total size of the request that is still arriving:
@@ -80,11 +78,11 @@ export class FastConnection implements Requester {
    * - 0 if its head is incomplete, so that its size is not known yet.
    */
   #wantedBytes: number | undefined;
-  /** The request whose body is still arriving, and already counts against the memory budget. */
+  /** The partly received request whose body has already been reserved in the memory budget. */
   #reservedFor: DataRequest | undefined;
   /** The requests whose responses have not been sent yet, in order of arrival. */
   readonly #pending: DataRequest[] = [];
-  /** Memory reserved for large responses. It is released once they have been passed to the kernel. */
+  /** The memory reserved for large responses. It stays reserved until the kernel has taken their bytes. */
   readonly #largeAnswers: BodyReservation[] = [];
   #isProceedPlanned = false;
   /** If set, the connection goes to node:http for this reason, once all earlier requests are answered. */
@@ -120,8 +118,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * True if the client has disconnected or has closed its sending side. As in node:http, both count as gone.
-   * Requests that have not started by then are dropped.
+   * True if the client has disconnected or has closed its sending side. node:http also treats these two cases
+   * alike. When the client is gone, any request that has not started yet is dropped.
    */
   get isGone(): boolean {
     return this.#isGone || this.#hasEnded;
@@ -162,9 +160,9 @@ export class FastConnection implements Requester {
   close(): void {
     this.#isClosing = true;
     this.#socket.pause();
-    // Responses that are still in the socket's send buffer say `Connection: keep-alive`, so the client may
-    // send more requests. If there are such responses, let node:http serve those requests and then close the
-    // connection.
+    // If the socket still holds unsent responses, pass the connection to node:http. Those responses say
+    // `Connection: keep-alive`, so the client may send more requests. node:http serves the extra requests and
+    // then closes the connection.
     if (this.#outlet.isBusy && !this.#isDiscardingInput) this.#requestHandOver('closing');
     else this.#proceed();
   }
@@ -195,8 +193,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Parses the bytes that the socket has received, and starts the requests in them. `chunk` may be
-   * overwritten once this function returns. Responses are sent at the end of the event-loop turn.
+   * Parses received bytes into requests, and starts executing the requests. Responses are sent at the end of
+   * the event-loop turn. `chunk` may be overwritten after this function returns.
    */
   readonly #onData = (chunk: Buffer): void => {
     if (this.#isDiscardingInput) return;
@@ -359,7 +357,10 @@ export class FastConnection implements Requester {
     return index === bytes.length ? EMPTY : bytes.subarray(index);
   }
 
-  /** Accepts one request and returns its end index, or undefined if it has to wait or go to node:http. */
+  /**
+   * Accepts the request that starts at `index`, and returns the index at which the request ends. Returns
+   * undefined if the request is incomplete, must wait for earlier requests, or must go to node:http.
+   */
   #takeRequest(bytes: Buffer, index: number): number | undefined {
     const request = this.#reader.next(bytes, index);
     if (request === 'partial') {
@@ -389,9 +390,9 @@ export class FastConnection implements Requester {
     this.#reservedFor = undefined;
     this.#pending.push(request);
     this.#path.noteRequest();
-    // Delay a `/get` that is not pipelined until the end of this event-loop turn, because looking up many
-    // keys together is faster. Start any other request now. A delayed write could miss the disk sync that the
-    // writes of this turn share.
+    // If the request is a `/get` and is not pipelined, delay it until the end of this event-loop turn.
+    // Looking up many keys together is faster. Start any other request now: a delayed write could miss the
+    // disk sync that the writes of this turn share.
     if (
       request.head.route === '/get/' &&
       this.#rest.length === 0 &&
@@ -422,14 +423,14 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Receives the response to a request, and sends it once all earlier responses have been sent.
+   * Receives the response to a request, and sends it after all earlier responses have been sent.
    *
-   * A response that has to wait is kept without a copy of its body. That is safe because only responses to
-   * writes ever wait. Unlike those to reads, their bodies are not in a buffer that gets reused.
+   * A waiting response is kept without copying its body. That is safe because only responses to writes ever
+   * wait, and their buffers are not reused. (The response to a read may be in a reused buffer.)
    */
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void {
-    // Stop counting the request's body against the memory budget. The body stays in memory until the request
-    // finishes, so this must not happen earlier, even if the client has disconnected.
+    // Release the request's body from the memory budget. Do not release it earlier, even if the client has
+    // disconnected: the body stays in memory until the request finishes.
     this.#releaseBody(request);
     if (this.#isGone) return answer?.memory?.release();
     // An undefined `answer` means that the request was dropped because its client left. Close the socket.

@@ -10,8 +10,8 @@ const OWN_REASONS = [
   /** The request's body does not fit in the memory that is set aside for request bodies. */
   'memory',
   /**
-   * The body has not fully arrived, and the request may be refused. node:http can send a refusal without
-   * waiting for the body.
+   * The body has not fully arrived, and the request is likely to be refused. node:http can send a refusal
+   * without waiting for the body.
    */
   'refused',
   /** The client stalls in the middle of a request, or sends its headers in too many small chunks. */

@@ -1,6 +1,6 @@
 /**
- * Executes requests that read or write keys ("data calls"). This folder knows neither Koa nor sockets:
- * requests and responses are plain objects.
+ * Executes requests that read or write keys ("data calls"). The code in this folder uses neither Koa nor
+ * sockets: requests and responses are plain objects.
  *
  *   node:http ─▶ Koa ─▶ routes/data ─┐               ┌─▶ get, mget, keys ─▶ node.reads
  *                                    ├─▶ DataCalls ──┤
@@ -96,7 +96,7 @@ export class DataCalls implements CallContext {
   readonly #seconds: ReadonlyMap<DataCall, BulkHistogram | undefined>;
   readonly #writeBodies: BodyBudget;
   readonly #readBodies = new BodyBudget(LIMITS.readRequestBodiesBytesMax);
-  /** While `executeAll` runs, the number of requests that it has answered so far. Otherwise undefined. */
+  /** Counts the requests that the running `executeAll` call has answered. Undefined outside such a call. */
   #answeredTogether: number | undefined;
 
   constructor(options: DataCallsOptions) {
@@ -127,8 +127,8 @@ export class DataCalls implements CallContext {
   }
 
   /**
-   * Returns whether this node expects to execute the request itself, so that its body is worth receiving.
-   * Returns false in two cases:
+   * Returns whether this node expects to execute the request itself. Only then is the request's body worth
+   * receiving. Returns false in two cases:
    * - The request's URL or headers are invalid.
    * - The request is a write, and this node is not a primary that accepts writes right now.
    */

@@ -1,6 +1,6 @@
 /**
- * The outermost middleware. It turns any error into a problem response, so that each request is answered
- * once.
+ * The outermost middleware. It catches every error and turns it into an error response (an RFC 9457 problem
+ * document), so that each request gets exactly one response.
  */
 import { formatPosition } from '../../protocol/position.ts';
 import type { NodeApi } from '../../node/node-api.ts';
@@ -27,8 +27,8 @@ export function answers(options: RouteOptions): HttpMiddleware {
         );
       }
       if (error instanceof ClientGoneError || ctx.res.headersSent) {
-        // The client has left, or part of the response is already sent. Only closing the connection can
-        // signal the error.
+        // The client has left, or part of the response is already sent. The only way to signal the error is
+        // to close the connection.
         ctx.respond = false;
         ctx.res.destroy();
         return;

@@ -12,8 +12,8 @@ const REPEATED_SHOWN_MAX = 5;
 
 export function parseOptions(path: string, text: string): ParsedOptions {
   const refused = (problem: string): ParsedOptions => ({ options: {}, problems: [problem] });
-  // Refuse a file that is not valid UTF-8, which shows as U+FFFD in the decoded text. Otherwise a garbled
-  // `dataDir` path could make the node start in a wrong, empty directory.
+  // Refuse a file that is not valid UTF-8, because a garbled `dataDir` path could make the node start in a
+  // wrong, empty directory. In `text`, invalid bytes appear as U+FFFD.
   const wrongIndex = text.indexOf(REPLACEMENT);
   if (wrongIndex >= 0) {
     const before = text.slice(0, wrongIndex);

@@ -9,7 +9,7 @@ import type { Clock } from '../../env/time/clock.ts';
 
 export interface ColdReadsOptions {
   readonly clock: Pick<Clock, 'defer'>;
-  /** Reads the rows in a worker thread, and resolves with the milliseconds that it took there. */
+  /** Reads the rows in a worker thread. Resolves with the time that the worker spent reading, in ms. */
   readonly readInThread: (keys: readonly string[]) => Promise<number>;
 }
 
@@ -63,8 +63,8 @@ export class ColdReads {
 
   async #read(keys: readonly string[]): Promise<void> {
     this.#next = undefined;
-    // Count a failed prefetch as 0 ms. That lowers the average read time, so repeated failures turn
-    // prefetching off.
+    // Prefetching should turn off if it keeps failing. So count a failed prefetch as 0 ms, which lowers the
+    // average read time.
     const durationMs = await this.#options.readInThread(keys).catch(() => 0);
     this.#addSamples(durationMs / keys.length, keys.length);
   }

@@ -8,8 +8,8 @@
  *
  * All tables change in one transaction, so the rows always match the position (compare etcd#13766).
  *
- * `kv` is deliberately not a WITHOUT ROWID table, because those handle large rows badly. With 1000-byte
- * values, one took 3 times the space and 5 times as long. With 100-byte values it was barely faster.
+ * `kv` is deliberately not a WITHOUT ROWID table. In a benchmark with 1000-byte values, WITHOUT ROWID needed
+ * 3 times the space and 5 times the time. With 100-byte values, it was barely faster than an ordinary table.
  */
 import type { Database } from 'better-sqlite3';
 import { type Epoch, EpochHistory } from '../../protocol/epoch-history.ts';
@@ -72,8 +72,8 @@ const ANSWERS = `CREATE TABLE answers(
 
 /** Creates the tables in an empty database, at LSN 0 of the cluster `clusterId`. */
 export function createSchema(database: Database, clusterId: string): void {
-  // With auto-vacuum, each transaction shrinks the file by the pages that it has freed. SQLite can enable it
-  // only before the first table exists.
+  // With auto-vacuum, the file shrinks whenever a transaction frees pages. Auto-vacuum must be enabled
+  // before the first table is created.
   database.pragma('auto_vacuum = FULL');
   database.exec('BEGIN IMMEDIATE');
   for (const sql of Object.values(TABLES)) database.exec(sql);
@@ -213,7 +213,7 @@ export function readAppliedRecord(database: Database): AppliedRecord {
   return { clusterId, lsn, chain, epochs: history.epochs };
 }
 
-/** Replaces the whole epoch history. It has few rows and changes once per epoch, so merging would not pay. */
+/** Replaces the whole epoch history. The history is small and rarely changes, so rewriting it is cheap. */
 export function replaceEpochs(database: Database, epochs: readonly Epoch[]): void {
   database.exec('DELETE FROM epochs');
   const insert = database.prepare(

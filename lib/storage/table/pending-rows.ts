@@ -1,6 +1,6 @@
 /**
- * Holds operations that reads can already see, but that the store has not applied yet. The store applies them
- * in one transaction, and then the whole buffer is cleared.
+ * A buffer of operations that the store has not applied yet. Reads can already see these operations. The
+ * store applies them in one transaction, and then the whole buffer is cleared.
  *
  * - `bytes` holds the payloads of the batches, back to back, in log format.
  * - `slots` is a hash index that finds the last operation for a key or a request id. Each slot holds:
@@ -25,8 +25,8 @@ const LSN = 2;
 const SLOTS_AT_FIRST = 1024;
 const BYTES_AT_FIRST = 64 * KIB;
 /**
- * The size of the bitmap of pending request ids. A lookup checks the bitmap first, and for most unknown ids
- * it can then skip the hash index. That is faster, because only the bitmap fits into the processor's cache.
+ * The size of the bitmap of pending request ids. The bitmap lets a lookup reject most unknown ids without
+ * reading the hash index. The bitmap is faster than the index, because it fits into the processor's cache.
  */
 const ID_BITMAP_BYTES = 32 * KIB;
 
@@ -243,8 +243,8 @@ export class PendingRows {
 }
 
 /**
- * Maps a request id to a byte of the id bitmap (see `ID_BITMAP_BYTES`). An id is already a hash, so its first
- * two bytes need no further hashing.
+ * Returns the index of the byte in `#idBitmap` that holds a request id's bit. A request id is already a hash,
+ * so its first two bytes need no further hashing.
  */
 function idByteOf(bytes: Buffer, idStart: number): number {
   return ((bytes[idStart]! << 8) | bytes[idStart + 1]!) & (ID_BITMAP_BYTES - 1);

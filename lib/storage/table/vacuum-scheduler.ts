@@ -22,8 +22,8 @@ export interface VacuumSchedulerOptions {
 const CHECK_INTERVAL_MS = 5_000;
 const RETRY_INTERVAL_MS = 10 * 60_000;
 /**
- * A vacuum pauses this long after each step of a few milliseconds. That limits it to about half of a
- * processor.
+ * The pause after each vacuum step. A step takes a few milliseconds, so a vacuum uses at most about half of
+ * one processor.
  */
 const PAUSE_MS = 10;
 const UNUSED_SHARE_MIN = 1 / 10;

@@ -1,10 +1,10 @@
 /**
- * Reads the log from a given LSN up to its durable end, and continues as the log grows. It yields the raw
- * bytes of the data records (frames) in chunks. It skips marks, which are local records of how far the log is
- * synced.
+ * A cursor that reads the log from a given LSN, and continues as the log grows. The cursor reads only what is
+ * already durable. It yields the raw bytes of the data records ("frames") in chunks. It skips the "marks",
+ * which are local records of how far the log is synced.
  *
- * Recent bytes come from memory and older bytes from the file. Both are addressed by their offset in a
- * segment, so the same code reads both. A stalled reader keeps at most one chunk in memory.
+ * Recent bytes come from memory, and older bytes come from the segment file. An offset means the same in both
+ * sources, so the same code reads both. A stalled reader keeps at most one chunk in memory.
  */
 import { crc32 } from 'node:zlib';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
@@ -20,11 +20,11 @@ import { SegmentReader } from './segment-reader.ts';
 import type { Wal } from './wal.ts';
 
 export interface WalChunk {
-  /** Frame bytes, at most `LIMITS.streamChunkBytes` of them. */
+  /** The raw bytes of data records (frames). The length is at most `LIMITS.streamChunkBytes`. */
   readonly bytes: Buffer;
   /**
-   * The random salt of the log segment that the bytes come from. It is needed to verify their header
-   * checksums.
+   * The random salt of the log segment that `bytes` come from. The receiver needs the salt to verify the
+   * checksums of the record headers.
    */
   readonly salt: Buffer;
   /**
@@ -32,7 +32,7 @@ export interface WalChunk {
    * as a heartbeat, into the stream.
    */
   readonly endsFrame: boolean;
-  /** The last LSN of the last record that is complete in this chunk or an earlier one. */
+  /** The LSN up to which the cursor has yielded complete records, including the records in this chunk. */
   readonly throughLsn: number;
 }
 
@@ -191,8 +191,7 @@ export class WalCursor {
 
   async #readFile(segment: Segment): Promise<Buffer> {
     this.#file ??= await this.#openFile(segment);
-    // Allocate a new buffer for each read: the caller keeps the previous one until it is written to the
-    // socket.
+    // Allocate a new buffer for each read. The caller may still be sending the previous buffer to a socket.
     const bytes = Buffer.allocUnsafeSlow(Math.min(this.#chunkBytes, segment.sizeBytes - this.#offset));
     const count = await this.#file
       .readAt(this.#offset, bytes)
