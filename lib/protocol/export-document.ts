@@ -20,7 +20,7 @@ export interface ExportHeader {
   readonly type: 'header';
   readonly format: number;
   readonly clusterId: string;
-  /** The position of the table state that was exported. */
+  /** The log position at which the exported rows were read. */
   readonly position: string;
   /** The number of keys in the whole table, even if `prefix` selects only some. */
   readonly keys: number;

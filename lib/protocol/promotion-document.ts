@@ -46,15 +46,13 @@ export interface PlannedMember {
 }
 
 export interface PromotionPlan {
-  /**
-   * How the node would become the primary, such as by failover. `none` means that it is the primary already.
-   */
+  /** The kind of promotion that would take place. `none` means that the node is already the primary. */
   readonly kind: PromotionKind;
   readonly target: PlannedMember;
   readonly primary: PlannedMember | null;
   /** All members of the cluster, including the current primary and the node to be promoted. */
   readonly members: readonly PlannedMember[];
-  /** Why the promotion would be refused, or null if the planning node sees no reason. */
+  /** Why the promotion would be refused, or null if the node that made this plan knows of no reason. */
   readonly refusal: PromotionRefusal | null;
   /** Warnings for the operator, such as which acknowledged writes may be lost. */
   readonly warnings: readonly string[];

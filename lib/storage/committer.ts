@@ -20,7 +20,8 @@ export interface CommitterOptions {
   readonly metrics: Metrics;
   readonly throttle: Pick<WriteThrottle, 'admit'>;
   /**
-   * Resolves when the log written since the last checkpoint is within its size limit. Commits wait for this.
+   * The log may grow only by a limited number of bytes after the last checkpoint. This function resolves once
+   * the log is within that limit. Commits wait for it.
    */
   readonly waitForCheckpoint: () => Promise<void>;
   /** Called once, when the log has failed and must not take another write. */
@@ -62,7 +63,8 @@ export class Committer {
   }
 
   /**
-   * Calls `listener` with each write group, synchronously after the group becomes visible.
+   * Registers a listener for commits. The listener is called synchronously, right after reads can see the
+   * commit's writes.
    * @returns a function that removes the listener.
    */
   onCommitted(listener: CommitListener): () => void {
@@ -82,8 +84,9 @@ export class Committer {
     assert(!this.#isCommitting, 'commits must not overlap');
     this.#isCommitting = true;
     try {
-      // Wait for the store to catch up. Skip the wait for control records, which begin or end an epoch. A
-      // promotion writes such records, and it must succeed even when a full disk blocks the store.
+      // Wait for SQLite to catch up with the log, unless the commit contains a control record. Control
+      // records begin or end an epoch. A promotion writes them, and must succeed even when a full disk blocks
+      // SQLite.
       if (sources.every(({ control }) => control === undefined)) await this.#waitForCapacity(sources);
       const batches = await this.#append(sources);
       table.show(batches);

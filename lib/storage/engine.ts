@@ -68,7 +68,7 @@ export interface EngineOptions {
    * start replays the rest.
    */
   readonly isEnding: () => boolean;
-  /** Called when the log or the store has failed for good. The node must stop. */
+  /** Called when the log or the SQLite store has failed permanently. The node must stop. */
   readonly onFailed: (error: unknown) => void;
   /** Called after each transaction of the store. */
   readonly onApplied: () => void;
@@ -78,8 +78,8 @@ export interface EngineOptions {
 
 const RETENTION_INTERVAL_MS = 60_000;
 /**
- * During the log replay at startup, at most this many bytes may wait in memory to be applied to SQLite. A
- * running node can reach the same amount: `unappliedBytesMax` plus one more commit of the largest size.
+ * During the log replay at startup, at most this many bytes may wait in memory to be applied to SQLite. The
+ * limit equals the largest backlog of a running node: `unappliedBytesMax` plus one commit of maximum size.
  */
 const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.batchBytesMax + LIMITS.framePayloadBytesMax;
 
@@ -189,8 +189,9 @@ export class Engine implements HotReads {
     let wal: Wal | undefined;
     let engine: Engine | undefined;
     try {
-      // Checkpoint first, so that opening the log can skip the records that the store already has. If a
-      // reader or a full disk prevents the checkpoint, the log just keeps those records longer.
+      // Checkpoint SQLite first, to learn which log records it has stored durably. The log may delete only
+      // those records. If a database reader or a full disk prevents the checkpoint, the log keeps its records
+      // until a later checkpoint.
       const checkpointed = await store.checkpoint().catch((error: unknown) => {
         if (!isDiskFull(error)) throw error;
         return undefined;
@@ -239,9 +240,9 @@ export class Engine implements HotReads {
   }
 
   /**
-   * Pauses the log replay while too many replayed operations are still waiting to be written to SQLite. On a
-   * full disk it keeps retrying instead of throwing, because no client could receive the error during
-   * startup.
+   * Pauses the log replay as long as too many replayed operations are waiting to be written to SQLite. If the
+   * disk is full, this method keeps waiting instead of throwing, because no client could receive the error
+   * during startup.
    */
   #waitToReplay(): Promise<void> {
     return retryWhileDiskFull({
@@ -323,7 +324,10 @@ export class Engine implements HotReads {
     this.#checkpointer.beginStop();
   }
 
-  /** Closes all parts; no commit may be running. The next start replays what the store has not applied. */
+  /**
+   * Closes the engine. The caller must ensure that no commit is running. The next start replays any
+   * operations that SQLite has not applied.
+   */
   async close(): Promise<void> {
     this.beginClose();
     this.#retentionTimer?.cancel();

@@ -1,13 +1,13 @@
 /**
- * The primary's write queue. While one group of writes is being synced, new writes collect for the next
- * group.
+ * The primary's write queue. Writes are synced to disk in groups. During the sync of one group, new writes
+ * collect for the next group.
  *
- * Conditions such as `If-Match` are checked when a group is formed. The check takes the earlier writes of
- * that group into account. Those are not durable yet, so a result that depends on them is held back until the
- * group is synced.
+ * Conditions such as `If-Match` are checked when a group is formed. The check takes the group's earlier
+ * writes into account. Those writes are not durable yet, so a result that depends on them is held back until
+ * the group is synced.
  *
- * A batch gets a log frame of its own, which makes it atomic. Writes of single keys share frames, even across
- * clients.
+ * A client's batch of operations must be atomic, so it gets a log frame of its own. Single-key writes share
+ * frames, even if they come from different clients.
  */
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import { Broadcast } from '../base/async/broadcast.ts';
@@ -66,16 +66,17 @@ export interface GroupCommitOptions {
    */
   readonly queueBytesMax: () => number;
   /**
-   * Checks whether the disk is too full for any write except deletes. Returns undefined if there is known to
-   * be room. Otherwise returns a promise of the error for such writes, or of undefined if there is room after
-   * all.
+   * Checks whether the disk is so full that only deletes are allowed.
+   * @returns undefined if the disk is known to have room. Otherwise it returns a promise that resolves to:
+   * - the error with which to refuse writes, if the disk is too full
+   * - undefined, if the disk has room after all
    */
   readonly refusalOfPuts?: () => Promise<ShiplogError | undefined> | undefined;
 }
 
 /**
- * Before a disk sync, the queue waits at most this many turns of the event loop for more writes to share the
- * sync. Under load that is less than a millisecond.
+ * Before a disk sync, the queue waits for more writes, so that they can share the sync. The wait lasts at
+ * most this many turns of the event loop. Under load, these turns take less than a millisecond in total.
  */
 const GATHER_TURNS_MAX = 8;
 /**
@@ -96,7 +97,7 @@ const TOUCHED_LENGTH_MAX = 16 * KIB;
  * delete finds its key missing because an unsynced write has deleted it. The response waits for that sync.
  */
 interface Dependent {
-  /** Answers the request once the writes that it depends on are synced. `restsOnLsn` is their last LSN. */
+  /** Answers the request. Called after the sync, with the LSN of the last write that was synced. */
   resolve(restsOnLsn: number): void;
   reject(error: unknown): void;
 }
@@ -111,15 +112,16 @@ interface Group {
   readonly dependents: Dependent[];
   readonly earlier: EarlierWrites;
   /**
-   * The idempotency keys of the requests in this group, as ids. They reveal a retry that arrives before its
-   * first attempt is on disk.
+   * One id for each idempotency key in this group. The queue uses these ids to recognize a retry whose first
+   * attempt is not on disk yet.
    */
   readonly requestIds: Set<string>;
 }
 
 /**
- * Tracks the writes already chosen for the next disk sync, so that later writes can see their effect on a
- * key. The writes stay encoded until the first lookup, and unconditional puts never cause a lookup.
+ * Tracks the writes that are already chosen for the next disk sync, so that later writes can see their effect
+ * on a key. The writes are decoded only when a key is looked up. Unconditional puts need no lookup, so they
+ * cause no decoding.
  */
 class EarlierWrites {
   readonly #noted: Encoded[] = [];
@@ -134,8 +136,8 @@ class EarlierWrites {
   }
 
   /**
-   * Returns whether the key will exist once the writes chosen for the next disk sync are applied. Returns
-   * undefined if none of them concerns the key.
+   * Returns whether the key will exist after the tracked writes. Returns undefined if none of those writes
+   * changes the key.
    */
   exists(key: string): boolean | undefined {
     const last = this.last(key);
@@ -156,11 +158,11 @@ class EarlierWrites {
   }
 
   /**
-   * Records a write whose resulting `put` was just computed, such as an increment.
+   * Tracks a write, such as an increment, that the caller has just converted into `put`.
    *
-   * The put normally goes straight into the map of each key's last write. This saves decoding it again, which
-   * matters for a counter with thousands of increments. If older writes are still waiting to be decoded into
-   * that map, this write waits behind them, so that they can't overwrite it.
+   * `put` normally goes straight into `#last`, so the next lookup need not decode the write. But if `#noted`
+   * still holds older writes, decoding them would later overwrite `put`. In that case the write is added to
+   * `#noted`, behind the older writes.
    */
   noteResult(write: Encoded, put: PutOperation): void {
     if (this.#noted.length > 0) this.#noted.push(write);
@@ -181,8 +183,8 @@ export class GroupCommit {
   #isRunning = false;
   #isClosed = false;
   /**
-   * This error is set while the disk is nearly full. All writes except deletes then fail with it. It is
-   * updated each time before queued writes are taken for a sync.
+   * The error that refuses all writes except deletes. It is set only when the disk is nearly full. The queue
+   * updates this field before it forms each group of writes.
    */
   #refusalOfPuts: ShiplogError | undefined;
   #nextWarningMs = Number.NEGATIVE_INFINITY;
@@ -201,8 +203,8 @@ export class GroupCommit {
   }
 
   /**
-   * Queues a write. Its result comes after the sync that covers it, or as soon as it is certain that nothing
-   * will be written. This method does not throw; it passes a ShiplogError to `onFailed`:
+   * Queues a write. The result is reported once the write is synced, or earlier if there is nothing to write.
+   * This method does not throw. It passes a ShiplogError to `onFailed` instead:
    * - `overloaded`, `stopping`, `not-primary`, `disk-full`, `batch-too-large`: nothing was written.
    * - `outcome-unknown`: the write may or may not survive.
    */
@@ -229,8 +231,8 @@ export class GroupCommit {
   }
 
   /**
-   * Queues a write of one key that has no condition. To save allocations, it is appended to the previous
-   * queue entry if that entry holds such writes and has room.
+   * Queues an unconditional put of one key. To save allocations, consecutive puts of this kind share one
+   * queue entry until that entry is full.
    */
   #queuePlainSet({ key, value, ttlMs, listener }: PlainSetCommit): void {
     const expiresAtMs = ttlMs === undefined ? undefined : this.#options.table.nowMs() + ttlMs;
@@ -444,9 +446,9 @@ export class GroupCommit {
   }
 
   /**
-   * Answers a retried request with the outcome that is stored under its idempotency key.
-   * @returns false if no outcome is stored, so the request must be executed. Either it is new, or its earlier
-   * attempts were refused without leaving a record.
+   * Answers a retried request with the outcome that is stored under its idempotency key. A new request has no
+   * stored outcome, and some refusals store none.
+   * @returns false if no outcome is stored. The caller must then execute the request.
    */
   #replay(entry: QueuedWrite | QueuedBatch | QueuedPutBatch, request: AliasedRequest): boolean {
     try {
@@ -520,8 +522,9 @@ export class GroupCommit {
     );
     if (put === undefined) return { outcome: 'absent', restsOnLsn: table.visible.lsn };
     if ('code' in put) return { outcome: 'not-counted', refusal: put, restsOnLsn: table.visible.lsn };
-    // Changing a key's expiry (a "touch") logs its whole value again, and no room was reserved for that. A
-    // long value could overflow a log frame that other writes share, so wait until those writes are on disk.
+    // A "touch" changes a key's expiry, and logs the whole value again. The queue has not counted the size of
+    // that value, so a long value could overflow a shared log frame. Such a touch therefore waits until the
+    // writes before it are on disk.
     if (requested.kind === 'touch' && !isFirst && put.value.length > TOUCHED_LENGTH_MAX) return 'depends';
     write.become(put);
     earlier.noteResult(write, put);
@@ -618,9 +621,11 @@ export class GroupCommit {
   }
 
   /**
-   * Returns why a write must be skipped: its condition fails, or it deletes a missing key. Returns `depends`
-   * if the condition can't be checked until an earlier write of the key is on disk, and undefined to go
-   * ahead.
+   * Checks whether a write must be skipped, because its condition fails or because it deletes a missing key.
+   * @returns one of:
+   * - the reason to skip the write
+   * - `depends` if the condition can't be checked until an earlier write of the key is on disk
+   * - undefined if the write may go ahead
    */
   #refusal(write: QueuedWrite, earlier: EarlierWrites): NotWritten | 'depends' | undefined {
     const { operation, condition } = write;
@@ -710,7 +715,7 @@ function onlyDeletes(entry: QueueEntry): boolean {
     : entry.operations.every(({ operation }) => operation.kind === 'delete');
 }
 
-/** Returns true for a put without a condition. It needs no check against the current data. */
+/** Returns true for a put without a condition. Such a put needs no check against the current data. */
 function isUnconditional({ operation, condition }: BatchedOperation): boolean {
   return condition === undefined && operation.kind === 'put';
 }
@@ -749,8 +754,8 @@ function unknownOutcome(cause: unknown): ShiplogError {
 }
 
 /**
- * Returns whether the request's idempotency key is in the set. A client may send the same key bare (abc) or
- * in quotes ("abc"). The two forms have different ids, so both are looked up.
+ * Returns whether the set contains the id of the request's idempotency key. A client may send the same key
+ * bare (abc) or in quotes ("abc"). Each form has its own id, so both ids are looked up.
  */
 function isAmong(requestIds: ReadonlySet<string>, { requestId, aliasId }: AliasedRequest): boolean {
   return requestIds.has(requestId) || (aliasId !== undefined && requestIds.has(aliasId));

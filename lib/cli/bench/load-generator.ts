@@ -41,8 +41,9 @@ export interface LoadGeneratorOptions {
   readonly workload: Workload;
   readonly plan: LoadPlan;
   /**
-   * The generator busy-waits for this many milliseconds before each scheduled request, instead of using a
-   * timer. A timer can fire up to 2 ms late, which would count as the node's latency. 0 turns this off.
+   * The generator busy-waits for the last `spinMs` milliseconds before each scheduled request. A timer alone
+   * can fire up to 2 ms late, and that delay would count as the node's latency. Set this option to 0 to turn
+   * off busy-waiting.
    */
   readonly spinMs?: number;
 }
@@ -190,8 +191,8 @@ export class LoadGenerator {
   }
 
   /**
-   * In a run at a fixed request rate, sends the requests whose scheduled time has come. It stops early if all
-   * connections are busy. Otherwise it arranges to be called again when the next request is due.
+   * Sends the requests that are due, for as long as a connection is free. If all of them were sent, it
+   * schedules another call for the next request. Only a run at a fixed request rate uses this method.
    */
   #sendDue(nowMs = this.#nowMs()): void {
     const schedule = this.#schedule!;
@@ -268,7 +269,10 @@ export class LoadGenerator {
     if (this.#state === 'running') this.#after(RECONNECT_MS, () => void this.#reconnect());
   }
 
-  /** Replaces a lost connection, and retries until the load ends or gives up. Never rejects. */
+  /**
+   * Replaces a lost connection. Retries until it succeeds, the run ends, or no connection has been open for
+   * `GIVE_UP_MS`. Never rejects.
+   */
   async #reconnect(): Promise<void> {
     if (this.#state !== 'running') return;
     const connection = this.#makeConnection();

@@ -37,8 +37,8 @@ export async function* recordLines(
     let failure: ShiplogError | undefined;
     try {
       for (const record of batch) {
-        // Send an empty line in place of a record that is not imported. Line N of the upload then stays
-        // record N of the file, so the line numbers in the server's errors point to the right record.
+        // Send an empty line for each skipped record, so that line N of the upload matches record N of the
+        // file. The line numbers in the server's errors then point to the right records.
         lines += record === undefined ? '\n' : `${JSON.stringify(record)}\n`;
         count += 1;
       }

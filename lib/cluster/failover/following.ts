@@ -1,4 +1,4 @@
-/** Changes which node this node follows, and pauses or resumes replication, as failover decides. */
+/** Carries out failover decisions: points this node at a new primary, and pauses or resumes replication. */
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
@@ -54,9 +54,9 @@ export class Following {
     fencing.setRejoinAllowed(false);
     // Answer the writes that this node accepted as the primary and that still wait for replicas.
     //
-    // The new primary has all these writes, which can count as one confirmation. That is safe only if a later
-    // failover is sure to ask one of the two nodes that have them. So both nodes must be in every member's
-    // list (`isSettled`).
+    // The new primary has all these writes, so it may count as one replica that has confirmed them. That is
+    // safe only if any later failover is sure to contact this node or the new primary. Both nodes must
+    // therefore be in the member list of every replica (`isSettled`).
     //
     // The nodes are looked up by id, because a URL stays the same when a node loses its data.
     const areBothSettled = [directory.identity.nodeId, nodeId].every((id) =>
@@ -86,9 +86,8 @@ export class Following {
   async yieldToClone(clone: PeerState, isFollowed: boolean): Promise<boolean> {
     const { node, directory, role, generation, facts, fencing, idChange, replacement } = this.#options;
     const { wal } = generation.engine!;
-    // Find the last LSN up to which this node's log equals that of the other primary with the same id. A node
-    // that has just been started from a copied data directory has written nothing yet, so its whole log is
-    // equal.
+    // Find the last LSN that this node's log shares with the clone's log. If this node has just started from
+    // a copied data directory, it has written nothing yet, so the clone shares its whole log.
     const forkLsn = directory.isCopy ? wal.end.lsn : await findFork(wal, clone.url, node.environment);
     if (!isFollowed && !givesWay(facts.peerState(), clone, forkLsn)) return false;
     const reason =
@@ -106,10 +105,11 @@ export class Following {
   }
 
   /**
-   * Replaces this node's data with a snapshot from the node at `url`. Use it when the two nodes' logs have
-   * the same epochs but different content.
+   * Replaces this node's data with a snapshot from the node at `url`. Use this method when the two nodes'
+   * logs have the same epochs but different content.
    *
-   * It first finds where the logs fork, and saves this node's operations after the fork in a salvage file.
+   * The method first finds the point where the logs diverge. It saves this node's later operations in a file
+   * for the operator.
    */
   async replaceDamaged(url: string): Promise<void> {
     const { node, generation, replacement } = this.#options;
@@ -117,7 +117,7 @@ export class Following {
   }
 
   /**
-   * Opens a new replication stream to the current upstream. Use it after the upstream refused the last one.
+   * Opens a new replication stream to the current upstream. Call this after the upstream refused a stream.
    */
   reconnect(): void {
     const { generation, upstream, upstreamAddress } = this.#options;

@@ -30,8 +30,8 @@ export interface DownstreamOptions
     Pick<FollowerRetentionOptions, 'primaryNeededAfterLsn'> {
   readonly members: MemberList;
   /**
-   * Returns the version of the log format that is needed to decode all operations that this node has applied.
-   * `protocol/write-level` lists the versions.
+   * Returns the log format version that a reader needs in order to decode every operation this node has
+   * applied. `protocol/write-level` lists the versions.
    */
   readonly visibleWriteLevel: () => number;
 }

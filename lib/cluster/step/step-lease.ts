@@ -17,7 +17,7 @@
  *
  * Lease holders apply a write at slightly different times, yet a client must not read the new value on one
  * node and then the old value on another. So the primary announces `minAppliedLsn`, the LSN that all holders
- * have applied. A read that sees a later write waits until `minAppliedLsn` reaches that write.
+ * have applied. If a read finds a value with a higher LSN, the read waits until `minAppliedLsn` catches up.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { SharedTimer, type TimedWaiter } from '../../env/time/shared-timer.ts';
@@ -34,8 +34,8 @@ const DRIFT_MAX = 0.01;
 export const RELEASE_REQUEST = 0;
 
 /**
- * The message in which the primary grants a lease. Writes through `lsn` may have been acknowledged without
- * waiting for this replica. So the replica must apply them before it uses the lease.
+ * The message in which the primary grants a lease. The replica must apply the log up to and including `lsn`
+ * before it uses the lease. The primary may have acknowledged those writes without waiting for this replica.
  */
 export interface StepGrant {
   /** The number of the lease request that this grant answers. */
@@ -71,8 +71,8 @@ function isRunning(start: LeaseStart | undefined, clock: Clock): boolean {
 interface GrantedLease extends TimedWaiter {
   readonly nodeId: string;
   /**
-   * The replica may use the lease only once it has applied the log through this LSN. It is -1 if this primary
-   * did not grant the lease, but assumes that the replica still has one from earlier.
+   * The LSN that the replica must have applied before it may use the lease. The value is -1 if this primary
+   * did not grant the lease, and only assumes that the replica still holds an earlier lease.
    */
   readonly joinLsn: number;
   /** The times of the recent grants to this replica. The key is the number of the lease request. */
@@ -112,9 +112,10 @@ export class GrantedLeases {
   }
 
   /**
-   * Returns the LSN through which all replicas with a lease have applied the log, or Infinity if none has a
-   * lease. A replica that is still catching up to its lease's first LSN (`joinLsn`) counts as being there,
-   * because it does not use the lease until then.
+   * Returns the highest LSN that all lease holders have applied, or Infinity if no replica holds a lease.
+   *
+   * A replica does not use its lease until it has applied the lease's `joinLsn`. So a replica that is behind
+   * `joinLsn` is treated as if it had applied `joinLsn`.
    */
   minAppliedLsn(appliedLsnOf: (nodeId: string) => number): number {
     const nowMs = this.#clock.monotonicMs();
@@ -135,8 +136,8 @@ export class GrantedLeases {
   }
 
   /**
-   * Records a lease for the replica. While the lease runs, writes at `ack=step` wait for that replica. Call
-   * this before telling the replica, because it may rely on the lease as soon as it hears of it.
+   * Records a lease for the replica. Until the lease ends, writes at `ack=step` wait for that replica. Call
+   * this method before sending the grant, because the replica may use the lease as soon as the grant arrives.
    */
   grant(nodeId: string, { ask, lsn }: StepGrant): void {
     const nowMs = this.#clock.monotonicMs();
@@ -152,8 +153,8 @@ export class GrantedLeases {
   }
 
   /**
-   * Makes writes wait for this replica for one lease period, without granting it a lease. The replica may
-   * still hold one from a former primary, or from this node before a restart.
+   * Makes writes wait for the given replica as if it had just been granted a lease. The replica may still
+   * hold a lease that a former primary granted, or that this node granted before a restart.
    */
   presume(nodeId: string): void {
     this.#set({ nodeId, joinLsn: -1, grants: new Map(), received: undefined });
@@ -175,7 +176,10 @@ export class GrantedLeases {
     if (lease !== undefined) lease.received = lease.grants.get(request) ?? lease.received;
   }
 
-  /** Ends a replica's lease, so that writes stop waiting for it. The replica must have given it up first. */
+  /**
+   * Ends a replica's lease, so that writes stop waiting for the replica. The replica must already have given
+   * up the lease.
+   */
   end(nodeId: string): void {
     this.#leases.delete(nodeId);
   }
@@ -191,7 +195,7 @@ const NO_HOLDERS: readonly string[] = [];
 export class HeldLease {
   readonly #clock: Clock;
   #requestCount = 0;
-  /** When this replica sent each of its recent lease requests, keyed by request number. */
+  /** The times at which this replica sent its recent lease requests. The key is the request number. */
   readonly #requests = new Map<number, LeaseStart>();
   #lastRequestMs = Number.NEGATIVE_INFINITY;
   /** A granted lease that takes effect once this node has applied `lsn`. */
@@ -237,8 +241,9 @@ export class HeldLease {
   }
 
   /**
-   * Returns the sequence number of a newly granted lease request, or undefined if no grant is new since the
-   * last call. The replica sends this number to the primary to confirm that the grant has arrived.
+   * Returns the number of the lease request that the primary granted last. The replica sends this number to
+   * the primary to confirm that the grant has arrived. Returns undefined if no grant has arrived since the
+   * previous call.
    */
   nextReceipt(): number | undefined {
     if (this.#grantedRequest === this.#reportedRequest) return undefined;

@@ -12,8 +12,9 @@ const CONNECT_TIMEOUT_MS = 3_000;
 const READ_BUFFER_BYTES = 16 * 1024;
 
 /**
- * @param tls is called once, before the first https:// connection, and may throw. By default only the
- * system's CAs are trusted.
+ * Returns a function that opens a TCP connection to an http:// URL, or a TLS connection to an https:// URL.
+ * @param tls returns the TLS credentials, and may throw. It is not called until the first https://
+ * connection, and its result is reused. By default only the system's CAs are trusted.
  */
 export function realRawConnect(clock: Clock, tls: () => TlsCredentials = () => NO_TLS): RawConnect {
   let context: SecureContext | undefined;

@@ -27,7 +27,7 @@ export class ResponseWriter {
   readonly #bound: StallBound | undefined;
   #wake: () => void = () => {};
 
-  /** @param bound undefined if the caller enforces its own timeout. */
+  /** @param bound the timeout for a client that stops reading. Omit it if the caller has its own timeout. */
   constructor(res: ServerResponse, bound?: StallBound) {
     this.#res = res;
     this.#bound = bound;

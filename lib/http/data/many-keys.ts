@@ -5,10 +5,10 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 
 /**
- * Limits how many array elements and object fields a JSON body may have in total. The limit is this number
- * times the most keys or operations that the request may list.
+ * Limits the total number of array elements and object fields in a JSON body. If a request may list N keys or
+ * operations, its body may have N times this many elements and fields.
  *
- * The number is generous on purpose. A list that is slightly too long still parses, and so gets the clearer
+ * The limit is generous on purpose. A list that is slightly too long still parses, and so gets the clearer
  * error `batch-too-large`.
  */
 export const ENTRIES_PER_ITEM = 16;

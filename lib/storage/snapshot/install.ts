@@ -1,6 +1,6 @@
 /**
- * Verifies a snapshot file before a node opens it as its database, and restores backups. The node itself then
- * switches to the new database by writing the CURRENT file.
+ * Verifies snapshot files and restores backups. This module does not switch a node to the new database. The
+ * node does that itself, by updating the file CURRENT, which points to the database in use.
  */
 import { dirname } from 'node:path';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
@@ -26,9 +26,10 @@ export class SnapshotVerifier {
   readonly #thread = new StoreThread('install');
 
   /**
-   * Checks every page of a snapshot file, and that its key index matches its rows.
-   * @param expected what the sender announced. Passing it skips the slow check of the key index, so verify
-   * the download's SHA-256 first. The hash shows that the file is as the sender's VACUUM wrote it.
+   * Checks every page of a snapshot file. Also checks that the key index matches the rows.
+   * @param expected what the sender announced. If it is given, the slow check of the key index is skipped.
+   * The caller must then have verified the download's SHA-256. A matching hash proves that the file is
+   * unchanged since the sender built it with VACUUM.
    * @returns the log position and epoch history stored in the file.
    * @throws ShiplogError `data-directory-invalid` if the file is not a Shiplog database, is damaged, or
    * differs from `expected`.
@@ -85,7 +86,7 @@ export interface RestoreSnapshotOptions {
  * Copies a backup to create the database of a new cluster. The backup file is not changed.
  *
  * The copy has the same rows and log position, but a new cluster id. Nodes of the old cluster therefore can't
- * mistake it for their own data. The first node to start on it opens a new epoch.
+ * mistake the copy for their own data. The first node that starts with the copy begins a new epoch.
  * @throws ShiplogError `data-directory-invalid`, `disk-full`.
  */
 export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<AppliedState> {

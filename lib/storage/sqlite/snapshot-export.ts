@@ -29,8 +29,8 @@ export function copyDatabase(database: Database, path: string): void {
     keepFewPages(database);
     // Enable auto-vacuum for the copy, so that the copy will shrink after deletes.
     //
-    // If the source database has auto-vacuum already, the copy inherits it, and the pragma must be skipped.
-    // SQLite would treat it as a write to the source, which fails on this read-only connection.
+    // Skip the pragma if the source database already has auto-vacuum, because the copy inherits the setting.
+    // In that case the pragma would also write to the source, and so fail on this read-only connection.
     if (!givesSpaceBack(database)) database.pragma('auto_vacuum = FULL');
     // VACUUM INTO reads in a single transaction, so the copy shows the table at exactly one log position.
     database.prepare('VACUUM INTO ?').run(path);

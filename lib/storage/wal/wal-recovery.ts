@@ -38,7 +38,7 @@ export interface RecoveryOptions {
   readonly base: LogPoint;
   /** The point up to which SQLite has durably applied the log. Earlier frames are not replayed. */
   readonly applied: LogPoint;
-  /** The epoch history at the `applied` point. */
+  /** The epoch history up to the log position `applied`. */
   readonly history: EpochHistory;
   readonly logger: Logger;
 }
@@ -123,8 +123,8 @@ async function openSegments(options: RecoveryOptions): Promise<Segment[]> {
 /**
  * Checks that each segment starts where the previous one ends, and returns the segments to keep.
  *
- * A gap is tolerated if SQLite has applied everything up to its end. The segments before the gap are then
- * deleted. Any other gap is reported as damage.
+ * A gap is tolerated if SQLite has already applied all the missing operations. The segments before the gap
+ * are then deleted. Any other gap is reported as damage.
  */
 async function joinedSegments(options: RecoveryOptions, segments: readonly Segment[]): Promise<Segment[]> {
   const { disk, directory, applied, logger } = options;
@@ -185,8 +185,8 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
         }
         checkApplied(segment.path, record.offset, record.end, applied, record.header.firstLsn);
         const { firstLsn, operationCount } = record.header;
-        // Skip decoding a batch that SQLite has already applied, unless it may begin or end an epoch. Only a
-        // batch of exactly one operation can do that.
+        // Decode the batch if SQLite has not applied it yet. Also decode every batch of exactly one
+        // operation, because only such a batch can begin or end an epoch.
         if (firstLsn > applied.lsn || operationCount === 1) {
           const control = controlOf(segment, record);
           const endedBefore = ended;
@@ -220,8 +220,8 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
     );
   }
   await disk.syncDirectory(options.directory);
-  // Find out whether the log's last record ends an epoch. If the newest segment is empty, as after a crash
-  // just after its creation, that record is in the previous segment.
+  // Find out whether the log's last record ends an epoch. That record is in the previous segment if a crash
+  // has left the newest segment empty.
   if (!hasFrames && start > 0) ended = await endOfSegment(disk, segments[start - 1]!);
   return { segments, end, history, isSealed, ended };
 }
@@ -301,8 +301,10 @@ interface BadBytes {
 }
 
 /**
- * Throws `log-damaged` unless the invalid bytes at the reader's offset are a write that a crash interrupted.
- * Such a write was never synced, so it is safe to drop. Any of these proves that the bytes had been synced:
+ * Checks that the invalid bytes at the reader's offset come from a write that a crash interrupted. Such a
+ * write was never synced, so it is safe to drop.
+ *
+ * Throws `log-damaged` if one of these facts proves that the bytes had been synced:
  * - Another segment follows.
  * - A record further on in the file says that the log was synced beyond the last valid LSN.
  * - SQLite has applied operations beyond the last valid LSN.
@@ -342,7 +344,7 @@ async function* marksFrom(
     const count = await file.readAt(position, window);
     if (count === 0) return;
     yield* findMarks(window.subarray(0, count), position, segment.markSeed);
-    // The read windows overlap, so that a mark across a window boundary is still found.
+    // Let consecutive reads overlap. Otherwise a mark record could be split between two reads and be missed.
     position += count <= MARK_BYTES ? count : count - MARK_BYTES + 1;
     if (count < window.length) return;
   }
