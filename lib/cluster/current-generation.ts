@@ -2,16 +2,19 @@ import type { Engine } from '../storage/engine.ts';
 import type { Downstream } from './replication/downstream.ts';
 
 /**
- * Gives the cluster code access to the generation (one table and its log) that the node has open. No
- * generation is open before recovery, while the node downloads a snapshot, and after a stop.
+ * Gives the cluster code access to the node's open generation. A generation is one table and its log. The
+ * node has no open generation before recovery, during a snapshot download, or after a stop.
  */
 export interface CurrentGeneration {
   readonly engine: Engine | undefined;
-  /** Serves the followers. It is undefined as soon as the generation begins to close. */
+  /** The object that serves this node's followers. It is undefined from the moment that closing begins. */
   readonly downstream: Downstream | undefined;
-  /** Opens the generation that the file CURRENT names. No other generation may be open. */
+  /**
+   * Opens the generation (a table and its log) that is named in the file `CURRENT`. No other generation may
+   * be open.
+   */
   open(): Promise<void>;
-  /** Disconnects the followers, finishes the accepted writes and closes the files, if any are open. */
+  /** Disconnects the followers, finishes the accepted writes, and closes any open files. */
   close(reason: string): Promise<void>;
   /** Resolves when no accepted write is still on its way to the log, so that the end of the log is known. */
   untilIdle(): Promise<void>;

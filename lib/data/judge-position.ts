@@ -1,19 +1,19 @@
 /**
- * Decides whether a log position from a client is visible on this node, may still arrive, or is lost. The
- * function is pure.
+ * Decides whether this node has reached a log position that a client sent, may still reach it, or never will.
+ * The function is pure.
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { Position } from '../protocol/position.ts';
 
 export type PositionVerdict =
-  /** The position is visible: reads on this node see every write up to it. */
+  /** This node has reached the position: reads on this node see every write up to the position. */
   | 'reached'
   /**
-   * The position is not visible yet, but may still become visible. For example, it may be further ahead in
-   * the log, or belong to an epoch that this node doesn't know yet.
+   * This node has not reached the position, but may reach it later. For example, the position may be further
+   * ahead in the log, or belong to an epoch that this node doesn't know yet.
    */
   | 'possible'
-  /** The position will never become visible. For example, a failover has discarded the write. */
+  /** This node will never reach the position. For example, a failover has discarded the write. */
   | 'lost';
 
 export function judgePosition(

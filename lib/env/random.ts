@@ -5,7 +5,7 @@ export interface Random {
   uniform(): number;
 }
 
-/** Returns 128 random bits as 32 hex digits. Nodes, clusters, epochs and streams get such ids. */
+/** Returns a random id of 128 bits, as 32 hex digits. It identifies a node, cluster, epoch or stream. */
 export function randomId(random: Random): string {
   return random.bytes(16).toString('hex');
 }

@@ -30,10 +30,11 @@ export interface AcknowledgementsOptions {
   /** Returns all members except this node. */
   readonly others: () => readonly ConfirmedMember[];
   /**
-   * Returns the highest LSN that every replica with a read lease can serve, or Infinity if there is none.
+   * Returns the highest LSN that all replicas with a read lease have applied. Returns Infinity if no replica
+   * has a lease.
    *
-   * While a replica holds a read lease, the primary answers no write until that replica can serve it. Reads
-   * from that replica therefore see every answered write.
+   * A read lease is a time-limited right to serve up-to-date reads. The primary answers a write only after
+   * every lease holder has applied the write. Reads from a lease holder therefore see every answered write.
    */
   readonly minAppliedLsn: () => number;
 }
@@ -128,7 +129,7 @@ export class Acknowledgements implements AckPolicy {
     });
   }
 
-  /** Calls `waiter` back when enough replicas have confirmed its write, or at once if they already have. */
+  /** Notifies `waiter` when enough replicas have confirmed its write, or at once if they already have. */
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void {
     if (level === 'step' ? waiter.lsn <= this.#options.minAppliedLsn() : waiter.lsn <= this.#heldLsn) {
       const confirmedLsns = this.#confirmedLsns();
@@ -167,8 +168,8 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Completes the waiting writes that now satisfy their ack level. Call this when a replica confirms a higher
-   * LSN, or when the set of replicas whose confirmations count changes.
+   * Completes the waiting writes that have reached their ack level. Call this method when a replica confirms
+   * a higher LSN. Also call it when a replica starts or stops counting towards the ack levels.
    */
   noteChange(): void {
     const confirmedLsns = this.#confirmedLsns();
@@ -194,9 +195,9 @@ export class Acknowledgements implements AckPolicy {
     const others = this.#waiting.size === 0 ? 0 : this.#options.others().length;
     for (const [level, waiters] of this.#waiting) {
       for (const waiter of waiters.splice(0)) {
-        // `heldBy` replicas are known to have every write, so a write succeeds if it needs no more than that.
-        // If `heldBy` is 0, every write fails, even in a cluster of one node. The level `step` (wait for
-        // every up-to-date replica) is treated as `all`, because such a write may need any replica.
+        // `heldBy` replicas are known to have every write. So a write succeeds if it needs at most `heldBy`
+        // replicas. If `heldBy` is 0, every write fails, even in a cluster of one node. A write at the level
+        // `step` waits for every up-to-date replica. Any replica may be up to date, so treat `step` as `all`.
         if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
           waiter.onReached(heldBy);
         } else {

@@ -4,7 +4,8 @@ import { type IdempotencyRecord, type IdempotentRequest, outcomeOf } from '../pr
 import type { BatchOutcome, CommitOutcome } from './commit-request.ts';
 
 /**
- * Returns the stored outcome of a write of one key.
+ * Returns the stored outcome of a single-key write, for a retry.
+ * @param first the idempotency record that the first attempt stored.
  * @throws ShiplogError `idempotency-key-reused` if the record belongs to a different request.
  */
 export function replayedWrite(request: IdempotentRequest, first: IdempotencyRecord): CommitOutcome {
@@ -16,7 +17,8 @@ export function replayedWrite(request: IdempotentRequest, first: IdempotencyReco
 }
 
 /**
- * Returns the stored outcome of a batch.
+ * Returns the stored outcome of a batch, for a retry.
+ * @param first the idempotency record that the first attempt stored.
  * @throws ShiplogError `idempotency-key-reused` if the record belongs to a different request.
  */
 export function replayedBatch(request: IdempotentRequest, first: IdempotencyRecord): BatchOutcome {
@@ -36,8 +38,8 @@ export function replayedBatch(request: IdempotentRequest, first: IdempotencyReco
     counts === undefined
       ? {}
       : { counts: new Map(Object.entries(counts).map(([at, count]) => [Number(at), count])) };
-  // Report the LSN of the batch's last write as `endLsn`. If the batch changed no key, use the LSN of the log
-  // record that stores its outcome for retries (`first`).
+  // `endLsn` is the LSN of the batch's last write. If the batch changed no key, `endLsn` is the LSN of the
+  // idempotency record.
   return {
     outcome: 'written',
     lsns,

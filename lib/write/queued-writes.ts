@@ -40,7 +40,7 @@ export interface Encoded {
 
 /** Queued writes that may be packed with other clients' writes into one frame (an atomic unit of the log). */
 export interface SharedWrites extends Encoded {
-  /** Reports that the operations are synced, with consecutive LSNs from `firstLsn` on. */
+  /** Reports that the operations are synced to disk. Their LSNs are consecutive and start at `firstLsn`. */
   onWritten(firstLsn: number): void;
   reject(error: unknown): void;
 }
@@ -49,13 +49,13 @@ export class QueuedWrite implements SharedWrites {
   readonly kind = 'write';
   readonly operationCount: number;
   /**
-   * The number of bytes that this write counts against the queue's size limit. It is only an estimate if the
-   * logged bytes are computed later, as for an increment.
+   * The size of this write in bytes, as counted against the queue's size limit. The size is only an estimate
+   * if the logged bytes are computed later, as for an increment.
    */
   readonly queuedBytes: number;
   /**
    * The bytes that the log will store for this write. The buffer starts out empty if those bytes can't be
-   * known yet, as for an increment. `become` fills it in when the write leaves the queue.
+   * known yet, as for an increment. The method `become` then sets the bytes when the write leaves the queue.
    */
   payload: Buffer;
   readonly operation: RequestedOperation;
@@ -149,8 +149,8 @@ function withIdempotencyRecord(
 }
 
 /**
- * A queued log record that stores the outcome of a request that changed no data, for example because its
- * condition failed. A retry with the same idempotency key then gets the same outcome.
+ * A queued log record with the outcome of a request that changed no data. For example, the request's
+ * condition may have failed. A retry with the same idempotency key gets the recorded outcome.
  */
 export class LoneIdempotencyRecord implements SharedWrites {
   readonly operationCount = 1;
@@ -170,8 +170,8 @@ export class LoneIdempotencyRecord implements SharedWrites {
 }
 
 /**
- * One queue entry that holds many unconditional single-key writes, from any clients, in one buffer. A
- * separate entry for each would be too costly at a hundred thousand writes a second.
+ * A queue entry that packs many unconditional single-key writes into one buffer. The writes may come from
+ * different clients. One entry per write would be too costly at a hundred thousand writes a second.
  */
 export class QueuedPuts implements SharedWrites {
   readonly kind = 'puts';
@@ -263,8 +263,9 @@ export class QueuedDeletes implements SharedWrites {
   }
 
   /**
-   * Drops the keys that must not be deleted after all, and returns whether any keys remain. A key is dropped
-   * if `shouldDelete` returns false, or if `isWritten` says that a write not yet on disk has changed it.
+   * Cancels the delete of each key for which `isWritten` returns true or `shouldDelete` returns false.
+   * Returns true if any deletes remain.
+   * @param isWritten returns true if the key has a write that is not on disk yet.
    */
   keepUnless(isWritten: (key: string) => boolean): boolean {
     const left = this.deletes.filter(({ key }) => !isWritten(key) && this.shouldDelete(key));
@@ -355,7 +356,7 @@ export class QueuedPutBatch implements Encoded {
 export interface Frame {
   readonly operationCount: number;
   readonly payloads: readonly Buffer[];
-  /** Reports that the operations are synced, with consecutive LSNs from `firstLsn` on. */
+  /** Reports that the operations are synced to disk. Their LSNs are consecutive and start at `firstLsn`. */
   resolve(firstLsn: number): void;
   reject(error: unknown): void;
 }
@@ -401,8 +402,9 @@ export class BatchFrame implements Frame, Encoded {
 
   constructor(batch: QueuedBatch, decided: DecidedOperations) {
     const { request, payload } = batch;
-    // A batch of only puts is logged unchanged, so reuse the bytes that were encoded when it was queued. If
-    // it has an idempotency key, those bytes end with a placeholder for its outcome, which is replaced below.
+    // A batch that contains only puts is logged unchanged, so reuse the bytes from the queue. If the batch
+    // has an idempotency key, those bytes end with a placeholder. The code below replaces the placeholder
+    // with the batch's outcome.
     const isAsQueued = decided.operations === batch.operations;
     const changed = isAsQueued
       ? []

@@ -29,7 +29,7 @@ export interface ClassifiedWrite {
 
 /**
  * Describes the old primary's log after a failover. `history` lists the log's epochs. `forkLsn` is the last
- * LSN that the new primary also had; everything after it was discarded.
+ * LSN that the old and the new primary have in common. The failover discarded all writes after that LSN.
  */
 export interface AbandonedHistory {
   readonly history: EpochHistory;
@@ -53,11 +53,11 @@ export function classifyWrite(
 }
 
 /**
- * Returns true if the write at this log position is one that both the old and the new primary had. Their logs
- * are identical up to `forkLsn`.
+ * Returns true if both the old and the new primary had the write at this log position. Their logs are
+ * identical up to `forkLsn`.
  *
- * The epoch is checked as well as the LSN. A second failover may have cut the log back to before `forkLsn`,
- * so that new writes reuse those LSNs. Such writes have an epoch that the old primary never saw.
+ * The epoch is checked as well as the LSN. A second failover may have cut the log back to before `forkLsn`.
+ * New writes then reuse old LSNs, but have an epoch that the old primary never saw.
  */
 function isBeforeFork(text: string, { history, forkLsn }: AbandonedHistory): boolean {
   const position = parsePosition(text);
@@ -125,7 +125,7 @@ const BATCH_COUNT_MAX = 16;
 const BATCH_LENGTH_MAX = 4 * 1024 * 1024;
 
 /**
- * Compares each saved write in the batch with its key's current value, which it reads from the cluster.
+ * Reads the current value of each key in the batch from the cluster, and classifies the key's saved write.
  * @throws the errors of `ShiplogClient.get`.
  */
 export function classifyBatch(

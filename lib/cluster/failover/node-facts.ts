@@ -98,8 +98,9 @@ export class NodeFacts {
   }
 
   /**
-   * Returns true if this node is configured for `ack=step`. At that ack level, a write waits until it is
-   * visible on every replica that currently has the right to serve up-to-date reads (a "read lease").
+   * Returns true if this node is configured for `ack=step`. At that ack level, a write waits until every
+   * replica with a read lease has applied the write. A read lease is a time-limited right to serve up-to-date
+   * reads.
    */
   get keepsStep(): boolean {
     return this.#options.keepsStep();
@@ -118,8 +119,9 @@ export class NodeFacts {
   }
 
   /**
-   * Returns the reason if this node is out of service because its log may conflict with another node's, and
-   * null otherwise. Following a node of a different cluster by mistake does not count as such a conflict.
+   * Returns why this node is fenced, or null if it is not. A fenced node is out of service because its log
+   * may conflict with another node's log. The result is also null if the node only followed another cluster
+   * by mistake.
    */
   get fenceReason(): string | null {
     const { fence } = this.#options.directory.identity;
@@ -164,16 +166,16 @@ export class NodeFacts {
   }
 
   /**
-   * Returns how long this replica has had no news of the primary through its upstream. The result is Infinity
-   * if there is no replication stream.
+   * Returns the time since this replica last received a sign of life from the primary, directly or through
+   * another replica. Returns Infinity if there is no replication stream.
    */
   upstreamSilentMs(): number {
     return this.#options.upstream.silentMs;
   }
 
   /**
-   * Returns true if the node that this replica follows has only just gone silent. The sign is that its
-   * frequent lease renewals are overdue, although one arrived within the last few seconds.
+   * Returns true if the node that this replica follows has only just gone silent: the next lease renewal from
+   * that node is overdue, but the last renewal is at most a few seconds old.
    */
   isUpstreamQuiet(): boolean {
     return this.#options.upstream.isQuiet;

@@ -1,10 +1,10 @@
 /**
  * Sends the `/peer/…` requests for a change of primary, and chooses which nodes to ask. On the receiving
- * node, `FailoverRequests` handles them.
+ * node, `FailoverRequests` handles the requests.
  *
- * Nodes are identified by the id in their answer, never by their URL. Machines can swap addresses. With
- * tunnels, one URL can lead to different nodes from different machines. Even a URL that equals this node's
- * own may lead to another node, so it is polled too.
+ * A node is identified by the id in its answer, never by its URL. URLs are unreliable: machines can swap
+ * addresses, and with tunnels one URL can lead to different nodes from different machines. Even this node's
+ * own URL may lead to another node, so that URL is asked too.
  */
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -21,20 +21,20 @@ import type { Vote, VoteBook } from './vote-book.ts';
 
 const STATE_TIMEOUT_MS = 1_500;
 /**
- * The short timeout for polling the node that this replica follows, if that node has just gone silent. It was
- * answering quickly a moment ago, so a short wait is enough to tell whether it is still alive.
+ * The short timeout for requests to the node that this replica follows, if that node has just gone silent.
+ * The node answered quickly a moment ago, so a short wait is enough to tell whether it is still alive.
  */
 const QUIET_TIMEOUT_MS = 500;
 const VOTE_TIMEOUT_MS = 8_000;
 const HANDOVER_TIMEOUT_MS = 15_000;
 /**
- * The short timeout for a URL that has already timed out once during this promotion. A promotion polls all
- * nodes several times. With the normal timeout, one dead node would slow down every poll.
+ * The short timeout for a URL that has already timed out during this promotion. A promotion sends several
+ * rounds of requests to all nodes. With the normal timeout, one dead node would slow down every round.
  */
 const SILENT_TIMEOUT_MS = 100;
 /**
- * Once in this many polls, the primary also asks its former members and configured peers, because one of them
- * might have become a rival primary. It polls about once a second.
+ * The number of rounds between two searches for a rival primary. In each round, about once a second, the
+ * primary asks other members for their state. In a search, it also asks former members and configured peers.
  */
 const RIVALS_EVERY = 10;
 
@@ -58,7 +58,7 @@ export class PeerQuestions {
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
   readonly #calls: PeerCalls;
-  /** Is called when another process answers with this node's id. */
+  /** Is called when another process answers a state request and claims to have this node's id. */
   onOwnId: (answer: PeerState) => void = () => {};
   #roundsAsPrimary = 0;
   /**
@@ -77,9 +77,9 @@ export class PeerQuestions {
   // ——— finding the primary ———
 
   /**
-   * Polls the members and returns their states. If none of them is the primary, it also polls all other known
-   * URLs.
-   * @param reported the states that peers have sent to this node since the last round.
+   * Asks the members for their states, and returns the answers. If no member is the primary, this method also
+   * tries all other known URLs.
+   * @param reported the states that peers have sent to this node since the previous call.
    * @param enough ends the wait for further answers when it resolves.
    */
   async askAround(
@@ -104,16 +104,16 @@ export class PeerQuestions {
       ...this.#movedTargetUrls(asked, reported),
       ...(hasPrimary() ? rivals : this.#furtherUrls([...asked.values()])),
     ]);
-    // If the primary is still not found, go one step further: poll the members named in the latest answers.
-    // This helps a node that knows few others. For example, it may know only a former primary, whose member
-    // list leads to the current one.
+    // If the primary is still not found, also ask the members listed in the latest answers. This helps a node
+    // that knows few others. For example, the node may know only a former primary, whose member list includes
+    // the current primary.
     if (!hasPrimary()) await ask(this.#furtherUrls([...asked.values()]));
     return asked;
   }
 
   /**
    * Returns the URLs at which to ask peers for their state, before any fallback URLs are tried. Returns
-   * undefined if no poll is needed, as on a replica whose replication is healthy.
+   * undefined if this node has no need to ask, for example if it is a replica whose replication is healthy.
    */
   #urlsToAsk(): readonly string[] | undefined {
     const { members } = this.#parts;
@@ -149,8 +149,8 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns more URLs at which to look for the primary. After a long absence, this node's own member list may
-   * be too old to lead there. The URLs come from:
+   * Returns more URLs at which to look for the primary. If this node has been away for long, its own member
+   * list may not include the primary. The URLs come from:
    *
    * - the peers' member lists
    * - this node's former members
@@ -165,8 +165,8 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns other URLs to try for a candidate that did not answer the poll. A candidate is a node that this
-   * node has voted to promote. The URLs are the one it last reported, and those that other members list.
+   * Returns other URLs to try for a candidate that did not answer. A candidate is a node that this node has
+   * voted to promote. The URLs come from the candidate's own last report and from the peers' member lists.
    *
    * The candidate must be found even if it has moved. Voting pauses this node's replication, and only the
    * candidate can say that its promotion was abandoned.
@@ -198,10 +198,11 @@ export class PeerQuestions {
   }
 
   /**
-   * Polls the other nodes before a restarted primary takes writes. Unreachable nodes delay this only briefly.
+   * Asks the other nodes for their states, before a restarted primary accepts writes. An unreachable node
+   * causes only a short delay.
    *
-   * A peer's member list may show this node's id at a different URL. That URL is polled too, because a second
-   * process with this id may be running there.
+   * A peer's member list may show this node's id at a different URL. That URL is asked too, because a second
+   * process with the same id may be running there.
    */
   async askOthers(): Promise<readonly PeerState[]> {
     const { members } = this.#parts;
@@ -239,8 +240,9 @@ export class PeerQuestions {
   /**
    * Sends this node's state to `urls`, and returns the peers' states by node id.
    *
-   * A peer may advertise a URL, such as localhost, that leads to this node when called from here. The
-   * returned state then has the URL at which the peer really answered.
+   * A peer may advertise a URL, such as localhost, at which this node would reach only itself. In the
+   * returned state, such a URL is replaced with the URL at which the peer answered.
+   * @param enough ends the wait for further answers when it resolves.
    */
   async askStates(urls: readonly string[], enough?: Promise<void>): Promise<Map<string, PeerState>> {
     const { nodeId } = this.#facts;
@@ -342,8 +344,8 @@ export class PeerQuestions {
       { epoch, nodeId: this.#facts.nodeId },
       STATE_TIMEOUT_MS,
     ).catch(() => {
-      // Ignore a failure to tell the member that the promotion is withdrawn. The member polls this node
-      // anyway. It will see that the promotion is over, and release its vote.
+      // Ignore the error. The member regularly asks this node for its state, so the member will see that the
+      // promotion is over and will release its vote.
     });
   }
 

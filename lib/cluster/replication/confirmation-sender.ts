@@ -28,8 +28,8 @@ export interface ConfirmationSenderOptions {
 }
 
 /**
- * Tells the upstream how much of the log this replica has stored and applied, for the life of one log stream.
- * The same messages request and renew the replica's lease for `ack=step` (see `step-lease.ts`).
+ * Tells the upstream how much of the log this replica has stored and applied. The same messages request and
+ * renew the replica's lease for `ack=step` (see `step-lease.ts`). Each log stream has its own sender.
  */
 export class ConfirmationSender {
   readonly #options: ConfirmationSenderOptions;
@@ -71,8 +71,8 @@ export class ConfirmationSender {
   noteGrant(grant: StepGrant): void {
     if (grant.ask === RELEASE_REQUEST) return this.#onReleased();
     const wasInStep = this.isInStep;
-    // A replica with a read lease must know how far the other lease holders have applied the log. The primary
-    // reports that LSN only after granting the first lease, so mark it as unknown (-1) until then.
+    // A replica with a read lease must know the LSN that all lease holders have applied. The primary reports
+    // that LSN only after granting the first lease. Mark the LSN as unknown (-1) until the report arrives.
     if (this.minAppliedLsn === Number.POSITIVE_INFINITY) this.minAppliedLsn = -1;
     this.#lease.accept(grant, this.#options.sink.visibleLsn);
     if (!wasInStep) this.#notifier.notify();

@@ -2,9 +2,9 @@
  * Sends requests between nodes over node:http and node:https. Over TLS, nothing is sent until the server's
  * certificate is verified.
  *
- * Both bodies stream at the same time, and either may be endless: the log arrives in an endless response
- * while acknowledgements leave in an endless request. A response is therefore returned as soon as its head
- * arrives, and the request body continues.
+ * The request body and the response body stream at the same time, and either may be endless. For example, the
+ * log arrives in an endless response, and acknowledgements leave in an endless request. A response is
+ * therefore returned as soon as its head arrives, even if the request body is still being sent.
  *
  * Only connecting has a timeout here. Callers set their own deadlines through `signal`.
  */
@@ -25,13 +25,13 @@ import {
   type TransportResponse,
 } from './transport.ts';
 
-/** The most idle keep-alive connections that are kept open to each peer. */
+/** The maximum number of idle keep-alive connections to each peer. */
 const IDLE_CONNECTIONS_MAX = 16;
 /**
- * This client closes a connection that has been idle for this long. That is sooner than the server's 75 s, so
- * that no write is sent on a connection that the server is just closing.
+ * How long this client keeps an idle connection open. The server closes idle connections after 75 s. The
+ * client closes them earlier, so that it never sends a write on a connection that the server is closing.
  *
- * Without any such timeout, the Node.js agent would also ignore the server's Keep-Alive header.
+ * The Node.js agent also needs this timeout: an agent without one ignores the server's Keep-Alive header.
  */
 const IDLE_MS_MAX = 60_000;
 
@@ -154,7 +154,7 @@ const AGENT_OPTIONS = {
 const WITHOUT_ANSWER =
   'it closed the connection without an answer; maybe it speaks HTTPS (then its URL begins with https://)';
 
-/** One request and its response, from the first byte to the last of both. */
+/** One request and its response. An exchange lasts until both have ended. */
 class Exchange {
   /** Resolves when the head of the response has arrived. */
   readonly response: Promise<TransportResponse>;
@@ -239,7 +239,7 @@ class Exchange {
    */
   #resetConnection(): void {
     const socket: (Socket & { resetAndClosing?: boolean }) | null = this.#outgoing.socket;
-    // Skip the reset if the socket's sending side is already closed, because the reset would fail.
+    // A TCP reset would fail if the socket's sending side is already closed.
     if (socket === null || socket.writableEnded) return;
     if (socket instanceof TLSSocket) resetAtClose(socket);
     // This internal Node.js flag makes `destroy` send a reset. The public `socket.resetAndDestroy()` won't
@@ -308,7 +308,10 @@ class Exchange {
     }
   }
 
-  /** Streams the request body. It never rejects: a failing source aborts the exchange. */
+  /**
+   * Streams the request body from `source`. If `source` throws, this method aborts the request. The returned
+   * promise never rejects.
+   */
   async #pump(source: AsyncIterator<Uint8Array>): Promise<void> {
     const outgoing = this.#outgoing;
     // If the exchange ends before the whole body is sent, close the body's iterator. Do not await that,

@@ -14,7 +14,7 @@ import type { Clock } from '../../env/time/clock.ts';
 
 export interface Lingering {
   readonly clock: Clock;
-  /** How long the rest of a refused body is read and dropped. */
+  /** How long the server keeps reading and discarding the body of a request that it has already answered. */
   readonly lingerMs: number;
 }
 

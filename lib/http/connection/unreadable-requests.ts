@@ -26,8 +26,8 @@ export class UnreadableRequests {
   readonly #options: UnreadableRequestsOptions;
   readonly #refused = new WeakSet<Socket>();
   /**
-   * The timers of clients that get extra time to send their request headers. A client gets it if the headers
-   * timed out while this server had stopped reading from the socket.
+   * The timers of clients that get extra time to send their request headers. A client gets extra time if its
+   * headers timed out during a period in which this server was not reading from the socket.
    */
   readonly #lateHeads = new WeakMap<Socket, Timer>();
 
@@ -52,8 +52,8 @@ export class UnreadableRequests {
     }
     this.#refused.add(socket);
     const { inFlight, pacedClock } = this.#options;
-    // Ignore the parse error if the invalid bytes come after the last request that we will answer. That is so
-    // if the connection is already set to close, and all requests in progress have fully arrived.
+    // Ignore the parse error if the connection is already set to close and all requests in progress have
+    // fully arrived. The invalid bytes then come after the last request that we will answer.
     if (inFlight.isGivenUp(socket) && inFlight.over(socket).every((res) => res.req.complete)) return;
     inFlight.giveUp(socket);
     // Node.js reports timeouts in a batch, once a second. Answer each one in its own event-loop turn, so that
@@ -78,7 +78,10 @@ export class UnreadableRequests {
     });
   }
 
-  /** Sends the error after all earlier responses, so that the client cannot mistake it for one of them. */
+  /**
+   * Sends the error response after the responses to all earlier requests. Otherwise the client would think
+   * that the error belongs to an earlier request.
+   */
   #answer(error: NodeJS.ErrnoException, socket: Socket): void {
     if (error.code === 'ECONNRESET' || socket.bytesRead === 0) {
       // The client has left or never sent a byte, so there is nothing to answer.
@@ -86,8 +89,8 @@ export class UnreadableRequests {
       return;
     }
     if (!socket.writable) {
-      // Our sending side is already closed, so no error can be sent. Keep the socket open a little longer, so
-      // that the client can read the previous response.
+      // Our sending side is already closed, so we cannot send an error response. Keep the socket open a
+      // little longer, so that the client can read the previous response.
       destroyAfter(socket, this.#options.pacedClock, LINGER_MS);
       return;
     }

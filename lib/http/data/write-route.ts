@@ -16,9 +16,9 @@ import { CLUSTER_HEADER, FORWARDED_HEADER } from './forwarded-write.ts';
 type RoutingNode = Pick<NodeApi, 'clusterId' | 'reads' | 'routing'>;
 
 /**
- * Returns whether to execute a write here, forward it or redirect the client, if that is known right now.
- * Returns undefined if the decision needs a wait, or if the write must be refused. The caller then uses
- * `routeOfWrite`, which waits or throws the error.
+ * Decides without waiting where a write goes (execute here, forward or redirect). Returns undefined if the
+ * decision needs a wait, or if the write must be refused. The caller then uses `routeOfWrite`, which waits or
+ * throws the error.
  */
 export function routeAtOnce(node: RoutingNode): WriteRoute | undefined {
   try {
@@ -42,10 +42,11 @@ export async function routeOfWrite(
 ): Promise<WriteRoute> {
   const known = routeAtOnce(node);
   const route = known ?? (await node.routing.writeRoute());
-  // Drop the write if its sender seems to have disconnected, with one exception. A client may have closed
-  // only its sending side and still want the response. So keep a client's write if this node can execute it
-  // without waiting. The exception does not cover a write that a replica has forwarded: that replica has
-  // given up on it, and has told its own client so.
+  // If the sender seems to have disconnected, drop the write unless both of these are true:
+  // - This node can execute the write without waiting.
+  // - The write comes directly from a client, not from a forwarding replica.
+  // A client may close only its sending side and still want the response. A replica that disconnects has
+  // given up on the write, and has reported that to its own client.
   if (requester.isGone && (known?.kind !== 'local' || head.headers[FORWARDED_HEADER] !== undefined)) {
     throw new ClientGoneError();
   }
@@ -54,13 +55,13 @@ export async function routeOfWrite(
 }
 
 /**
- * Checks that this node may execute a forwarded write. Other writes always pass.
+ * Checks that this node may execute a forwarded write. A write that was not forwarded always passes.
  * @throws ShiplogError `other-cluster`, `not-primary`.
  */
 export function checkForwarded({ headers }: RequestHead, route: WriteRoute, node: RoutingNode): void {
   if (headers[FORWARDED_HEADER] === undefined) return;
   // Refuse a write that was forwarded from another cluster. A primary that lost its disk may have founded a
-  // new cluster, while its former replicas still forward writes to it.
+  // new cluster. The replicas of the old cluster may still forward writes to that primary.
   const clusterId = headers[CLUSTER_HEADER];
   if (clusterId !== undefined && clusterId !== node.clusterId) {
     throw new ShiplogError(

@@ -10,8 +10,8 @@ export interface Client {
   /** Calls `listener` when the client disconnects. Returns a function that removes the listener. */
   onGone(listener: () => void): () => void;
   /**
-   * Returns the current guard that checks access tokens. Check the token again after a wait, because it may
-   * have been revoked meanwhile.
+   * Returns the guard that checks access tokens against the current list. A request that has waited must
+   * check its token again, because the token may have been revoked during the wait.
    */
   access(): AccessGuard;
 }

@@ -11,15 +11,15 @@
  */
 const BY_NAME = /^SHIPLOG_(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_\w+)?|ENV_\w+)$/;
 /**
- * Patterns for environment variables that Kubernetes or Docker set, but whose names clash with Shiplog's
- * options. The value tells them apart: `SHIPLOG_PORT=4455` is an option, but `SHIPLOG_PORT=tcp://…` is not.
+ * Patterns for Kubernetes or Docker variables whose names clash with Shiplog's options. Only the value shows
+ * whether such a variable is an option: `SHIPLOG_PORT=4455` is one, but `SHIPLOG_PORT=tcp://…` is not.
  */
 const BY_VALUE: readonly (readonly [name: RegExp, value: RegExp])[] = [
   [/^SHIPLOG_(\w+_)?PORT$/, /^(tcp|udp|sctp):\/\//],
   [/^SHIPLOG_(\w+_)?NAME$/, /^\/[^/]+\/[^/]+$/],
 ];
 
-/** Returns true if Kubernetes or Docker set this variable for a service, so that it is not an option. */
+/** Returns true if Kubernetes or Docker set this variable for a service. Such a variable is not an option. */
 export function isServiceVariable(name: string, value: string): boolean {
   return BY_NAME.test(name) || BY_VALUE.some(([names, values]) => names.test(name) && values.test(value));
 }

@@ -1,11 +1,11 @@
 /**
- * Parses the file of access tokens, which has one token per line:
+ * Parses the file of access tokens. Each token is one line with a scope (what the token allows) and a secret:
  *
  *   # for the backup
  *   client-read 6LqX…
  *
- * A scope may have several valid tokens at once, which allows rotation. Error messages name a line but never
- * quote it.
+ * A scope may have several valid tokens at once, so that tokens can be rotated. Error messages name a line
+ * but never quote it.
  */
 import { type AccessToken, SCOPES, type Scope, isScope } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -27,8 +27,8 @@ export function formatToken({ scope, secret }: AccessToken): string {
 
 /**
  * Reads a token file.
- * @throws ShiplogError `bad-config` if it is invalid or has no token: an empty file must not disable access
- * control.
+ * @throws ShiplogError `bad-config` if the file is invalid or has no token. An empty file must not disable
+ * access control.
  */
 export async function readTokens(disk: Disk, file: string): Promise<readonly AccessToken[]> {
   return parseTokens(file, await readConfigFile(disk, file));

@@ -13,14 +13,18 @@ import { LIMITS, MIB } from '../../base/limits.ts';
 export interface ApplyPlan {
   /**
    * A multiplier that makes SQLite transactions larger and rarer. Operations are collected in memory until
-   * they fill this many buffers, or until this many times the base delay has passed.
+   * they fill `gatherFactor` buffers, or until a delay has passed. That delay is also multiplied by
+   * `gatherFactor`.
    */
   readonly gatherFactor: 1 | 2 | 4;
   /** One SQLite transaction applies at most this many buffers of operations (see `BUFFER_BYTES`). */
   readonly buffersMax: number;
-  /** The write throttle slows commits down to keep the bytes not yet applied to SQLite below this target. */
+  /**
+   * The target size of the backlog: the logged operations that SQLite has not applied yet. Writes are slowed
+   * down to keep the backlog below this size.
+   */
   readonly backlogTargetBytes: number;
-  /** When more bytes than this are not yet applied to SQLite, commits wait until a transaction ends. */
+  /** The limit for the backlog. Above this limit, new writes wait until a SQLite transaction ends. */
   readonly backlogBytesMax: number;
 }
 
@@ -50,17 +54,18 @@ export function planApplying(tableBytes: number, bytesPerMs: number): ApplyPlan 
     gatherFactor: factorOf(Math.min(sizeFactor, buffersMax)),
     buffersMax,
     backlogTargetBytes: clamp(TRANSACTIONS_PER_TARGET * transactionBytes, TARGET_BYTES_MIN, targetBytesMax),
-    // Commits stall while more than this many bytes wait for SQLite, so keep the limit independent of
-    // SQLite's measured speed. Otherwise one slow transaction could lower the limit and stall all commits.
+    // This limit must not depend on SQLite's measured speed. Otherwise one slow transaction could lower the
+    // limit below the current backlog, and all writes would stall.
     backlogBytesMax: targetBytesMax + MARGIN_BYTES,
   };
 }
 
 /**
- * Rounds a ratio down to 1, 2 or 4. A node multiplies the time between its SQLite transactions by the result.
+ * Rounds a number down to 1, 2 or 4. The resulting factor multiplies the time between a node's SQLite
+ * transactions.
  *
- * With powers of two, nodes with different factors still end some transactions at the same LSN. Only there
- * can they compare the checksums of their tables.
+ * Two nodes can compare their table checksums only at an LSN at which both ended a transaction. The factors
+ * are powers of two, so that nodes with different factors still have such LSNs in common.
  */
 function factorOf(ratio: number): ApplyPlan['gatherFactor'] {
   return ratio < 2 ? 1 : ratio < 4 ? 2 : 4;

@@ -1,7 +1,7 @@
 /**
  * Finds the segments of a log directory for read-only verification. Recovery (wal-recovery.ts) repairs what
- * it can and throws at the first damage, whereas this code changes nothing and reports all damage. Both
- * follow FORMAT.md, and a test checks that they agree.
+ * it can and throws at the first damage. Verification changes nothing and reports all damage. Recovery and
+ * verification both follow FORMAT.md, and a test checks that they agree.
  */
 import { DAMAGE_REMEDY } from '../damage-remedy.ts';
 import { isShiplogError } from '../../base/errors.ts';
@@ -64,8 +64,8 @@ export async function readSegment(disk: Disk, path: string): Promise<Segment> {
 
 /**
  * Searches a segment for proof that the log was once durable beyond `lsn`. The proof is a "mark": a small
- * record that states which LSN had been synced. Tries every byte position from `offset`, and returns the
- * first such mark.
+ * record that states which LSN had been synced. The search tries every byte position from `offset`, and
+ * returns the first mark with an LSN above `lsn`.
  */
 export async function findMarkAbove(
   file: DiskFile,

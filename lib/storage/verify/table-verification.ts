@@ -50,8 +50,8 @@ export interface TableVerificationOptions {
   /**
    * Whether the values of rows are compared. LSNs and expiry times are always compared.
    *
-   * False is enough to check a data directory that was copied while in use. Such a copy may hold rows from
-   * different moments, which their LSNs reveal, but it has no corrupted values.
+   * Values need not be compared to check a data directory that was copied while in use. Such a copy has no
+   * corrupted values. It may mix rows from different moments, but the rows' LSNs reveal such a mix.
    */
   readonly comparesValues: boolean;
   readonly operationsPerPassMax?: number;
@@ -66,7 +66,7 @@ export interface TableVerification {
   readonly rowCount: number;
   /** The number of rows that match the last write of their key in the log. */
   readonly checkedCount: number;
-  /** The number of rows last written before the log begins. These could not be checked. */
+  /** The number of rows that are older than the start of the log. These rows could not be checked. */
   readonly olderCount: number;
   /** The number of keys whose last write is a delete and that correctly have no row. */
   readonly deletedCount: number;
