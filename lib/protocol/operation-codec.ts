@@ -314,7 +314,10 @@ export class OperationCursor {
     this.end = start;
   }
 
-  /** Points the cursor at a copy of its buffer, such as a larger one. The cursor keeps its offsets. */
+  /**
+   * Switches the cursor to another buffer. The cursor keeps its offsets, so the new buffer must hold the same
+   * operations at the same offsets. The new buffer may be larger.
+   */
   reset(bytes: Buffer): void {
     this.#bytes = bytes;
     this.#length = bytes.length;
@@ -382,8 +385,9 @@ export class OperationCursor {
   }
 
   /**
-   * True if the operation stores the outcome of a request with an idempotency key, for answering retries. Its
-   * key field holds the request's id. Its value field holds a hash of the request, and the outcome.
+   * True if the operation is an idempotency record. Such a record stores a request's outcome, so that retries
+   * with the same idempotency key can be answered. The record's key field holds the request's id. The value
+   * field holds the request's hash and the outcome.
    */
   get isIdempotencyRecord(): boolean {
     return this.kind === KIND_ANSWER;
@@ -425,7 +429,7 @@ export function checkOperations(payload: Buffer, count: number): ControlOperatio
 
 /**
  * Decodes a whole payload.
- * @throws OperationFormatError as `checkOperations`.
+ * @throws OperationFormatError if the payload does not pass `checkOperations`.
  */
 export function decodeOperations(payload: Buffer, count: number): Operation[] {
   const control = checkOperations(payload, count);

@@ -1,7 +1,7 @@
 /**
- * Measures replication lag as a client sees it. The probe writes a key of its own, called the marker key. The
- * lag is the time from the response to that write until the replica can serve the new value. It includes one
- * round trip to the replica.
+ * Measures replication lag as a client sees it. The probe writes a key of its own, called the marker key.
+ * Timing starts when that write is acknowledged, and stops when the replica returns the new value. So the lag
+ * includes one round trip to the replica.
  */
 import { messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';

@@ -43,8 +43,8 @@ const UTF16_HINT =
   'this is UTF-16 text: save it as UTF-8, or use: iconv -f UTF-16 -t UTF-8 FILE | shiplog import';
 
 /**
- * The first bytes that identify unsupported file formats, each paired with advice for the user. The bytes are
- * written as Latin-1 strings.
+ * The signatures of unsupported file formats, each paired with advice for the user. A signature is the first
+ * few bytes of a file, written here as a Latin-1 string.
  */
 const SIGNATURES: readonly (readonly [signature: string, hint: string])[] = [
   ['\x1f\x8b', 'this is compressed with gzip: zcat FILE | shiplog import'],
@@ -148,8 +148,9 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
   const foreign = foreignFormatOf(first);
   if (foreign !== undefined) return foreign;
   // Decide whether the file's first object is one record, like {"key":"a","value":"1"}, or a map of keys to
-  // values, like {"a":"1"}. A field such as `key` or `value` means a record. A map that has such a key is
-  // misread, but the server then refuses it if it has any field that a record can't have.
+  // values, like {"a":"1"}. A property such as `key` or `value` means a record.
+  // So a map with such a property is mistaken for a record. The server refuses that record if any of its
+  // other properties is not allowed in a record.
   if (
     ['key', 'value', 'del'].some((name) => name in first) ||
     ('type' in first && ['header', 'footer', 'failed'].includes(String(first.type)))
@@ -193,7 +194,9 @@ export function columnName(cell: string): string {
     .toLowerCase();
 }
 
-/** Returns the index after the JSON object that starts `text`, or undefined if the object is incomplete. */
+/**
+ * Returns the index just after the first JSON object in `text`, or undefined if that object is incomplete.
+ */
 function endOfDocument(text: string): number | undefined {
   let depth = 0;
   for (const { 0: token, index } of text.matchAll(/"(?:[^"\\]|\\[^])*(?:"|$)|[{}[\]]/g)) {

@@ -88,8 +88,8 @@ export class LiveStatus {
   #lagOverTime({ url, status }: NodeAnswer): string {
     const lagsMs = this.#lagsMs.get(url) ?? [];
     const known = lagsMs.filter((lag) => lag !== null);
-    // Draw no lag chart for a primary, which has no lag. The exception is a replica that was just promoted:
-    // its chart stays until its old samples have scrolled out.
+    // A primary has no lag, so it gets no chart. But a newly promoted primary keeps its chart until the
+    // samples from its time as a replica have scrolled out.
     if (known.length === 0 && status !== null && status.upstream === null) return '';
     const worst = known.length === 0 ? '' : ` max ${readableDuration(Math.max(...known))}`;
     return `${sparkline(lagsMs, LAG_CEILING_MS)}${worst}`;
@@ -98,14 +98,14 @@ export class LiveStatus {
   #printLines(answers: readonly NodeAnswer[]): void {
     const { terminal } = this.#context;
     const time = this.#time();
-    // Print one tab-separated line per node, starting with the time. Unlike a drawn table, such lines can be
-    // appended to on every refresh.
+    // Print one tab-separated line per node, starting with the time. Each refresh can then just add lines,
+    // which a drawn table would not allow.
     const lines = answers.map((answer) => [time, ...statusRow(answer, answers)]);
     const heading = this.#hasHeading ? [] : [['time', ...STATUS_HEADING]];
     this.#hasHeading = true;
     terminal.write([...heading, ...lines].map((row) => `${row.map(printable).join('\t')}\n`).join(''));
     const remarks = remarksOn(answers, this.#options.isWhole);
-    // Repeat the remarks only when they change.
+    // Print the remarks only if they have changed since the last refresh.
     if (remarks.join('\n') !== this.#lastRemarks) for (const remark of remarks) terminal.warn(remark);
     this.#lastRemarks = remarks.join('\n');
   }

@@ -1,7 +1,8 @@
 /**
- * Chooses the number of a new epoch, which must be higher than that of every earlier epoch.
+ * Chooses the number of a new epoch. The number must be higher than that of every earlier epoch.
  *
- * An epoch that was only planned counts as earlier too: some node may have opened it unnoticed.
+ * This includes epochs that were only planned. Another node may have opened such an epoch without this node's
+ * knowledge.
  */
 import { isWithinReach } from '../../protocol/epoch-history.ts';
 import type { NodeFacts } from './node-facts.ts';

@@ -1,8 +1,9 @@
 /**
  * Defines a term: an unbroken run of epochs in which one node was the primary.
  *
- * A former primary may hold operations that the new primary lacks. If they all date from its own term, it
- * wrote them itself. It may then move them to a file for review and rejoin, without an operator's consent.
+ * A former primary may hold operations that the new primary lacks. If all those operations date from the
+ * former primary's term, that node wrote them itself. The node then needs no operator's consent to rejoin. It
+ * first moves the operations to a file for review.
  */
 import type { Identity } from '../../storage/directory/data-directory.ts';
 
@@ -21,8 +22,8 @@ export function termOf({ reignBeganIn, reignEpochId }: Identity): Term {
 }
 
 /**
- * Converts a term (an unbroken run of epochs with this node as the primary) to its fields in node.json.
- * `firstEpochId` may be null for a term of only one epoch.
+ * Converts a term to the fields that store it in node.json. A term is an unbroken run of epochs with this
+ * node as the primary. `firstEpochId` may be null if the term has only one epoch.
  */
 export function storedTerm({ firstEpochId, lastEpochId }: Term): Partial<Identity> {
   return { reignEpochId: lastEpochId, reignBeganIn: firstEpochId ?? undefined };

@@ -1,13 +1,13 @@
 /**
- * Stores this node's votes for promotions. Also stores the highest log position that this node has heard from
- * the primary. Both are on disk before this node reports them to another node.
+ * Stores this node's votes for promotions. Also stores the highest log position that the primary has
+ * announced to this node. Both are on disk before this node reports them to another node.
  *
  * A vote's "target" is the node to be promoted. In files, requests and messages, a vote is called a
  * "promise", as in promises.json and /peer/promise.
  *
  * A vote ends in one of two ways:
  * - The target withdraws it.
- * - This node's log reaches the epoch that the vote is for, or a later one.
+ * - This node's log reaches the epoch that the vote is for, or a later epoch.
  *
  * A new vote does not end an older one, even for the same target. The older promotion may have succeeded and
  * still depend on its vote, and the new promotion may fail.
@@ -70,7 +70,7 @@ export class VoteBook {
   readonly #file: DurableJsonFile;
   #nodeId: string;
   #content: Content;
-  /** The latest log position heard from the primary that is yet to be saved. Cleared when the save starts. */
+  /** The primary's latest announced log position, waiting to be saved. Cleared when the save starts. */
   #unsaved: AnnouncedPosition | undefined;
   #saving: Promise<void> = Promise.resolve();
 
@@ -133,10 +133,11 @@ export class VoteBook {
   }
 
   /**
-   * Removes this node's votes to promote other nodes, for all epochs up to and including `number`.
+   * Removes the votes that this node has cast for other nodes, for all epochs up to and including `number`.
    *
-   * Call this only once this node's log contains that epoch, not as soon as it connects to the new primary.
-   * Until then, only the vote keeps this node from confirming the old primary's writes.
+   * Do not call this method until this node's log contains epoch `number`. Being connected to the new primary
+   * is not enough. Until the log contains that epoch, only the vote keeps this node from confirming the old
+   * primary's writes.
    */
   async fulfil(number: number): Promise<void> {
     await this.#withdraw(
@@ -145,8 +146,8 @@ export class VoteBook {
   }
 
   /**
-   * Switches to a new node id and removes all votes. The votes were copied with the data directory, and
-   * belong to the node that keeps the old id.
+   * Switches to a new node id and removes all votes. A node takes a new id when its data directory is a copy
+   * of another node's. The copied votes belong to that other node.
    */
   async beginAs(nodeId: string): Promise<void> {
     this.#nodeId = nodeId;
@@ -164,10 +165,11 @@ export class VoteBook {
   }
 
   /**
-   * Saves the log position that the primary reported in a heartbeat, unless a later one is already known.
+   * Saves the log position that the primary announced in a heartbeat, unless a later position is already
+   * known.
    *
-   * At most one save waits at a time, and it writes the newest position. This keeps a peer from queueing up
-   * unbounded work.
+   * At most one save is queued, so a peer cannot pile up unbounded work. When that save starts, it writes the
+   * newest position.
    */
   saveAnnounced(position: AnnouncedPosition): Promise<void> {
     const known = this.#unsaved ?? this.#content.heard;
@@ -193,8 +195,8 @@ export class VoteBook {
   }
 
   /**
-   * Applies a change to the file first, and to memory afterwards. That way no code acts on a vote that a
-   * crash could undo.
+   * Changes the file first, and the copy in memory afterwards. That way no code acts on a vote that a crash
+   * could undo.
    */
   #change(change: (content: Content) => Partial<Content>): Promise<void> {
     return this.#file.write(

@@ -1,6 +1,6 @@
 /**
- * Retries a forwarded write whose response was lost. This is only for writes with an idempotency key, which
- * the primary executes at most once however often they are sent.
+ * Retries a forwarded write whose response was lost. Only writes with an idempotency key are retried, because
+ * the primary never executes such a write twice.
  */
 import { type ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { errorFromProblem } from '../../protocol/problem.ts';
@@ -23,8 +23,8 @@ const PAUSE_MS = 100;
 export class RepeatedForward implements ForwardListener {
   readonly #options: RepeatedForwardOptions;
   /**
-   * Set once an attempt has ended with an unknown outcome, to the first such error. From then on the write
-   * may have been executed, even if a later attempt is refused.
+   * The error of the first attempt that ended with an unknown outcome. If this field is set, the write may
+   * have been executed, even if a later attempt is refused.
    */
   #unknownOutcome: ShiplogError | undefined;
 
@@ -78,9 +78,8 @@ export class RepeatedForward implements ForwardListener {
   }
 
   /**
-   * Returns where to send the write now. Returns instead:
-   * - undefined if no primary is known yet;
-   * - null if this node is stopping.
+   * Returns where to send the write. The result is undefined if no primary is known yet, and null if this
+   * node is stopping.
    */
   async #route(): Promise<WriteRoute | null | undefined> {
     try {

@@ -24,8 +24,8 @@ export interface WriteReader {
 
 export interface KnownWritesOptions {
   /**
-   * Returns the highest write level (version of the operation format) of any write that has ever been in the
-   * log.
+   * Returns the highest write level that the log has ever contained. A write level is a version of the
+   * operation format.
    */
   readonly levelInLog: () => number;
   /** Lists all members and followers except this node. */
@@ -35,8 +35,8 @@ export interface KnownWritesOptions {
 export class KnownWrites {
   readonly #options: KnownWritesOptions;
   /**
-   * The newest log format version that any accepted write needs. The log alone can't tell this, because an
-   * accepted write may still be on its way to the log.
+   * The highest write level that any accepted write needs. Checking the log is not enough, because an
+   * accepted write may not have reached the log yet.
    */
   #admittedLevel = 0;
 
@@ -44,7 +44,7 @@ export class KnownWrites {
     this.#options = options;
   }
 
-  /** Returns the write level (version of the operation format) that every reader of the log must support. */
+  /** Returns the version of the operation format that every reader of the log must support. */
   get neededLevel(): number {
     return Math.max(this.#admittedLevel, this.#options.levelInLog());
   }
@@ -108,8 +108,8 @@ export function refuseUnknownTo(primary: WriteReader | undefined, kind: WriteKin
 }
 
 /**
- * In this header, a follower states the newest version of the operation format that it can decode. It is not
- * a query parameter, because earlier releases refuse unknown query parameters.
+ * In this header, a follower states the newest version of the operation format that it can decode. A query
+ * parameter would not work, because earlier releases refuse unknown query parameters.
  */
 const LEVEL_HEADER = 'shiplog-write-level';
 

@@ -48,8 +48,8 @@ export class Membership {
   }
 
   /**
-   * True if the cluster has other members, but none has followed this node since it started or was promoted.
-   * This node may then be an old primary that cannot reach its successor.
+   * True if the cluster has other members, but none has followed this node since this node's start or
+   * promotion. This node may then be an old primary that cannot reach its successor.
    */
   get isIsolated(): boolean {
     return !this.#hasConfirmation && this.others.length > 0;
@@ -63,9 +63,9 @@ export class Membership {
    */
   get confirmedMembers(): readonly ConfirmedMember[] {
     const { members, followers, nodeId } = this.#options;
-    // Count no replica's confirmations until every member has this primary in its member list (`isSettled`).
-    // A member that has never heard of this primary could be promoted without asking this primary's replicas.
-    // A write that only those replicas had confirmed would then be lost.
+    // Confirmations do not count until every member has this primary in its member list (`isSettled`). A
+    // member that has never heard of this primary could be promoted without asking this primary's replicas. A
+    // write that only those replicas had confirmed would then be lost.
     const isSettled = members.all.some((member) => member.nodeId === nodeId && member.isSettled === true);
     return this.others.map((member) => {
       const follower = followers.get(member.nodeId);
@@ -96,9 +96,9 @@ export class Membership {
   /**
    * On the primary, adds the stream's follower to the member list.
    *
-   * Call this only once the follower has sent `POST /peer/confirm`. A `GET /wal` is not enough, because any
-   * web page can make a browser send a GET. A fake member would be dangerous: nodes ask the members who the
-   * primary is, and it could lie.
+   * Do not call this until the follower has sent `POST /peer/confirm`. A `GET /wal` is not enough, because
+   * any web page can make a browser send a GET. Nodes find the primary by asking the members, so a fake
+   * member could point them to a false primary.
    */
   async enroll(stream: StreamRef): Promise<void> {
     const { members, followers, isPrimary } = this.#options;
@@ -111,8 +111,8 @@ export class Membership {
   /**
    * Is called when this node becomes the primary.
    *
-   * Forgets how far each disconnected follower had got, because it may have followed another node since. This
-   * node then keeps its whole log until every member has reported its position.
+   * Forgets the log position of each disconnected follower, because the follower may have followed another
+   * node in the meantime. This node then keeps its whole log until every member has reported a position.
    */
   beginTerm(): void {
     const { followers, clock } = this.#options;
@@ -122,17 +122,17 @@ export class Membership {
   }
 
   /**
-   * Is called whenever a follower reports its progress. On the primary, checks whether all other members have
-   * saved the current member list. If so, it flags every member as known to all (`isSettled`). Only members
-   * with that flag count toward acknowledging a write.
+   * Is called whenever a follower reports its progress. The primary then checks whether all other members
+   * have saved the current member list. If they have, the primary flags every member as known to all
+   * (`isSettled`). Only members with that flag count toward acknowledging a write.
    */
   noteConfirmation(): void {
     const { members, followers, isPrimary, logger } = this.#options;
     this.#hasConfirmation = true;
     if (!isPrimary() || members.all.every((member) => member.isSettled === true)) return;
     if (!this.others.every((member) => followers.get(member.nodeId)?.members === members.all)) return;
-    // Flag every member as known to all replicas. If saving the flags fails, a warning is enough: after a
-    // restart, the replicas confirm the member list again, and the flags are set again.
+    // Flag every member as known to all replicas. If saving the flags fails, just log a warning. After a
+    // restart, the replicas confirm the member list again, which restores the flags.
     members
       .settle()
       .catch((error: unknown) =>
@@ -141,9 +141,10 @@ export class Membership {
   }
 
   /**
-   * Forgets disconnected followers that will not return, so that this node stops keeping old log for them:
-   * - a follower that is not a cluster member, once a node with a new id has taken its name and URL
-   * - any cluster member if this node is a replica, because members replicate only from the primary
+   * Forgets disconnected followers that will not return, so that this node stops keeping old log records for
+   * them. A follower will not return in these cases:
+   * - The follower is not a cluster member, and a node with another id has connected with its name and URL.
+   * - The follower is a cluster member, and this node is a replica. Members replicate only from the primary.
    *
    * On the primary, removing members is left to `Failover`.
    */

@@ -77,8 +77,8 @@ export class ConnectionCaps {
 }
 
 /**
- * Returns whether enough file descriptors remain free to keep this connection. If they ran out, libuv would
- * silently drop new connections, and we could neither count nor log them.
+ * Returns whether the process has enough free file descriptors to keep this connection. If the descriptors
+ * ran out, libuv would silently drop new connections, and we could neither count nor log the drops.
  *
  * The check looks at the socket's descriptor number. The kernel always assigns the lowest free number, so a
  * high number means that few are left.

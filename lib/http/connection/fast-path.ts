@@ -19,7 +19,7 @@ import { InputBuffer, lend } from './node-insides.ts';
 
 export class FastPath implements ConnectionOwner {
   readonly host: FastPathHost;
-  /** All connections share this buffer for reading. They also share `answers` for writing. */
+  /** The read buffer that all connections share. Their shared write buffer is `answers`. */
   readonly input = new InputBuffer();
   readonly answers: AnswerBuffer;
   readonly reads: GatheredReads;
@@ -135,8 +135,8 @@ export class FastPath implements ConnectionOwner {
   }
 
   /**
-   * Moves a connection from node:http back to the fast path, if possible. Call this once node:http has
-   * answered all its requests, because the next one may be a data request again.
+   * Moves a connection from node:http back to the fast path, if possible. Call this after node:http has
+   * answered all requests on the connection. The next request may be one that the fast path can serve.
    */
   takeBack(socket: Socket): void {
     if (!this.#isClosing && this.#lent.get(socket)?.() === true) this.take(socket, true);
@@ -151,8 +151,9 @@ export class FastPath implements ConnectionOwner {
   }
 
   /**
-   * Checks all connections for timeouts, a few in each event-loop turn. Dealing with a connection that has
-   * timed out is slow. So at most one is dealt with in each turn, and other clients are not held up.
+   * Checks all connections for timeouts, a few connections in each event-loop turn. Handling a timeout is
+   * slow. So after one timeout, the remaining checks wait for the next turn, and other clients are not held
+   * up.
    */
   #tick(connections: Iterator<FastConnection>): void {
     const nowMs = this.host.clock.monotonicMs();

@@ -12,7 +12,7 @@ export class InFlightRequests {
     return [...this.#bySocket.values()];
   }
 
-  /** Returns a copy of a connection's queue, which later requests and responses do not change. */
+  /** Returns a connection's unfinished responses, in request order. The array is a copy, not a live view. */
   over(socket: Socket): readonly ServerResponse[] {
     return [...(this.#bySocket.get(socket) ?? [])];
   }

@@ -55,8 +55,8 @@ export class RequestReader {
   readonly #headBytesMax: number;
   readonly #requester: Requester;
   /**
-   * Returns the current guard that checks the Host and Origin of writes. A configuration reload may replace
-   * it.
+   * Returns the current guard, which checks the Host and Origin headers of write requests. A configuration
+   * reload may replace the guard.
    */
   readonly #guard: () => WriteGuard;
   readonly #known: KnownHeads;
@@ -273,8 +273,8 @@ interface CachedHead {
 const IDEMPOTENCY_KEY = /(\r\nidempotency-key:[ \t]*)[\x21-\x7e]{1,255}(?=\r\n)/i;
 
 /**
- * Checks whether the request head in `bytes` matches a cached one. The comparison starts at `keyEnd`, just
- * after the key in the URL path. Returns the index at which the body starts, or -1 if they differ.
+ * Compares the request head in `bytes` with a cached head. The comparison starts at `keyEnd`, just after the
+ * key in the URL path. Returns the index at which the body starts, or -1 if the heads differ.
  */
 function endOfHead(
   bytes: Buffer,

@@ -1,6 +1,6 @@
 /**
- * Streams a range of a file as a response body. Each chunk is read on demand into the same buffer, so a
- * reader costs one chunk of memory however slow it is, and a transfer creates no garbage.
+ * Streams a range of a file as a response body. Each chunk is read on demand into the same buffer. So even a
+ * slow reader costs only one chunk of memory, and a transfer creates no garbage.
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';

@@ -5,11 +5,11 @@
  *   writer         makes all changes, in one transaction per apply()
  *   checkpointer   copies SQLite's WAL into the database file while the writer continues
  *   lister         reads pages of keys
- *   prefetcher     loads rows into memory before get(), while reads have to wait for the disk
+ *   prefetcher     loads rows into memory ahead of get(); used only when reads have been slow
  *   temporary      one thread for each export, digest or count
  *
- * The checkpointer, lister and prefetcher start on first use. The main thread only reads single rows, so no
- * write, sync or checkpoint blocks the event loop.
+ * The checkpointer, lister and prefetcher start on first use. No write, sync or checkpoint runs on the main
+ * thread, so none of them blocks the event loop.
  */
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { DAMAGE_REMEDY } from '../damage-remedy.ts';
@@ -60,7 +60,7 @@ import { errorOf, StoreThread } from './store-thread.ts';
 import { removeVacuumFile } from './table-vacuum.ts';
 
 /**
- * Creates an empty database for `clusterId`, complete and synced. The caller syncs the directory.
+ * Creates an empty database for `clusterId`, and syncs the file. The caller must sync the directory.
  * @throws ShiplogError `data-directory-invalid` if there is something at `path` already.
  */
 export function createSqliteDatabase(path: string, options: { readonly clusterId: string }): void {
@@ -97,14 +97,14 @@ export interface SqliteStoreOptions {
 }
 
 /**
- * With less free disk space than this, SQLite's WAL file keeps its size after a checkpoint. Deletes need
- * space in that file, and can reuse it even if the disk fills up.
+ * With less free disk space than this, SQLite's WAL file is not truncated after a checkpoint. Deleting rows
+ * takes space in that file. Keeping the space means that deletes still work if the disk fills up.
  */
 const WAL_KEPT_BELOW_BYTES = 256 * MIB;
 
 /**
- * While writes keep coming, SQLite's WAL file is reused after a checkpoint instead of being truncated. A file
- * of this size or more is truncated anyway. Only a long read that blocks checkpoints makes it that large.
+ * As long as writes keep coming, SQLite's WAL file is not truncated after a checkpoint, unless the file has
+ * reached this size. The file grows this large only if a long read blocks checkpoints.
  */
 const WAL_REUSED_BYTES_MAX = 1024 * MIB;
 
@@ -148,9 +148,10 @@ export class SqliteStore implements Store {
   #closed: Promise<void> | undefined;
 
   /**
-   * Opens a database that exists; if the last process crashed, SQLite recovers it here.
-   * @throws ShiplogError `data-directory-invalid` if the file is no Shiplog database or of a newer
-   * format; `store-failed` if SQLite is too old or can't read it.
+   * Opens an existing database. If the previous process crashed, SQLite recovers the database here.
+   * @throws ShiplogError `data-directory-invalid` if the file is not a Shiplog database, or has a newer
+   * format.
+   * @throws ShiplogError `store-failed` if SQLite is too old or can't read the file.
    */
   static async open(options: SqliteStoreOptions): Promise<SqliteStore> {
     const writer = new StoreThread('writer');
@@ -159,7 +160,8 @@ export class SqliteStore implements Store {
     try {
       removeVacuumFile(options.path);
       makeInPlaceFile(`${options.path}-shm`);
-      // Open the writer first: only it can run SQLite's recovery and switch a snapshot to WAL mode.
+      // Open the writer's connection first, because only the writer can prepare the file. It runs SQLite's
+      // recovery, and switches the file to WAL mode if the file came from a snapshot.
       const opened = await writer.call('open', {
         path: options.path,
         mode: 'write',
@@ -218,7 +220,7 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Reads a row. It may already see a transaction whose `apply` call has not resolved yet.
+   * Reads a row. The result may already reflect a transaction whose `apply` call has not resolved yet.
    * @throws ShiplogError `store-failed`.
    */
   get(key: string): StoredRow | undefined {
@@ -328,7 +330,8 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Copies the rest of SQLite's WAL into the database file, so that the WAL can be reused from its start.
+   * Copies all remaining pages from SQLite's WAL into the database file, so that the WAL can be reused from
+   * its start.
    *
    * Under load, the WAL file usually keeps its size. Truncating and regrowing it would keep the file system
    * busy, which delays the syncs that clients' writes wait for.
@@ -551,8 +554,8 @@ export class SqliteStore implements Store {
     if (isProcessEnding) this.endDigests();
     await Promise.all([...this.#tasks].map((thread) => thread.close()));
     this.#reader.close();
-    // Close the writer thread's connection last. The last connection to close checkpoints the rest of
-    // SQLite's WAL, and that work must not block the main thread.
+    // Close the writer thread's connection last. SQLite runs a final checkpoint when the last connection
+    // closes, and that work must not block the main thread.
     await this.#writer.close();
     await this.#earlyFlush.close();
     // Delete the temporary table copies of the threads that were aborted above. A thread may still have its
@@ -615,7 +618,10 @@ async function* rowsOfCopy(thread: StoreThread, prefix: string): AsyncGenerator<
   }
 }
 
-/** Joins batches into the request for one transaction, and computes the state after it. */
+/**
+ * Joins batches into one request, which the writer thread applies as a single transaction. Also returns the
+ * state that the table will have after that transaction.
+ */
 function joined(
   applied: AppliedState,
   batches: readonly Batch[],

@@ -2,8 +2,9 @@
  * Checks whether this replica's table equals the primary's.
  *
  * Each node records a checksum (digest) of its table after each SQLite transaction. The primary sends its
- * checksums in heartbeats. Only checksums taken at the same LSN can be compared. So all nodes end a
- * transaction at the same LSN every few seconds (see `VisibleTable.show`), and whenever writes pause.
+ * checksums in heartbeats. Only checksums taken at the same LSN can be compared. To get such checksums, all
+ * nodes end a transaction at the same LSN. They do so every few seconds (see `VisibleTable.show`), and
+ * whenever writes pause.
  */
 import type { DigestPoint, TableFinding } from '../../protocol/digest-point.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
@@ -35,8 +36,8 @@ export class TableAgreement {
   }
 
   /**
-   * Call this when the primary changes. It discards the old primary's table checksums and the result of
-   * comparing with them. A mismatch with the old primary proves nothing, since its own table may have been
+   * Discards the old primary's table checksums and the result of the comparison. Call this when the primary
+   * changes. A mismatch with the old primary proves nothing, because the old primary's table may have been
    * damaged.
    */
   forgetPrimary(): void {
@@ -44,7 +45,7 @@ export class TableAgreement {
     this.#finding = undefined;
   }
 
-  /** This node's latest digests, which it sends to its replicas. */
+  /** The latest checksums of this node's table. This node sends them to its replicas. */
   get newest(): readonly DigestPoint[] {
     return this.#own.slice(-SENT_POINTS_MAX);
   }
@@ -78,8 +79,9 @@ export class TableAgreement {
   /**
    * Returns whether this node's history includes the operation at `lsn` in the epoch `epochId`.
    *
-   * A former primary may have written operations that were lost in the failover. This node has different
-   * operations at those LSNs, so the table checksums of the two nodes must not be compared there.
+   * A former primary may have written operations that were lost in the failover. At the LSNs of the lost
+   * operations, this node has different operations. So the two nodes' table checksums must not be compared at
+   * those LSNs.
    */
   #isShared(lsn: number, epochId: string): boolean {
     const epoch = this.#history().find(epochId);
