@@ -45,7 +45,7 @@ export function isPublicError(error: unknown): error is ShiplogError {
   return isShiplogError(error) && error.status !== 500 && !(error instanceof DiskFullError);
 }
 
-/** Creates a `bad-request` error for one part of a request, quoting the start of its text. */
+/** Creates a `bad-request` error for an invalid part of a request. The message quotes the start of `text`. */
 export function unexpectedText(name: string, text: string, expected: string): ShiplogError {
   return new ShiplogError(
     'bad-request',

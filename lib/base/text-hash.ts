@@ -17,7 +17,8 @@ const MULTIPLIER = 0x9e3779b1;
  * final hash to `scatter` if it must be evenly distributed.
  *
  * The results must never change, because nodes of different releases compare table checksums built from them.
- * @param text The text as a string. UTF-8 bytes are allowed only for a text longer than `SHORT_LENGTH_MAX`.
+ * @param text A text longer than `SHORT_LENGTH_MAX` characters may be passed as UTF-8 bytes. Any other text
+ * must be a string.
  */
 export function mixText(seed: number, text: string | Uint8Array): number {
   if (typeof text !== 'string' || text.length > SHORT_LENGTH_MAX) return mixNumber(seed, crc32(text));

@@ -2,8 +2,8 @@
  * Deletes expired keys on the primary. Reads already hide an expired key, but it takes up space on every node
  * until the primary logs a delete for it.
  *
- * The keys are deleted a limited number at a time, with pauses for clients' writes. That number grows with
- * the clients' write rate, so that deletion keeps up.
+ * The keys are deleted in rounds, with pauses for clients' writes. The faster clients write, the more keys
+ * each round deletes, so that deletion keeps up.
  */
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import { type Clock, type Timer, sleep } from '../env/time/clock.ts';
@@ -103,8 +103,8 @@ export class Expirer {
       const deletedCount = await this.#delete(due, foundAtLsn);
       // Pause for as long as this round took, so that deleting expired keys uses at most half of the time.
       await sleep(clock, clock.monotonicMs() - begunMs, signal);
-      // Adjust how many expired keys the next iteration deletes: about two for each client write during this
-      // one. Every written key may expire later, so deleting has to be faster than writing.
+      // Let the next round delete about two keys for each write that clients made during this round. Every
+      // written key may expire later, so deleting has to be faster than writing.
       const clientWrites = table.visible.lsn - begunLsn - deletedCount;
       batchCount = Math.min(1 + Math.floor((2 * clientWrites) / KEYS_PER_BATCH), BATCHES_PER_ROUND_MAX);
     }

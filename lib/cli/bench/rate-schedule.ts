@@ -2,8 +2,8 @@
  * Computes when each request of a fixed-rate load is due.
  *
  * A request's latency is measured from when it was due, not from when it was sent. Suppose a node stalls for
- * a second, so that no more requests can be sent. Measuring from the send time would hide the stall from all
- * requests that were held back. That mistake is known as coordinated omission.
+ * a second, so that no more requests can be sent. Measured from the send time, the requests that were held
+ * back would look fast. That mistake is known as coordinated omission.
  */
 export class RateSchedule {
   readonly #startMs: number;

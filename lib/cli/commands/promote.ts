@@ -359,8 +359,8 @@ class TableView implements PromotionView {
     // step several times while it waits.
     if (step !== this.#step) this.#stepCount += 1;
     this.#step = step;
-    // Move the progress bar forward to the reported step. A node that resumes an interrupted promotion skips
-    // some steps, so counting the reports alone would give too low a number.
+    // Move the progress bar forward to the reported step. `#stepCount` alone can be too low, because a node
+    // skips some steps when it resumes an interrupted promotion.
     const number = Math.max(this.#stepCount, steps.indexOf(step) + 1);
     this.#stepCount = number;
     this.#bar ??= this.#context.terminal.steps('promotion');

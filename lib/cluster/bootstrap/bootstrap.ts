@@ -5,7 +5,8 @@
  *   snapshot ══▶ generation/store.sqlite
  *   stream   ══▶ generation/wal, from the snapshot's position on, while the snapshot downloads
  *
- * The old data stays on disk until the new generation is complete and the file CURRENT names it.
+ * A file named CURRENT records which generation is in use. The old data stays on disk until the new
+ * generation is complete and CURRENT points to it.
  */
 import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
@@ -25,7 +26,10 @@ import { type SnapshotFailure, snapshotFailureOf } from './snapshot-failure.ts';
 export interface BootstrapOptions {
   readonly node: ClusterOptions;
   readonly directory: DataDirectory;
-  /** Returns the upstream's URL. Each attempt calls it again, because the primary may change. */
+  /**
+   * Returns the URL of the node to download from (the "upstream"). Each attempt calls this function again,
+   * because the primary may change.
+   */
   readonly upstreamUrl: () => string;
   /** Describes the node's existing data, if any. A snapshot that lacks this data is refused. */
   readonly own: OwnData | undefined;
@@ -38,12 +42,14 @@ export interface OwnData {
   readonly history: EpochHistory;
   readonly end: LogPoint;
   /**
-   * The LSN up to which the snapshot must contain this node's log. Null means the whole log.
+   * The LSN up to which the snapshot must contain this node's log. It is set in two cases:
+   * - The log conflicts with the primary's log after this LSN. The conflicting operations have been saved to
+   *   a file for the operator.
+   * - Only the table is damaged. This LSN is then the end of the log.
    *
-   * Any later operations conflict with the primary's log, and have been saved to a file for the operator. If
-   * only the table is damaged, there are none, and this LSN is the end of the log.
+   * In both cases, the old database and log stay on disk after the snapshot is installed.
    *
-   * If this is not null, the old database and log stay on disk after the snapshot is installed.
+   * In any other case, the value is null, and the snapshot must contain this node's whole log.
    */
   readonly salvagedAfterLsn: number | null;
 }
@@ -154,8 +160,8 @@ export class Bootstrap {
       this.#refuseForeign(applied, upstreamUrl);
       await this.#stored?.end();
       this.#stored = undefined;
-      // Discard the snapshot if the download of the log that follows it has failed. This node could not
-      // continue from the snapshot, and would need another one right after installing it.
+      // Discard the snapshot if the parallel download of the log has failed. Without that log, this node
+      // would need another snapshot right after installing this one.
       attempt.signal.throwIfAborted();
       return {
         generation,
@@ -220,11 +226,12 @@ export class Bootstrap {
   }
 
   /**
-   * Throws the retryable error `not-ready` if the snapshot agrees with this node's log, but ends too early.
-   * This happens when the other node serves a cached snapshot. A later snapshot will be recent enough.
+   * Throws the retryable error `not-ready` if the snapshot agrees with this node's log, but ends before
+   * `salvagedAfterLsn`. This happens when the upstream serves a cached snapshot. A later snapshot will be
+   * recent enough.
    *
-   * The check needs to know how much of this node's log the other node has (`salvagedAfterLsn`). If that is
-   * unknown, it is skipped: the other node may have lost data, and then a retry would not help.
+   * Does nothing if `salvagedAfterLsn` is null. A snapshot that ends too early may then mean that the
+   * upstream has lost data, and a retry would not help.
    */
   #refuseOlder({ lsn }: { readonly lsn: number }, last: EpochRef | undefined, upstreamUrl: string): void {
     const { own } = this.#options;
@@ -294,9 +301,9 @@ class StoredStream {
       directory: generation.walDirectory,
       clusterId: description.clusterId,
       base,
-      // The snapshot holds the list of all epochs, but it is still downloading. So tell the new log only
-      // about the snapshot's last epoch. That is enough to validate the log records that come after the
-      // snapshot.
+      // Tell the new log only about the snapshot's last epoch. That is enough to validate the log records
+      // that are newer than the snapshot. The full list of epochs is inside the snapshot, which has not
+      // arrived yet.
       applied: {
         ...base,
         history: new EpochHistory([
@@ -332,9 +339,8 @@ class StoredStream {
       advertiseUrl: node.advertiseUrl,
       onMembers: () => {},
       onHeartbeat: options.onHeartbeat,
-      // The node that sent the snapshot may refuse to send the log that comes after it, because its own data
-      // has changed in the meantime. Nothing is wrong with this node's data, so report an error that leads to
-      // a fresh download.
+      // The upstream may refuse to send the log if the upstream's data has changed since the snapshot.
+      // Nothing is wrong with this node's data, so report an error that leads to a fresh download.
       onRefused: (error) =>
         onFailed(
           new ShiplogError('not-ready', `${upstreamUrl} refused to continue its snapshot: ${error.message}`, {

@@ -82,11 +82,12 @@ export class EpochChanges {
   }
 
   /**
-   * Waits until the replicas that serve up-to-date reads have applied the log through `lsn`. Writes at
-   * `ack=step` are acknowledged only then. Returns at once if that ack level is not configured.
+   * Waits until the replicas that serve up-to-date reads have applied the log through `lsn`. A write at
+   * `ack=step` is acknowledged only after these replicas have applied it. Returns at once if that ack level
+   * is not configured.
    *
-   * Call it before handing the primary role to another node. Afterwards the replicas report their progress to
-   * the new primary, so this node could never acknowledge those writes.
+   * Call this method before handing the primary role to another node. After the handover, the replicas report
+   * their progress to the new primary, so this node could never acknowledge the waiting writes.
    */
   async #untilVisibleInStep(lsn: number): Promise<void> {
     const { acknowledgements, keepsStep } = this.#options;
@@ -192,11 +193,11 @@ export class EpochChanges {
   }
 
   /**
-   * Saves to disk that this node is the primary. Call it only once the log record that begins `epoch` is
-   * durable.
+   * Saves to disk that this node is the primary. The epoch-begin record of `epoch` must already be durable in
+   * the log.
    *
-   * A crash between writing that record and this call is safe. The next start sees the unfinished promotion,
-   * and calls this method.
+   * A crash after that record is written but before this call is safe. The next start sees the unfinished
+   * promotion, and calls this method.
    */
   async becomePrimary(epoch: EpochRef): Promise<void> {
     const { node, directory, members, book, generation, upstreamAddress, fencing } = this.#options;

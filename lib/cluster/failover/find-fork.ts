@@ -1,9 +1,10 @@
 /**
- * Finds the point at which the logs of two primaries with the same node id begin to differ.
+ * Finds the point at which two nodes' logs begin to differ within one epoch. Logs can differ this way if a
+ * data directory was copied, so that two primaries ran with the same node id.
  *
- * Both wrote in the same epoch, so comparing epochs does not reveal that point. But each log has a running
- * checksum (`chain`), and the two checksums match only up to that point. This node runs a binary search over
- * its log. At each step, it sends its checksum to the other node for comparison.
+ * Comparing epochs does not reveal that point. But each log has a running checksum (`chain`), and the two
+ * checksums match only up to that point. This node runs a binary search over its log. At each step, it sends
+ * its checksum to the other node for comparison.
  */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -19,8 +20,8 @@ const POINTS_MAX = 4_096;
 /**
  * Returns the last LSN up to which this node's log equals the log of the node at `url`.
  *
- * The other node may have deleted the part of its log where the two begin to differ. In that case, this
- * assumes that all of this node's log differs, and returns the LSN just before its oldest record.
+ * The other node may have deleted the part of its log where the two logs begin to differ. The function then
+ * assumes that the logs have nothing in common, and returns the LSN just before this node's oldest record.
  */
 export async function findFork(
   wal: Wal,
@@ -46,8 +47,8 @@ export async function findFork(
 }
 
 /**
- * Returns the LSN and log checksum at the end of each batch of operations between two LSNs. If there are too
- * many batches, it returns an evenly spaced sample.
+ * Returns the possible fork points between two LSNs. Each point is the LSN and log checksum at the end of a
+ * batch of operations. If there are too many points, returns an evenly spaced sample.
  */
 async function pointsBetween(wal: Wal, afterLsn: number, beforeLsn: number): Promise<readonly LogPoint[]> {
   let points: LogPoint[] = [];

@@ -26,23 +26,24 @@ export class ReplacedMembers {
   /**
    * Removes a node's old id from the member list after that node has lost its data.
    *
-   * Such a node returns with the same name and URL, but a new id. The old id never answers again. While it is
-   * listed, failovers need `--force`, and new replicas can't count toward acknowledging writes.
+   * Such a node returns with the same name and URL, but a new id. The old id never answers again. While the
+   * old id is listed, failovers need `--force`, and new replicas can't count toward acknowledging writes.
    *
-   * An old id is removed only if two other members are known to the whole cluster (`isSettled`). This
-   * protects the writes that only the new id has confirmed, in case someone restores the old disk and
-   * promotes it:
+   * The removal needs two witnesses. A witness is any other member that the whole cluster knows
+   * (`isSettled`). The witnesses protect the writes that only the new id has confirmed. Suppose someone
+   * restores a node from the old disk, and promotes that node:
    * - The restored node has never heard of the new id.
-   * - Its failover must ask every member but the primary, so it asks at least one of those two members.
-   * - That member's answer names the new id, which is then asked too.
+   * - In a failover, the restored node must ask every member except the primary. So it asks at least one
+   *   witness.
+   * - The witness reports the new id. The restored node then asks the new id too.
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#parts;
     if (this.#facts.state !== 'primary') return;
     const own = this.#facts.peerState();
     const termStartLsn = this.#termStartLsn(own);
-    // A member that is not yet in every node's member list (`isSettled`) counts as new. Only a new member may
-    // be taken for a wiped node that has come back. An older member has run side by side with the rest, so it
+    // Only a new member can be a wiped node that has come back. A member is new until every replica has saved
+    // it in the member list (`isSettled`). An older member has run side by side with the other members, so it
     // is a separate node even if it shares a name with one of them.
     const isNew = (peer: PeerState): boolean =>
       members.all.some(({ nodeId, isSettled }) => nodeId === peer.nodeId && isSettled !== true);
@@ -64,8 +65,9 @@ export class ReplacedMembers {
       if (successor !== own && !holdsAll((await this.#parts.peers.askStates([url])).get(successor.nodeId))) {
         continue;
       }
-      // Keep the old member if it is still receiving the log from this primary. It is alive, and the new node
-      // has only taken over its URL. Removing it could lose a write that no other replica has.
+      // Keep the old member if it is still receiving the log from this primary. In that case the old member
+      // is alive, and the new node has only taken over its URL. Removing the old member could lose a write
+      // that no other replica has.
       if (this.#facts.state !== 'primary' || this.#facts.isStreamingTo(nodeId)) continue;
       logger.info('a member has come back with a new node id: its former id is removed from the members', {
         member: name,
@@ -77,10 +79,11 @@ export class ReplacedMembers {
   }
 
   /**
-   * Returns an upper bound for the LSN that a member can have confirmed, if it has not connected since this
-   * node started or became the primary. The bound is the end of this node's log at that time.
+   * Returns the LSN at which this node's log ended when this node started or became the primary. A member
+   * that has not connected since then cannot have confirmed a higher LSN.
    *
-   * The log's end is read at the first call, when it may have grown. A bound that is too high is safe.
+   * The result may be too high, because the LSN is only recorded at the first call in each epoch. That is
+   * safe: the caller uses the result as an upper bound.
    */
   #termStartLsn({ end }: PeerState): number {
     const epochId = this.#facts.term.lastEpochId;

@@ -50,8 +50,8 @@ const PREFIX_BYTES = 4 + 1 + 6;
 const LENGTHS_BYTES = 4;
 const TIMEOUT_BYTES = 4;
 /**
- * The decoder refuses larger messages. The largest valid answer fits: the answer to a batch of 4,096
- * operations, with a log position for each.
+ * The largest message size that the decoder accepts. It is enough for the largest valid answer: the answer to
+ * a batch of 4,096 operations, with a log position for each.
  */
 const MESSAGE_BYTES_MAX = LIMITS.controlPayloadBytesMax;
 const BUFFER_BYTES = 64 * KIB;
@@ -286,7 +286,7 @@ export class IncomingMessages {
   }
 
   /**
-   * Decodes a write's headers. If their bytes equal the previous write's, reuses the headers decoded then.
+   * Decodes a write's headers. If the previous write had the same header bytes, reuses the previous result.
    */
   #headersIn(bytes: Buffer, start: number, end: number): Readonly<Record<string, string>> {
     if (this.#lastFields.compare(bytes, start, end) !== 0) {

@@ -23,13 +23,13 @@ export interface Follower extends FollowerIdentity {
   readonly appliedLsn: number;
   readonly isReady: boolean;
   /**
-   * True once the follower has confirmed a log position. This tells a real replica from an arbitrary HTTP
-   * client that has only requested the log.
+   * True once the follower has confirmed a log position. This distinguishes a real replica from an arbitrary
+   * HTTP client that has only requested the log.
    */
   readonly hasConfirmed: boolean;
   /**
-   * The last member list that this node sent to the follower, once the follower has confirmed saving it. Null
-   * until then.
+   * The last member list that this node sent to the follower. It is null until the follower confirms that it
+   * has saved that list.
    */
   readonly members: readonly Member[] | null;
   readonly table: TableFinding | undefined;
@@ -72,13 +72,16 @@ export function connected(
   };
 }
 
-/** Applies a confirmation to a follower's record. Confirmed LSNs never decrease within one stream. */
+/**
+ * Returns `follower`, updated with the progress that it has reported in `confirmation`. The confirmed LSNs
+ * never decrease within one stream.
+ */
 export function confirmed(
   follower: Follower,
   confirmation: Confirmation,
   state: { members: readonly Member[] | null; ownDurableLsn: number; nowMs: number },
 ): Follower {
-  // A follower cannot have more than it was sent, so a higher claim is capped.
+  // Cap the reported LSN at `sentLsn`, because a follower cannot have stored more than this node sent.
   const durableLsn = Math.min(Math.max(follower.durableLsn, confirmation.durableLsn), follower.sentLsn);
   const appliedLsn = Math.min(Math.max(follower.appliedLsn, confirmation.appliedLsn), durableLsn);
   // To measure lag, this node notes the current end of its log in `awaitedLsn`, and times how long the

@@ -52,9 +52,9 @@ export interface AnswerKind {
   readonly status: number;
   readonly format: ValueFormat;
   /**
-   * The headers that every response of this kind has, apart from Content-Length. If there is no Content-Type
-   * among them, the response has no body. They are sent after the headers that vary (log position, ETag and
-   * expiry).
+   * The headers that every response of this kind has, apart from Content-Length. They are sent after the
+   * headers that vary (log position, ETag and expiry). If Content-Type is missing here, the response has no
+   * body.
    */
   readonly headers: Readonly<Record<string, string>>;
   /**
@@ -135,9 +135,9 @@ export class UsualAnswer implements DataAnswer {
 /**
  * Returns the log position to report in the response to a write.
  *
- * This is the write's own position, even if the log has grown since. The client may ask later reads to wait
- * for the position. If we reported a later one and a failover lost it, those reads would fail with
- * `position-lost`, although the client's write survived.
+ * This is the write's own position, even if the log has grown since. The client may ask its next reads to
+ * wait for the reported position. A failover could lose a higher position but keep the client's write. If we
+ * had reported the higher position, those reads would needlessly fail with `position-lost`.
  *
  * A write that is not synced has no position yet. It gets `visible`, the latest position that reads see.
  */

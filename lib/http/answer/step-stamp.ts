@@ -17,8 +17,8 @@ export interface StampedRequest {
    */
   isVerified: boolean;
   /**
-   * Set if this node may have been missing acknowledged writes when it executed the request. The value is the
-   * reason, such as replica lag. The response warns the client even if the node has caught up since.
+   * The reason (such as replica lag) why this node may have lacked acknowledged writes when it executed the
+   * request. If there is a reason, the response warns the client even if the node has caught up since.
    */
   earlierDoubt: StepDoubt | undefined;
 }

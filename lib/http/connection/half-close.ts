@@ -38,8 +38,9 @@ export function handleHalfClose(res: ServerResponse, node: DataNode | undefined)
   };
   // If the client has already closed its sending side, handle that now, but only for a complete request. An
   // incomplete request needs the connection to stay open, for one of two reasons:
-  // - The rest is in our own buffer, and fast-path.ts is about to pass it on and emit `end` again.
-  // - The client never sent the rest, and should still get its 400 response.
+  // - fast-path.ts still holds the missing bytes. It is about to pass them to node:http, and will then emit
+  //   the socket's `end` event again.
+  // - The client never sent the missing bytes, and should still get its 400 response.
   if (socket.readableEnded && res.req.complete) return onEnd();
   socket.once('end', onEnd);
   res.once('close', () => socket.off('end', onEnd));
@@ -65,8 +66,8 @@ function needsClient({ method, url, headers }: ReceivedHead, node: DataNode | un
 function isAwaitingPrimary(node: DataNode): boolean {
   const route = node.routing.writeRoute();
   if (!(route instanceof Promise)) return false;
-  // We only wanted to know whether a write would have to wait for a primary, so ignore a failure of that
-  // wait. The request's handler makes the same call later, and reports the error.
+  // A promise means that a write would have to wait for a primary. Ignore a rejection of the promise: the
+  // request's handler calls `writeRoute` again later, and reports any error.
   route.catch(() => {});
   return true;
 }

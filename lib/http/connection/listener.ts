@@ -1,6 +1,8 @@
 /**
- * Owns the listening socket, and enforces the limits that apply before the application sees a request: the
- * size and duration of a head, the number of connections, and the number of pipelined requests.
+ * Owns the listening socket, and enforces the limits that apply before the application sees a request:
+ * - the size of a request's head, and the time that a client may take to send it
+ * - the number of connections
+ * - the number of pipelined requests
  */
 import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
@@ -212,11 +214,11 @@ export class HttpListener {
     this.#closing = true;
     const { clock, streams } = this.#options;
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
-    // Set `Connection: close` only on the last pending response of each connection. On an earlier response,
-    // it would drop the requests that are pipelined behind it.
+    // Set `Connection: close` only on the last pending response of each connection. If an earlier response
+    // closed the connection, the later pipelined requests would go unanswered.
     for (const res of this.#inFlight.queues.map((queue) => queue.at(-1)!)) {
-      // Skip a response whose headers are already sent. If its client sends another request, the next
-      // response gets `Connection: close`.
+      // If the headers are already sent, it is too late to add one. Should the client send another request,
+      // the response to that request gets `Connection: close`.
       if (!res.headersSent) this.#makeLast(res);
     }
 
@@ -259,7 +261,8 @@ export class HttpListener {
     const { certificates } = this.#options;
     this.#server.removeAllListeners(event).on(event, (socket: Socket) => {
       // The fast path (our own HTTP parser) does not check client certificates. So give it a connection only
-      // if the certificate allows both reads and writes, as `client-write` does. node:http gets the others.
+      // if the certificate grants the scope `client-write`, which allows both reads and writes. All other
+      // connections go to node:http.
       if (certificates?.allows(socket, 'client-write') ?? true) fast.take(socket);
       else accept!.call(this.#server, socket);
     });
@@ -345,9 +348,9 @@ export class HttpListener {
       endWait();
       if (!req.socket.destroyed) this.#begin(req, res);
     };
-    // Start this request when the previous response is done. If it has no body, wait one more event-loop
-    // turn. Such requests can finish synchronously, so a thousand pipelined ones could otherwise run back to
-    // back and delay other clients.
+    // Start this request when the previous response is done. If the request has no body, wait one more
+    // event-loop turn. Such requests can finish synchronously, so a thousand pipelined ones could otherwise
+    // run back to back and delay other clients.
     before.once('close', () => (announcesBody(req) ? proceed() : this.#options.clock.defer(proceed)));
   }
 

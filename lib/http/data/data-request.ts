@@ -65,7 +65,7 @@ export type DataNode = Pick<NodeApi, 'clusterId' | 'reads' | 'step' | 'writes' |
 export interface CallContext {
   readonly node: DataNode;
   readonly clock: PacedClock;
-  /** Bounds the memory of large responses that clients have not read yet. */
+  /** The memory budget for large responses that clients have not read yet. */
   readonly largeAnswers: BodyBudget;
   /** Sends the response. Adds the warning header `Shiplog-Step` if needed (see step-stamp.ts). */
   respond(request: DataRequest, answer: DataAnswer): void;
@@ -103,8 +103,8 @@ export class DataRequest implements WaitingRequest {
    */
   idempotencyKey: string | undefined;
   /**
-   * True once this write is queued for commit, so that no later write can overtake it. Its connection may
-   * then start the next unconditional `/set` without waiting for this write's response.
+   * True once this write is queued for commit. From then on, no later write can overtake it. So the next
+   * unconditional `/set` on the same connection may start without waiting for this write's response.
    */
   isQueued = false;
   isVerified = false;

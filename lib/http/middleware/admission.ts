@@ -26,7 +26,7 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
     }
     // Show Koa only the route (such as `/get/`) as the URL, so that Koa cannot decode or normalize the key.
     ctx.url = target.route;
-    // An unknown route needs no scope, because it is answered with 404 or 405.
+    // An unknown route needs no permission (scope), because it is answered with 404 or 405.
     const needed = scopeOf(ctx.method, target.route) ?? 'open';
     certificates?.check(req.socket, needed);
     ctx.state.access = access;
@@ -49,8 +49,8 @@ function checkHostCount(req: IncomingMessage): void {
 }
 
 /**
- * Refuses requests whose length two parsers could read differently (request smuggling). Node.js itself
- * already refuses most of them.
+ * Prevents request smuggling: refuses a request if two parsers could disagree about where it ends. Node.js
+ * itself already refuses most such requests.
  */
 function checkFraming(req: IncomingMessage): void {
   const coding = req.headers['transfer-encoding'];

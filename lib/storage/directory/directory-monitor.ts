@@ -1,7 +1,7 @@
 /**
- * Detects that the data directory, or its subdirectory with the database and log, was removed, renamed,
- * unmounted or replaced. The node could keep writing to its open files, but the next start would not find
- * those writes.
+ * Detects that the data directory was removed, renamed, unmounted or replaced. Also watches the subdirectory
+ * that holds the database and log. After such a loss, the node could keep writing to its open files, but the
+ * next start would not find those writes.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
@@ -19,8 +19,8 @@ export interface DirectoryMonitorOptions {
   readonly logger: Logger;
   readonly directory: Pick<DataDirectory, 'findMissing'>;
   /**
-   * Writes a marker file if the data directory vanishes. The file stops the next start from creating a new,
-   * empty cluster in its place.
+   * Writes a marker file if the data directory vanishes. Without the marker, the next start would create a
+   * new, empty cluster.
    */
   readonly mark: Pick<LossMark, 'leave'>;
   /** Is called once if the directory is gone. The node must then stop. */

@@ -10,8 +10,8 @@ import { readAppliedState } from './schema.ts';
 import type { KeyPage, KeyPageRequest, ListedKey, ListedRange } from '../table/store.ts';
 
 /**
- * A page as it crosses between threads. Entries with only a key are sent as strings, which is three times as
- * fast as sending objects.
+ * The form in which a page is sent from one thread to another. An entry that has only a key is sent as a
+ * string, which is three times as fast as sending an object.
  */
 export type SentKeyPage = Omit<KeyPage, 'entries'> & { readonly entries: readonly (ListedKey | string)[] };
 
@@ -114,8 +114,8 @@ class PageBuilder {
   /**
    * Returns true if the next entry does not fit on the page.
    *
-   * Call it only once that entry has been read. A page then counts as full only if more entries exist, so a
-   * client never fetches a next page that turns out to be empty.
+   * Read the next entry before calling this method. That way, a page counts as full only if more entries
+   * exist, and a client never fetches a next page that turns out to be empty.
    */
   #isFull(value: string | undefined): boolean {
     const { limit, bytesMax } = this.#request;
@@ -148,7 +148,10 @@ function statementOf(database: Database, sql: string): Statement<unknown[], List
   return statement;
 }
 
-/** Runs `read` in one transaction, so that rows and position match although the writer continues. */
+/**
+ * Runs `read` in one transaction. The rows and the LSN that `read` sees then come from the same moment, even
+ * if the writer thread commits in the meantime.
+ */
 function inOneState<Result>(database: Database, read: () => Result): Result {
   database.exec('BEGIN');
   try {

@@ -30,7 +30,7 @@ import type { ApplyRequest } from './store-calls.ts';
 
 /**
  * A vacuum runs in steps, so that it never delays a transaction by more than a few milliseconds. A step ends
- * after this many rows, or after about `STEP_LENGTH_MAX` characters.
+ * after this many rows, or after about `STEP_LENGTH_MAX` characters of keys and values.
  */
 const STEP_ROWS_MAX = 1024;
 const STEP_LENGTH_MAX = 1024 * 1024;
@@ -58,8 +58,8 @@ export class TableVacuum {
     );
     removeVacuumFile(this.#path);
     this.#new = new SqliteDatabase(vacuumPath(this.#path));
-    // Write the new file without an on-disk journal or syncs. It need not survive a crash until it replaces
-    // the old file, and `seal` syncs it before that.
+    // Write the new file without an on-disk journal or syncs. The new file only has to survive a crash after
+    // it has replaced the old file, and `seal` syncs it before the replacement.
     this.#new.pragma('journal_mode = MEMORY');
     this.#new.pragma('synchronous = OFF');
     createSchema(this.#new, clusterId);
@@ -136,7 +136,8 @@ export class TableVacuum {
   /**
    * Renames the rebuilt database file over the old one. The caller must ensure two things first:
    * - The old file's WAL is empty. SQLite finds a WAL by name, and would apply it to the new file.
-   * - No connection has the old file open, except this thread's and the main thread's read connection.
+   * - Only two connections may have the old file open: this thread's connection, and the main thread's read
+   *   connection.
    */
   replaceOldFile(): void {
     renameSync(vacuumPath(this.#path), this.#path);
