@@ -4,7 +4,7 @@ import type { Metrics } from '../env/observe/metrics.ts';
 import type { StoreProvider } from '../storage/store-provider.ts';
 
 /**
- * The options of a node that replication, failover and bootstrap depend on. They never change at run time.
+ * The node options that are needed for replication, failover and bootstrap. They never change at run time.
  */
 export interface ClusterOptions {
   readonly environment: Environment;

@@ -11,21 +11,23 @@ import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/com
 /** Executes writes on this node, which has to be the primary. */
 export interface Writes {
   /**
-   * Commits a write, and reports its result once the write is as durable as requested. A refusal, such as a
-   * failed condition, is delayed too: until the earlier writes that caused it are equally durable.
+   * Commits a write, and reports the result when the write is as durable as requested.
+   *
+   * A refusal, such as a failed condition, depends on earlier writes. The refusal is reported when those
+   * writes have reached the requested durability.
    *
    * This method does not throw. It passes a ShiplogError to `onFailed`:
    * - `not-primary`, `overloaded`, `disk-full`, `stopping`, `too-few-members`, `too-few-replicas`,
    *   `outdated-member`, `batch-too-large`: nothing was written.
    * - `not-a-number`, `out-of-range`, `limit-reached`: an increment was refused, and nothing was written.
-   * - `idempotency-key-reused`: a different request has used the key, and nothing was written.
+   * - `idempotency-key-reused`: a different request has used this idempotency key, and nothing was written.
    * - `ack-timeout`: the write is stored here, but too few replicas have confirmed it.
    * - `outcome-unknown`: the write may or may not survive.
    */
   execute(write: WriteRequest): void;
 
   /**
-   * Deletes the keys that are in the range now. Keys that are written during the deletion are kept.
+   * Deletes the existing keys in the range. Keys that are written during the deletion are kept.
    *
    * It deletes in key order, in batches, and yields the progress after each batch. If the caller stops
    * iterating, the deletion ends within a few batches.
@@ -44,8 +46,8 @@ export interface WriteRouting {
   writeRoute(): WriteRoute | Promise<WriteRoute>;
 
   /**
-   * Forwards a client's write to the primary. The listener is called once the write is visible on this node
-   * too. Until then, the caller must not change the write's body.
+   * Forwards a client's write to the primary. The listener is called when reads on this node can see the
+   * write. Until then, the caller must not change the write's body.
    *
    * If the primary changes meanwhile, the write waits for the new primary. The write is resent only if there
    * is no risk of executing it twice.
@@ -99,22 +101,25 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
    */
   readonly writes: readonly BatchWrite[] | EncodedPuts;
   /**
-   * If true, the batch is acknowledged only after it is synced to disk. That holds even if the request or the
-   * node's default says `ack=memory`.
+   * If true, the batch is acknowledged only after it is synced to disk. This setting overrides `ack=memory`,
+   * both in the request and as the node's default.
    */
   readonly awaitsSync?: boolean | undefined;
 }
 
 interface WriteOptions {
   readonly durability: WriteDurability;
-  /** Identifies a request with an idempotency key. It is executed once, and a retry gets the same result. */
+  /**
+   * Present if the request has an idempotency key. Such a request is executed only once, and a retry gets the
+   * same result.
+   */
   readonly request?: IdempotentRequest | undefined;
 }
 
 export interface BatchWrite {
   readonly operation: RequestedOperation;
   /**
-   * The condition for this operation. It does not see the effects of earlier operations in the same batch.
+   * The condition for this operation. The condition is checked against the data as it was before the batch.
    */
   readonly condition: WriteCondition;
 }
@@ -140,7 +145,7 @@ export interface WriteDurability {
    * `ackMinimum` is raised to that minimum.
    */
   readonly ack?: AckLevel;
-  /** Replicas have this long to confirm the write, counted from the local sync. */
+  /** Replicas have this long to confirm the write. The time starts when this node has synced the write. */
   readonly timeoutMs?: number;
 }
 
@@ -150,7 +155,7 @@ export interface WriteDurability {
  * - `isReplayed` marks the stored result of an earlier request with the same idempotency key.
  */
 export type WriteResult =
-  /** The write succeeded. `position` is null at `ack=memory`, which answers before the write has an LSN. */
+  /** The write succeeded. `position` is null at `ack=memory`, because the write has not been logged yet. */
   | {
       readonly outcome: 'written';
       readonly position: Position | null;
@@ -160,7 +165,10 @@ export type WriteResult =
     }
   /** Nothing was written, because the key to delete or touch does not exist. */
   | ({ readonly outcome: 'absent' } & Refused)
-  /** The condition did not hold. `current` is the key's position, or null if the key does not exist. */
+  /**
+   * The condition did not hold. `current` is the log position of the key's last write, or null if the key
+   * does not exist.
+   */
   | ({ readonly outcome: 'precondition-failed'; readonly current: Position | null } & Refused);
 
 export type BatchResult =
@@ -187,7 +195,7 @@ export type BatchResult =
 export type BatchWriteOutcome =
   /**
    * The operation was written. `count` is the new value after an increment. `position` is null at
-   * `ack=memory`, which answers before the write has an LSN.
+   * `ack=memory`, because the write has not been logged yet.
    */
   | { readonly outcome: 'written'; readonly position: Position | null; readonly count?: string }
   /** The key to delete does not exist. */
@@ -201,8 +209,8 @@ export type BatchWriteOutcome =
  */
 export interface Refused {
   /**
-   * The log position of the data on which the refusal was based. Present only if newer writes became visible
-   * before the client was answered.
+   * The log position of the data on which the refusal was based. Present only if reads can already see newer
+   * writes when the client is answered.
    */
   readonly decidedAt?: Position;
   readonly isReplayed?: true;
@@ -216,7 +224,7 @@ export interface KeyRemoval {
   readonly position: Position | null;
 }
 
-/** Wraps `Writes.execute` of a batch in a promise. */
+/** Executes a batch with `Writes.execute`, and returns the result as a promise. */
 export function executeBatch(
   writes: Pick<Writes, 'execute'>,
   batch: Batch['writes'],

@@ -361,14 +361,14 @@ async function findData({ disk }: Environment, directory: string): Promise<Found
   const { numberMax: votedEpochMax } = await VoteBook.load(disk, directory, identity?.nodeId ?? '');
   if (current === undefined) return { role: 'none', votedEpochMax };
   if (identity?.role === 'replica') return { role: 'replica', votedEpochMax };
-  // The directory holds either a primary's data or a restored snapshot. A node that starts on a snapshot
-  // becomes the primary, so both get the role `primary`. The exception is a primary that has been barred from
-  // taking writes: it gets the role `fenced`.
+  // The directory holds either a primary's data or a restored snapshot. Return `primary` in both cases,
+  // because a node that starts on a snapshot becomes the primary. But return `fenced` for a primary that has
+  // been barred from taking writes.
   return { role: (identity?.fence ?? null) === null ? 'primary' : 'fenced', votedEpochMax };
 }
 
 /**
- * Throws if the command would not start the current primary, because `--replicas` is too low. For example, an
+ * Throws if `--replicas` is so low that the command would not start the current primary. For example, an
  * earlier run promoted replica-3, and the user now gives `--replicas 2`.
  */
 async function refuseAbsentPrimary(
@@ -388,8 +388,8 @@ async function refuseAbsentPrimary(
 }
 
 /**
- * Returns true if the replicas are probably still connecting to the primary. The sign is that a replica is up
- * and working, while the primary reports no contact with any replica.
+ * Returns true if the replicas are probably still connecting to the primary: at least one replica is up and
+ * working, but the primary reports no contact with any replica.
  */
 function isFallingIntoStep(statuses: readonly (StatusDocument | undefined)[]): boolean {
   const answers = statuses.filter((status) => status !== undefined);

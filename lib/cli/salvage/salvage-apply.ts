@@ -1,6 +1,6 @@
 /**
- * Restores writes that a failover discarded. It reads them from the "salvage file" in which a node saved
- * them, and sends them to the cluster again.
+ * Restores writes that a failover discarded. A node has saved those writes in a "salvage file". This command
+ * reads the file and sends the writes to the cluster again.
  *
  * The command first reads each key's current value, and asks the user to confirm. It then writes a key only
  * if the key has not changed since that read. So it never overwrites a concurrent write.
@@ -56,14 +56,14 @@ export interface ApplyPlan {
   readonly chosenDeletes: number;
   /**
    * The keys to restore. Each maps to the log position of its current value in the cluster, or to null if the
-   * cluster lacks the key. A key is restored only if that position is still the same at the time of writing.
+   * cluster lacks the key. If that position changes after the plan is made, the key is not restored.
    */
   readonly chosen: ReadonlyMap<string, string | null>;
 }
 
 /**
- * Selects which of the writes lost in a failover to restore, by comparing each with the key's current value
- * in the cluster. This function writes nothing.
+ * Selects the writes to restore. It compares each write that the failover discarded with the key's current
+ * value in the cluster. This function writes nothing.
  */
 export async function planApply(comparison: SalvageComparison, rules: ApplyRules): Promise<ApplyPlan> {
   const counts = noCounts();
@@ -154,7 +154,7 @@ export async function executeApply(
   };
 }
 
-/** Returns the per-outcome key counts as they stand before any key has been restored. */
+/** Returns a plan's initial `ApplyAccount`: the counts before any key is restored. */
 export function untouched(
   comparison: SalvageComparison,
   { counts, chosen }: ApplyPlan,
@@ -233,7 +233,7 @@ function mayBeWritten(error: ShiplogError): boolean {
   return error.code === 'peer-protocol' || (status >= 500 && status !== 503 && !retryable);
 }
 
-/** Returns the message that says why writing the keys back stopped early, and how to continue. */
+/** Returns a message that tells the user why the command stopped early, and how to continue. */
 export function describeStop(account: ApplyAccount): string {
   return (
     `stopped before the end: ${messageOf(account.stoppedBy)}; run the command again, ` +

@@ -1,4 +1,4 @@
-/** Asks peers for the cluster that a node without data can join. */
+/** Finds a cluster for a node that has no data, by asking the node's peers for their status. */
 import * as v from 'valibot';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -9,7 +9,7 @@ import { type Logger, SILENT_LOGGER } from '../../env/observe/logger.ts';
 
 const ANSWER_TIMEOUT_MS = 3_000;
 
-/** Reads the fields of a peer's status that the search needs. A missing or invalid field counts as null. */
+/** The search needs these fields of a peer's status. A missing or invalid field counts as null. */
 const PEER_STATUS = v.object({
   nodeId: v.fallback(v.nullable(v.string()), null),
   clusterId: v.fallback(v.nullable(v.string()), null),
@@ -19,13 +19,14 @@ const PEER_STATUS = v.object({
 });
 
 /**
- * Asks the peers and the node at `knownUrl`, and returns the URL of a node to follow. In order of preference:
+ * Returns the URL of a node to follow. It requests the status of each peer and of the node at `knownUrl`, and
+ * then chooses in this order:
  *
- * 1. the primary, if it was asked or if one of the asked nodes follows it
+ * 1. the primary, if it is one of those nodes or if one of them follows it
  * 2. any other member of a cluster
  * 3. `knownUrl`
  *
- * @throws ShiplogError `no-primary` if there is no node to follow. The caller must not found a new cluster
+ * @throws ShiplogError `no-primary` if there is no node to follow. The caller must not create a new cluster
  * instead, because this node's data may be on a disk that is just not mounted.
  */
 export async function findUpstream(
@@ -45,13 +46,13 @@ export async function findUpstream(
 }
 
 /**
- * Decides whether this node joins a cluster or founds one. Use it for a node that has no data and is
+ * Decides whether this node joins a cluster or creates one. Use it for a node that has no data and is
  * configured as the first primary.
  *
- * The node may found a cluster only if every peer reports that it has never belonged to one.
- * @returns the URL of a node to follow, or undefined if this node may found the cluster.
- * @throws ShiplogError `no-primary` if it can neither join nor found a cluster yet, for example because a
- * peer does not answer.
+ * The node may create a cluster only if every peer reports that it has never belonged to a cluster.
+ * @returns the URL of a node to follow, or undefined if this node may create the cluster.
+ * @throws ShiplogError `no-primary` if the node can neither join nor create a cluster yet, for example
+ * because a peer does not answer.
  */
 export async function findUpstreamOfFirst(
   peers: readonly string[],
@@ -70,8 +71,8 @@ export async function findUpstreamOfFirst(
 }
 
 /**
- * Returns the id of the node at `url`, or undefined if it does not answer. Nothing is logged here: the
- * snapshot download tries the same node, and reports any failure.
+ * Returns the id of the node at `url`, or undefined if that node does not answer. Failures are not logged
+ * here. The caller goes on to download a snapshot from the same node, and the download reports any failure.
  */
 export async function findNodeId(
   url: string,
@@ -87,8 +88,8 @@ async function upstreamAmong(
   const answers = all.filter(({ isMember }) => isMember);
   const primary = answers.find(({ isPrimary }) => isPrimary);
   if (primary !== undefined) return primary.url;
-  // No peer is the primary, so try the nodes that the peers follow. Ask each of them before choosing it: it
-  // may be gone, or it may be this very node.
+  // No peer is the primary, so try the nodes that the peers follow. Request their status first, because such
+  // a node may be gone, or may be this very node.
   const upstreamUrls = [
     ...new Set(answers.flatMap(({ upstreamUrl }) => (upstreamUrl === null ? [] : [upstreamUrl]))),
   ];
@@ -104,14 +105,14 @@ interface SearchEnvironment {
 
 interface PeerAnswer {
   readonly url: string;
-  /** The id is undefined if the peer did not answer. */
+  /** The peer's node id, or undefined if the peer did not answer. */
   readonly nodeId: string | undefined;
   /** Is true if the peer belongs to a cluster. */
   readonly isMember: boolean;
   /** Is true if the peer has never belonged to a cluster. */
   readonly isNew: boolean;
   readonly isPrimary: boolean;
-  /** The upstream's URL is null if the peer is a primary. */
+  /** The URL of the node that the peer follows. Null if the peer is a primary or reports no such node. */
   readonly upstreamUrl: string | null;
 }
 

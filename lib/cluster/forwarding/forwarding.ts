@@ -6,7 +6,7 @@
  *
  * A write is sent again only if it certainly was not executed.
  *
- * The client is answered only once the write is visible on this replica, so it can read its own write here.
+ * The response is delayed until reads on this replica can see the write. So a client can read its own write.
  *
  * If a primary has been replaced and stops responding, `FormerPrimaries` decides when to give up on it.
  */
@@ -22,7 +22,7 @@ import { FormerPrimaries } from './former-primaries.ts';
 import type { ForwardListener, ForwardedResponse, ForwardedWrite, WriteRoute } from './forwarded-write.ts';
 import { type ChannelListener, WriteChannel } from './write-channel.ts';
 
-/** Waits until reads on this node can see the position `awaited`. */
+/** Waits until reads on this node can see the log's writes up to the position `awaited`. */
 export interface VisibilityWaiter {
   readonly awaited: Position;
   onShown(): void;
@@ -33,7 +33,7 @@ export interface VisibilityWaiter {
   onNeverShown(error: Error): void;
 }
 
-/** Calls each waiter back once its position is visible on this node, or can no longer become visible. */
+/** Notifies each waiter when reads on this node can see the awaited position, or will never see it. */
 export interface VisibilityTracker {
   add(waiter: VisibilityWaiter): void;
   delete(waiter: VisibilityWaiter): void;
@@ -65,10 +65,10 @@ export interface ForwardingOptions {
   /** Returns true if this node currently forwards its clients' writes to `url`. */
   readonly forwardsTo: (url: string) => boolean;
   /**
-   * Waits for a new primary, and returns where to resend a write that the former primary did not execute.
-   * Resolves to undefined if the wait times out.
+   * Waits for a new primary after the former primary did not execute a write. Resolves to the route for
+   * resending the write, or to undefined if the wait times out.
    *
-   * The parameters describe the first attempt: its destination, its epoch, and its monotonic send time.
+   * The parameters give the destination, the epoch and the monotonic send time of the first attempt.
    */
   readonly routeAfter: (
     formerUrl: string,
@@ -78,8 +78,8 @@ export interface ForwardingOptions {
 }
 
 /**
- * The minimum time between two attempts to open the persistent connection for forwarded writes. Without it, a
- * primary that refuses the connection would cause a busy loop.
+ * The minimum time between two attempts to open the persistent connection for forwarded writes. This pause
+ * prevents a busy loop if the primary refuses the connection.
  */
 const CHANNEL_INTERVAL_MS = 1_000;
 
@@ -208,7 +208,7 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
     this.deadlineMs = this.#sentMs + timeoutMs;
   }
 
-  /** True once the primary has responded. The write may still be waiting to become visible on this node. */
+  /** True if the primary has responded. Reads on this node may not see the write yet. */
   get isAnswered(): boolean {
     return this.#answer !== undefined;
   }
@@ -236,8 +236,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
         },
         signal: this.#connection.signal,
       })
-      // Limit the size of the response. The largest valid one fits: the answer to a batch of 4,096
-      // operations, with a log position for each.
+      // Limit the size of the response. The limit is high enough for the largest valid response, which lists
+      // a log position for each of a batch's 4,096 operations.
       .then(async (response) => ({
         status: response.status,
         headers: response.headers,
@@ -278,9 +278,9 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
       return;
     }
     this.#answer = response;
-    // Delay the response until this replica has caught up to the position in it. Do this for refusals too. A
-    // failed condition, for example, shows the client the primary's state, and the client's next read from
-    // this replica must not return something older.
+    // The response carries a log position. Delay the response until this replica has caught up to that
+    // position. Delay refusals too: a failed condition, for example, shows the client the primary's state.
+    // The client's next read from this replica must not return an older state.
     const position =
       response.status < 500 ? parsePosition(response.headers['shiplog-position'] ?? '') : undefined;
     if (position === undefined) this.onShown();
@@ -349,8 +349,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
     else if (answer.status >= 300) {
       this.onShown();
     }
-    // The write succeeded, so put its log position in the error. Leave it out at `ack=memory`, where the
-    // primary answers before logging the write. The `shiplog-position` header is then not the write's own.
+    // The write succeeded, so put its log position in the error. The exception is `ack=memory`: the primary
+    // answers before it logs the write, so the `shiplog-position` header does not give this write's position.
     else {
       this.#fail(
         notShown(
@@ -399,8 +399,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
 }
 
 /**
- * Builds the error for a write that succeeded on the primary but is not visible on this replica.
- * @param position the write's log position. Undefined at `ack=memory`, where the write has none yet.
+ * Builds the error for a write that succeeded on the primary but cannot be read from this replica.
+ * @param position the write's log position. Undefined at `ack=memory`, where the write has no position yet.
  */
 function notShown(position: string | undefined, cause: unknown): ShiplogError {
   const isLost = isShiplogError(cause, 'position-lost');

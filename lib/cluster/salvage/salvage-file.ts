@@ -12,9 +12,9 @@
  *
  * A truncated file is recognized by its missing footer.
  *
- * The oldest operations, up to `completeAfterPosition`, may already have been gone from the node's log. In
- * their place, the file then starts with the table rows that they left behind. These rows are unordered and
- * have no time. They show neither overwritten values nor deletes.
+ * The node's log may lack the oldest of the discarded operations, up to `completeAfterPosition`. The file
+ * then starts with the table rows that those operations wrote. These rows are unordered and have no
+ * timestamp. They show neither overwritten values nor deletes.
  */
 import * as v from 'valibot';
 import { type Epoch, EpochHistory, type EpochRef } from '../../protocol/epoch-history.ts';
@@ -24,7 +24,7 @@ import { type Position, formatPosition, parsePosition } from '../../protocol/pos
 import { type RowDocument, documentOf } from '../../protocol/row.ts';
 
 export const SALVAGE_FORMAT = 1;
-/** The subdirectory of a data directory that holds the salvage files. */
+/** Salvage files are kept in this subdirectory of the data directory. */
 export const SALVAGE_DIRECTORY = 'salvage';
 /** The subdirectory of `SALVAGE_DIRECTORY` for files that an operator has dealt with. */
 export const DONE_DIRECTORY = 'done';
@@ -38,7 +38,7 @@ export interface SalvageHeader {
   readonly nodeId: string;
   /** Where the discarded log forked from the cluster's log: the last position that both have in common. */
   readonly forkPosition: string;
-  /** The position of the last operation in the log that the node discarded. */
+  /** The position of the last discarded operation. */
   readonly throughPosition: string;
   /**
    * The epoch history of the discarded log. A reader uses it to tell whether a position comes before or after
@@ -84,7 +84,7 @@ export type SalvagedOperation =
       readonly wallMs: number | null;
     };
 
-/** A line of a salvage file that changes a key: a put or a delete. Other lines are internal log records. */
+/** A put or a delete in a salvage file. The other operations in the file are internal log records. */
 export type SalvagedWrite = Extract<SalvagedOperation, { readonly key: string }>;
 
 export interface SalvageFooter {
@@ -207,7 +207,10 @@ export function salvageHistoryOf(path: string, header: SalvageHeader): EpochHist
   }
 }
 
-/** @throws ShiplogError `data-directory-invalid`, naming the file and the line, counted from 1. */
+/**
+ * Parses one of the lines after the header. `lineNumber` starts at 1.
+ * @throws ShiplogError `data-directory-invalid`. Its message names the file and the line.
+ */
 export function parseSalvageLine(path: string, lineNumber: number, line: string): SalvageLine {
   const what = `line ${lineNumber}`;
   const document = parseLine(path, what, line);

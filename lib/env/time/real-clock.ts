@@ -53,8 +53,8 @@ class RealTimer implements Timer {
   }
 
   #fire(): void {
-    // If the deadline has not come yet, set the timer again. Node.js timers may fire a fraction of a
-    // millisecond early, but `Clock.setTimer` promises never to.
+    // If the deadline has not come yet, set the timer again. A Node.js timer may fire a fraction of a
+    // millisecond early, but a timer from `Clock.setTimer` must never fire early.
     if (performance.now() < this.#deadlineMs) this.#timeout = this.#arm();
     else this.#callback();
   }

@@ -76,8 +76,9 @@ export class ProgressLines {
     const position = formatPosition(progress.position);
     const document = { ...progress, position, step: stepStamp(request, node.step) };
     if (!this.hasBegun) {
-      // The position header must give the log position of the operation's last write. So set it only if the
-      // operation has already finished when its first line is sent.
+      // The position header must give the log position of the operation's last write. That position is
+      // unknown until the operation has finished. So set the header only if this first line is also the final
+      // line.
       if (progress['type'] !== 'progress') this.#ctx.set(POSITION_HEADER, position);
       this.#ctx.set('Content-Type', NDJSON_TYPE);
       this.#ctx.status = 200;

@@ -42,8 +42,8 @@ export class CompactRequest extends http.IncomingMessage {
   }
 
   override read(size?: number): unknown {
-    // Move the small chunks that `push` has merged into the stream, so that this call can return them. Skip
-    // this for `read(0)`, which consumes nothing.
+    // `push` sets small chunks aside to merge them. Hand those bytes to the stream now, so that this call can
+    // return them. Skip this step for `read(0)`, which consumes nothing.
     if (size !== 0) this.#flush();
     return super.read(size);
   }

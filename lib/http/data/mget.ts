@@ -25,7 +25,7 @@ export async function mget(request: DataRequest, calls: CallContext): Promise<Da
  * Reads the keys and builds the response. The values and the log position are read in the same event-loop
  * turn, so no write can come between them.
  * @param hasTurn true if this request has the current event-loop turn to itself. A large response is slow to
- * build, so it waits for such a turn first.
+ * build, so the request must get a turn of its own first.
  */
 function answerWith(
   keys: readonly string[],

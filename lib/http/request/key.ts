@@ -58,9 +58,10 @@ export function encodeKeepingSlashes(text: string): string {
  * Keeps clients from removing `.` and `..` segments from a percent-encoded key. Clients normalize paths (RFC
  * 3986, 5.2.4), so a request for the key `a/../b` would ask for `b`.
  *
- * - If the key has slashes, they are escaped: `a%2F..%2Fb`. Escaping the dots would not stop a browser.
- * - If the key is just `.` or `..`, its dots are escaped. A browser still removes that segment, but the path
- *   then has no key at all, so the request can't reach a wrong key.
+ * - If the key has slashes, the slashes are escaped: `a%2F..%2Fb`. Escaping the dots is not enough,
+ *   because browsers also remove segments of escaped dots.
+ * - If the key is just `.` or `..`, only the dots can be escaped. A browser still removes the segment. The
+ *   path then has no key at all, so the request can't reach a wrong key.
  */
 export function escapeDotSegments(encodedKey: string): string {
   if (!DOT_SEGMENT.test(encodedKey)) return encodedKey;

@@ -53,8 +53,8 @@ export function transportRoute(
     try {
       await send(ctx, response);
     } catch (error) {
-      // Part of the response is sent. Breaking the connection is the only way left to signal that it is
-      // incomplete.
+      // Part of the response has already been sent. Breaking the connection is the only way left to signal
+      // that the response is incomplete.
       if (!signal.aborted) {
         logger.warn('an answer to a node broke off', {
           route: ctx.state.target.route,
@@ -131,7 +131,7 @@ async function send(ctx: HttpContext, response: TransportResponse): Promise<void
   res.end();
 }
 
-/** Closes a response body that will not be sent, because it may hold a file open. */
+/** Closes a response body that will not be sent. Otherwise the body might keep a file open. */
 async function dropBody(response: TransportResponse): Promise<void> {
   await response.body[Symbol.asyncIterator]().return?.();
 }

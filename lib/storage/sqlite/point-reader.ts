@@ -25,13 +25,14 @@ export class PointReader {
   readonly #selectAt: Statement<[number, string], StoredRow>;
   readonly #select: Statement<[string], StoredRow & { readonly rowId: number }>;
   #selectDue: Statement<[number, number, string, number], DueKey> | undefined;
-  /** This statement is prepared once the table of idempotency records exists. */
+  /**
+   * Looks up an idempotency record. The statement can't be prepared until the table of these records exists.
+   */
   #selectRecord: Statement<[Buffer], IdempotencyRecord> | undefined;
   #idempotencyFilter: IdempotencyFilter | undefined;
   /**
-   * True if the in-memory filter of request ids has been refreshed from the database in this read
-   * transaction. A refresh blocks the event loop for a few milliseconds, so only one per transaction is
-   * allowed.
+   * True if `#idempotencyFilter` has been refreshed from the database in the current read transaction. A
+   * refresh blocks the event loop for a few milliseconds, so each transaction allows only one refresh.
    */
   #hasFilterRead = false;
   readonly #hasIdempotencyRecords: Statement<[], number>;
@@ -75,8 +76,8 @@ export class PointReader {
    */
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
     this.#beginReads();
-    // Prepare the statement on first use. The index that it names is created only when the first row with an
-    // expiry time is written.
+    // Prepare the statement on first use, because it needs the index `kv_by_deadline`. That index does not
+    // exist until the first row with an expiry time is written.
     this.#selectDue ??= this.#database.prepare(
       'SELECT key, expires_at_ms AS expiresAtMs FROM kv INDEXED BY kv_by_deadline WHERE expires_at_ms ' +
         '<= ? AND (expires_at_ms, key) > (?, ?) ORDER BY expires_at_ms, key LIMIT ?',
@@ -123,13 +124,13 @@ export class PointReader {
     try {
       this.#commit.run();
     } catch (error) {
-      // Throw only if COMMIT really failed, which leaves the transaction open. Otherwise COMMIT has just
-      // repeated the error of an earlier read from a damaged page, and that error was already reported.
+      // If the transaction is still open, COMMIT has failed, so throw. If the transaction has ended, COMMIT
+      // has only repeated the error of an earlier read from a damaged page. That error was already reported.
       if (this.#database.inTransaction) throw error;
     }
   }
 
-  /** Returns the size of the database file, and how much of it is free pages that a copy would omit. */
+  /** Returns the size of the database file, and the total size of the free pages in that file. */
   size(): { readonly fileBytes: number; readonly unusedBytes: number } {
     return {
       fileBytes: this.#pageCount.get()! * this.#pageSizeBytes,

@@ -23,8 +23,8 @@ const SQLITE_VERSION_MIN = '3.51.3';
 const MAPPED_BYTES_MAX = 128 * 1024 * 1024;
 
 /**
- * The size of SQLite's page cache for a connection that reads each page only once, such as a full copy. Such
- * a scan is faster with a small cache than with the usual 16 MB, because it stays in the CPU cache.
+ * The size of SQLite's page cache for a connection that reads each page only once, for example to copy the
+ * database. A small page cache fits in the CPU cache, so such a scan is faster than with the usual 16 MB.
  */
 const PASSING_CACHE_KIB = 1_000;
 
@@ -78,20 +78,20 @@ export function openWriter(path: string): Database {
   // replayed from Shiplog's log.
   //
   // Do not use OFF. It would also skip three syncs that prevent corruption:
-  // - of the WAL's header when the WAL restarts, so that old frames can't come back
-  // - of the WAL before a checkpoint copies its pages
-  // - of the database file before the WAL restarts
+  // - SQLite syncs the WAL's header when the WAL restarts, so that old frames can't come back.
+  // - It syncs the WAL before a checkpoint copies the WAL's pages.
+  // - It syncs the database file before the WAL restarts.
   database.pragma('synchronous = NORMAL');
   // Turn automatic checkpoints off, because they would stall the commit that triggers them. The
   // `Checkpointer` schedules all checkpoints.
   database.pragma('wal_autocheckpoint = 0');
-  // Keep statement journals in memory. Otherwise they go to /var/tmp, which may be on another, full disk, and
-  // need a spare file descriptor.
+  // Keep statement journals in memory. A journal file would need a spare file descriptor. It would also go to
+  // /var/tmp, which may be on a different disk that is full.
   database.pragma('temp_store = MEMORY');
   return database;
 }
 
-/** Opens a file that may not be ours yet, e.g. a downloaded snapshot. The caller checks the schema. */
+/** Opens a file of unknown content, such as a downloaded snapshot. The caller must check the schema. */
 export function openUnchecked(path: string, options: { readonly readonly: boolean }): Database {
   const database = new SqliteDatabase(path, {
     readonly: options.readonly,
@@ -100,7 +100,7 @@ export function openUnchecked(path: string, options: { readonly readonly: boolea
   });
   try {
     assertSqliteVersion(database);
-    // Forbid the file's schema to call functions with side effects, because the file may come from anywhere.
+    // The file may come from anywhere, so do not let its schema call functions that have side effects.
     database.pragma('trusted_schema = OFF');
     return database;
   } catch (error) {

@@ -21,13 +21,13 @@ export interface RetentionRules {
 /** The parts of the log that followers and open readers still need. */
 export interface LogNeeds {
   /**
-   * The log after this LSN is still needed. This is the position of the follower or open reader that is
-   * furthest behind, or null if there are none.
+   * The LSN that the slowest follower or open reader has reached, or null if there are no followers or
+   * readers. The log after this LSN is still needed.
    */
   readonly neededAfterLsn: number | null;
   /**
-   * The LSN that the slowest open reader has reached, or null if there is no reader. Removing a segment after
-   * this LSN forces that reader to restart from a snapshot.
+   * The LSN that the slowest open reader has reached, or null if there is no reader. If a segment with higher
+   * LSNs is removed, that reader must restart from a snapshot.
    */
   readonly readAfterLsn: number | null;
 }

@@ -102,7 +102,8 @@ export class SegmentReader {
   }
 
   /**
-   * Returns the next record. Returns undefined at the end, or at invalid bytes, which also set `badReason`.
+   * Returns the next record, or undefined if the reader has reached the end or has met invalid bytes. For
+   * invalid bytes, it also sets `badReason`.
    */
   async next(): Promise<SegmentRecord | undefined> {
     if (this.#badReason !== undefined || this.#offset === this.#endOffset) return undefined;
@@ -156,7 +157,10 @@ export class SegmentReader {
     return undefined;
   }
 
-  /** Fills the read window with at least `bytes` from the current offset, or with all that remain. */
+  /**
+   * Makes sure that the read window holds the next `bytes` bytes, starting at the current offset. If fewer
+   * bytes remain, the window holds all of them.
+   */
   async #fill(bytes: number): Promise<void> {
     const start = this.#offset - this.#windowOffset;
     if (this.#window.length - start >= bytes) return;
