@@ -7,7 +7,7 @@
 import * as v from 'valibot';
 import { isId } from './id.ts';
 
-/** A whole number from 0 on, such as an LSN or a count. */
+/** A non-negative integer, such as an LSN or a count. */
 export const WHOLE_NUMBER = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 
 /** The id of a node, a cluster, an epoch or a stream. */

@@ -46,8 +46,8 @@ async function run(): Promise<void> {
           clientTls.useCaFile(caFile);
         },
         start: async (input) => {
-          // Import the server only when a node is started. It is half of the program's code, and loading it
-          // would dominate the start-up time of other commands.
+          // Import the server only when a node is started. The server is half of the program's code, and
+          // loading it would dominate the start-up time of other commands.
           const { startServedNode } = await import('../server/start-served-node.ts');
           // Make new files private to this user, because other users must not read the data. SQLite creates
           // its files with the process's umask.
@@ -119,8 +119,8 @@ function createContext(): CommandContext {
 }
 
 /**
- * Forces the process to exit once its output is flushed. Otherwise, work that can't be cancelled would keep
- * the process alive, such as a DNS lookup or the copying of a SQLite table.
+ * Forces the process to exit once its output is flushed. Some work can't be cancelled, such as a DNS lookup
+ * or the copying of a SQLite table. That work would otherwise keep the process alive.
  */
 function endSoon(): void {
   const timer = setTimeout(() => {
@@ -148,8 +148,9 @@ function endNow(code: number): never {
 }
 
 /**
- * Returns standard input. If standard input is a directory, returns a stream that fails when read. Node.js
- * would treat the directory as empty input, and `shiplog set key - < directory` would store an empty value.
+ * Returns standard input. If standard input is a directory, returns a stream that fails when read. Without
+ * this check, Node.js would treat the directory as empty input, and `shiplog set key - < directory` would
+ * store an empty value.
  */
 function standardInput(): Readable {
   if (!fstatSync(0).isDirectory()) return process.stdin;

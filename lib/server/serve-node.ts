@@ -1,6 +1,7 @@
 /**
  * Runs the life cycle of `shiplog serve`: loads the configuration, starts the node, reports readiness and
- * reloads changed files. A signal, the parent's exit and a failure of the node all lead to the same shutdown.
+ * reloads changed files. The same shutdown code runs when a stop signal arrives, when the parent process
+ * exits, and when the node fails.
  */
 import type { Readable, Writable } from 'node:stream';
 import type { AccessToken } from '../protocol/access-token.ts';
@@ -120,7 +121,7 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
   }
   if (isStoppedAtStart) {
     await nodeLogger.close();
-    // A stop was requested while the node was still starting, so exit without waiting for it. This is safe:
+    // A stop was requested during start-up, so exit without waiting for start-up to finish. This is safe:
     // crash recovery only replays the log, and the next start can replay it again.
     context.exitNow('ok');
   }
@@ -142,7 +143,7 @@ function createNodeLogger({ stderr }: ServeContext, config: Config, name: string
   return createLogger({ level: config.logLevel, format, name, destination: stderr });
 }
 
-/** Resolves with the reason when a signal or the parent's exit asks the node to stop. */
+/** Waits until a stop signal arrives or the parent's pipe closes. Resolves with the reason for stopping. */
 function waitForStopRequest(
   context: ServeContext,
   signals: NodeSignals,
@@ -269,7 +270,7 @@ function startTlsReloader(
 
 /** A reloader monitors configuration files and applies their changes. */
 interface Reloader {
-  /** Rereads the watched files now. An error in them is reported even if it was reported before. */
+  /** Rereads the configuration files at once. Reports any error, even one that was reported before. */
   reload(): void;
   close(): Promise<void>;
 }

@@ -1,4 +1,7 @@
-/** `shiplog` without a command, on a terminal, shows the cluster's status and suggests what to try next. */
+/**
+ * Shows the cluster's status and suggests what to try next. Runs when a user types just `shiplog` in a
+ * terminal.
+ */
 import { COMMANDS, IS_CHECKOUT } from '../../base/installation.ts';
 import type { CommandContext } from '../command-context.ts';
 import { defaultUrl } from '../connection/node-client.ts';

@@ -96,11 +96,10 @@ function remarksOf(url: string, status: StatusDocument): string[] {
 }
 
 /**
- * Warns of new members whose confirmations the primary does not count yet when a write waits for replicas.
- * Pass the primary's status.
+ * Warns of new members whose confirmations of writes do not count yet. Pass the primary's status.
  *
- * A new member counts only after every replica has learned that it joined. One disconnected replica is enough
- * to delay that.
+ * A write may wait for replicas to confirm it. A new member's confirmation counts only after every replica
+ * knows of that member. One disconnected replica is enough to delay this.
  */
 function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDocument): string[] {
   const others = members.filter((member) => member.nodeId !== nodeId);
@@ -127,7 +126,8 @@ function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDoc
  * Warns if several members announce the same URL as their address, as can happen behind SSH tunnels. That URL
  * reaches only one of them, so the others can't be told when the primary changes.
  *
- * Two members with the same name cause no warning. They are one node, which was wiped and then joined again.
+ * There is no warning if the members also have the same name. Such entries belong to one node that was wiped
+ * and then joined again.
  */
 function remarksOnAddresses({ members }: StatusDocument): string[] {
   return [...Map.groupBy(members, ({ url }) => url)].flatMap(([url, sharing]) => {
@@ -176,8 +176,8 @@ function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): s
         'the later epoch is the valid one, and the other node steps down as soon as the two can connect',
     ];
   }
-  // Say that the cluster has no primary only if every member was asked. A node that is still loading its
-  // initial data does not know the members, so the list is trusted only if some node is past that stage.
+  // The "no primary" warning requires that every member was asked. A bootstrapping node does not know the
+  // members yet, so at least one status must come from a node that has finished bootstrapping.
   const isKnown = isWhole && statuses.some(({ state }) => state !== 'bootstrapping');
   if (!isKnown || primaries.length > 0) return [];
   return [
@@ -226,7 +226,9 @@ function stateOf(status: StatusDocument): string {
   return [status.state, ...tasks].join(', ');
 }
 
-/** Formats the epoch like the start of a position, such as `1.c04d`. */
+/**
+ * Formats the epoch as its number and its short tag, such as `1.c04d`. A log position starts with this text.
+ */
 function epochOf({ epoch }: StatusDocument): string {
   return epoch === null ? '-' : `${epoch.number}.${epochTagOf(epoch.id)}`;
 }
@@ -241,10 +243,11 @@ function lagOf({ upstream, inStep }: StatusDocument): string {
 }
 
 /**
- * Formats how many of the nodes that replicate from this node are connected, such as `1 of 2`.
+ * Formats the number of connected followers, such as `1 of 2`. A follower is a node that replicates from this
+ * node.
  *
- * A replica with none connected shows `-`. It may be a former primary that still lists its old replicas, and
- * `0 of 2` would look like a fault.
+ * Returns `-` if this node is a replica and has no connected follower. Such a node may be a former primary
+ * that still lists its old followers, and `0 of 2` would look like a fault.
  */
 function followersOf({ role, followers }: StatusDocument): string {
   const connected = followers.filter((follower) => follower.connected).length;

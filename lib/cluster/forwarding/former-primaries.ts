@@ -1,7 +1,8 @@
 /**
- * Decides when to give up on forwarded writes that a former primary has not answered. Both must hold:
- * - New writes no longer go to that node. As long as they do, it counts as the primary, and may only be slow.
- * - That node does not respond to a probe. After a switchover, the former primary is alive and still answers
+ * Decides when to give up on forwarded writes that a former primary has not answered. This node gives up only
+ * if both of these conditions hold:
+ * - New writes go elsewhere. A node that still gets new writes counts as the primary, and might just be slow.
+ * - The former primary does not respond to a probe request. After a switchover, it is alive and still answers
  *   the writes that it received. Giving up would needlessly leave their outcomes unknown.
  */
 import { LIMITS } from '../../base/limits.ts';
@@ -11,7 +12,7 @@ import { type Transport, readBody } from '../../env/network/transport.ts';
 export interface FormerPrimariesOptions {
   readonly clock: Clock;
   readonly transport: Transport;
-  /** Returns the URLs of the nodes that have not yet answered a forwarded write. */
+  /** Returns the URLs of the nodes that still owe an answer to a forwarded write. */
   readonly awaitedUrls: () => ReadonlySet<string>;
   /** Returns true if a new write would be forwarded to this URL. */
   readonly forwardsTo: (url: string) => boolean;
@@ -23,7 +24,7 @@ const PROBE_TIMEOUT_MS = 1_000;
 
 export class FormerPrimaries {
   readonly #options: FormerPrimariesOptions;
-  /** Holds the probes that are under way, by URL. */
+  /** The probes in progress, by URL. A probe is a request that tests whether a former primary is alive. */
   readonly #probes = new Map<string, AbortController>();
   #timer: Timer | undefined;
   #isClosed = false;
@@ -61,8 +62,8 @@ export class FormerPrimaries {
     const deadline = deadlineAfter(clock, PROBE_TIMEOUT_MS, () => new Error('no answer'));
     const signal = AbortSignal.any([deadline.signal, probe.signal]);
     const isAlive = await this.#answers(url, signal);
-    // After a failed probe, wait for the rest of the timeout before giving up on the node. A node that is
-    // shutting down refuses new connections, but still answers the writes that it has received.
+    // If the probe fails early, wait until its deadline before giving up on the node. A node that is shutting
+    // down refuses new connections, but still answers the writes that it has received.
     if (!isAlive) await sleep(clock, PROBE_TIMEOUT_MS, signal).catch(() => {});
     deadline.cancel();
     this.#probes.delete(url);

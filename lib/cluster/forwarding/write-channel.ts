@@ -1,12 +1,13 @@
 /**
- * The replica's end of the persistent connection over which it forwards writes; `WriteIntake` is the other
- * end. Writes that arrive close together are sent as a batch.
+ * A replica forwards writes to the primary over a persistent connection. This channel is the replica's end of
+ * the connection, and `WriteIntake` is the primary's end. Writes that arrive close together are sent as a
+ * batch.
  *
  * The channel connects on construction, and counts as open once data has flowed in both directions. Until
  * then, or if the primary's release has no such endpoint, each write is forwarded in its own HTTP request.
  *
- * The channel sends each write once. When the connection ends, it reports for each unanswered write whether
- * the primary may have received it. Only writes that certainly did not arrive may be sent again.
+ * The channel sends each write once. When the connection ends, the channel reports for each unanswered write
+ * whether the primary may have received it. Only writes that certainly did not arrive may be sent again.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -33,7 +34,7 @@ export interface WriteChannelOptions {
 
 /** Receives the outcome of a write that was sent over the channel. */
 export interface ChannelListener {
-  /** Reports that the write was a put, and is durable on the primary at `position`. */
+  /** Reports a successful put. The put is durable on the primary at `position`. */
   onPut(position: Position): void;
   onAnswer(response: ForwardedResponse): void;
   /**
@@ -73,11 +74,12 @@ export class WriteChannel {
   #lastNumber = 0;
   /** The sequence number of the last write that has left the send buffer for the network. */
   #sentNumber = 0;
-  /** The number of the last write that the primary is known to have read. */
+  /** The sequence number of the last write that the primary is known to have read. */
   #readNumber = 0;
   /**
    * The sequence number of the last write that the primary read before it stopped reading. Later writes were
-   * certainly not executed. Infinity until the primary's final `end` message reports the number.
+   * certainly not executed. The primary reports this number in its final `end` message. Until then, the value
+   * is Infinity.
    */
   #endNumber = Number.POSITIVE_INFINITY;
   #isFlushScheduled = false;
@@ -97,16 +99,16 @@ export class WriteChannel {
   }
 
   /**
-   * True if writes can be sent over this connection: the primary has shown that the connection works, and it
-   * has not started to close.
+   * True if writes can be sent over this channel. The channel opens when the primary confirms that the
+   * connection works. The channel stays open until either side begins to close it.
    */
   get isOpen(): boolean {
     return this.#isOpen;
   }
 
   /**
-   * Returns false if the write needs its own HTTP request, because it is too large or the channel is not
-   * open.
+   * Returns true if the channel is open and the write is small enough for it. Otherwise the write needs its
+   * own HTTP request.
    */
   takes(write: ForwardedWrite): boolean {
     return this.#isOpen && this.#outgoing.admits(write);
@@ -114,7 +116,7 @@ export class WriteChannel {
 
   /**
    * Copies the write into the send buffer.
-   * @returns the write's number, for `giveUp`.
+   * @returns the write's sequence number, which the caller can pass to `giveUp`.
    */
   send(write: ForwardedWrite, timeoutMs: number, listener: ChannelListener): number {
     this.#lastNumber += 1;
@@ -127,8 +129,8 @@ export class WriteChannel {
   /**
    * Stops waiting for the answer to the write with this sequence number.
    *
-   * If the write may still be on its way to the primary, this method also closes the connection. A connection
-   * left open could deliver the write long after its client was told that it timed out.
+   * If the write may still be on its way to the primary, this method also closes the connection. An open
+   * connection could deliver the write long after the client has received a timeout error.
    * @returns true if the write may have been executed or still may be, false if it certainly never will be.
    */
   giveUp(number: number): boolean {
@@ -156,9 +158,9 @@ export class WriteChannel {
   }
 
   /**
-   * Delays sending for a few turns of the event loop, so that more writes can join the batch. While each turn
-   * brings a new write, the delay is extended, up to `GATHER_TURNS_MAX` turns. Waiting pays off because
-   * writes tend to arrive in bursts.
+   * Delays sending for a few turns of the event loop, so that more writes can join the batch. The delay
+   * continues as long as each turn brings a new write, up to `GATHER_TURNS_MAX` turns. Waiting pays off
+   * because writes tend to arrive in bursts.
    */
   #gather(turn: number): void {
     const before = this.#lastNumber;
@@ -198,8 +200,9 @@ export class WriteChannel {
   }
 
   /**
-   * Checks with a GET that the primary has the route `/peer/writes`, before writes are streamed to it in a
-   * POST. An older release would never answer that POST, because it waits for the endless body to end.
+   * Checks with a GET that the primary has the route `/peer/writes`. The channel later streams its writes to
+   * that route, in the body of one endless POST. A primary of an older release would wait for that body to
+   * end, and so would never answer the POST.
    */
   async #probe(): Promise<void> {
     const { transport, clock, primaryUrl } = this.#options;
@@ -275,8 +278,8 @@ export class WriteChannel {
         return;
       }
       case 'alive':
-        // The primary sends this keep-alive only after it has heard from this replica. That proves that the
-        // connection works in both directions. So start using it for writes, unless it is closing.
+        // The primary sends this keep-alive only after it has heard from this replica, so the connection
+        // works in both directions. Open the channel for writes, unless the channel is already closing.
         this.#isOpen = !this.#isFinishing && !this.#connection.signal.aborted;
         return;
       case 'end':

@@ -1,7 +1,7 @@
 /**
  * Runs one import. It commits the lines in batches, one batch at a time, so the cluster always holds a prefix
- * of the input. While one batch is being committed, the next one fills. If that one is full too, reading
- * stops and the client has to wait.
+ * of the input. During a commit, new lines are collected in the pending batch. When the pending batch is
+ * full, reading stops and the client has to wait.
  *
  *   body ─▶ LineSplitter ─▶ ImportLines ─▶ pending batch ─▶ batch in flight ─▶ Writes.execute
  */
@@ -105,7 +105,7 @@ export class ImportRun implements RunningImport {
     return this.#failure && this.#errorOf(this.#failure);
   }
 
-  /** Builds the error for the client, which says how many lines are stored and so where to resume. */
+  /** Builds the error for the client. The error says how many lines are stored, so the client can resume. */
   #errorOf({ error, line, uncertainThroughLine }: ImportFailure): ShiplogError {
     const known = isPublicError(error)
       ? error
@@ -148,8 +148,8 @@ export class ImportRun implements RunningImport {
 
   /**
    * Adds a line to the pending batch.
-   * @returns undefined normally. If the batch is full, returns a promise that resolves once the line is
-   * added.
+   * @returns a promise if the batch is full, and undefined otherwise. The promise resolves when the line has
+   * been added.
    */
   #takeLine(line: Buffer): Promise<void> | undefined {
     this.#throwIfFailed();
@@ -214,8 +214,8 @@ export class ImportRun implements RunningImport {
           isShiplogError(error, 'outcome-unknown') ||
           !isShiplogError(error);
         if (isUncertain) this.#position = positionIn(error) ?? this.#position;
-        // This batch's error replaces any error recorded earlier, such as an invalid line further on. The
-        // client must learn of the failure that comes first in the input, and that is this batch.
+        // Replace any error that is already recorded, such as an invalid line after this batch. The client
+        // must learn of the failure that comes first in the input.
         this.#failure = { error, ...(isUncertain && { uncertainThroughLine: batch.throughLine }) };
         this.stop(error as Error);
         return;

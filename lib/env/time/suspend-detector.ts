@@ -25,7 +25,9 @@ export class SuspendDetector {
    * its clock is set.
    */
   #wallOffsetMs: number;
-  /** Time since boot minus monotonic time, as last recorded. A suspend makes the difference grow. */
+  /**
+   * The last recorded difference between the time since boot and the monotonic time. A suspend increases it.
+   */
   #bootOffsetMs: number;
 
   constructor(clock: SuspendClock) {
@@ -45,15 +47,15 @@ export class SuspendDetector {
     if (Math.abs(wallGapMs) < SUSPEND_MS_MIN) return 0;
 
     const sinceBootMs = this.#clock.sinceBootMs();
-    // Compare the time since boot with a fresh reading of the monotonic clock, not with `monotonicMs`. If the
-    // process was stopped (as by SIGSTOP) between the two readings, that gap would look like a suspend of the
-    // machine.
+    // Read the monotonic clock again, because `monotonicMs` may be stale. The process may have been paused
+    // (for example by SIGSTOP) after the caller read that value. The pause would then look like a suspend of
+    // the machine.
     const bootGapMs = sinceBootMs - this.#clock.monotonicMs() - this.#bootOffsetMs;
     this.#wallOffsetMs = wallMs - monotonicMs;
     this.#bootOffsetMs = sinceBootMs - monotonicMs;
 
-    // A suspend makes both the wall clock and the time since boot jump ahead of the monotonic clock. If only
-    // one of them jumps, it was no suspend, so take the smaller jump. For example, the time since boot alone
+    // A suspend makes both the wall clock and the time since boot jump ahead of the monotonic clock, so take
+    // the smaller jump. A jump of only one clock has another cause. For example, only the time since boot
     // jumps when a container moves to another machine.
     const suspendedMs = Math.min(wallGapMs, bootGapMs);
     return suspendedMs < SUSPEND_MS_MIN ? 0 : suspendedMs;

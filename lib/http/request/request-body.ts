@@ -15,15 +15,15 @@ export interface RequestBodyOptions {
   readonly reservation: BodyReservation;
   readonly clock: Clock;
   /**
-   * The client must send the next portion of the body within this time, or the request times out. A portion
-   * is Content-Length divided by `PERIODS_MAX`, but at least 1 KiB. The last one may be smaller.
+   * The client must send each portion of the body within this time, or the request times out. The size of a
+   * portion is Content-Length divided by `PERIODS_MAX`, but at least 1 KiB. The last portion may be smaller.
    */
   readonly idleMs: number;
 }
 
 /**
- * A body with a Content-Length must arrive within about this many times the idle timeout (`idleMs`).
- * Otherwise a client that sends very slowly could tie up the memory that is reserved for its body.
+ * Limits the total time for a body with a Content-Length to about `PERIODS_MAX * idleMs`. Without this limit,
+ * a very slow client could tie up the memory that is reserved for its body.
  */
 const PERIODS_MAX = 60;
 
@@ -34,8 +34,8 @@ export function announcesBody(req: IncomingMessage): boolean {
 }
 
 /**
- * Reads the whole body. A Content-Length over the limit is refused first, before `100 Continue` is sent. If
- * this function throws, the rest of the body remains unread.
+ * Reads the whole body. If the Content-Length is over the limit, the request is refused before `100 Continue`
+ * is sent. If this function throws, the rest of the body remains unread.
  * @throws ShiplogError `length-required`, `value-too-large`, `overloaded` or `body-timeout`.
  * @throws ClientGoneError if the client disconnects.
  */

@@ -46,7 +46,10 @@ export function isHeldBy(headers: Readonly<Record<string, string>>, etag: string
   return held.trim() === '*' || held.includes(`"sha256-${sha256}`);
 }
 
-/** Returns the ETag of a file whose SHA-256 is not known yet. `name` must be unique for each file. */
+/**
+ * Returns a temporary ETag for a file whose SHA-256 is not known yet.
+ * @param name an id that no other snapshot file has.
+ */
 export function interimEtagOf(name: string): string {
   return `"interim-${name}"`;
 }
@@ -68,7 +71,7 @@ export function snapshotHeaders(description: SnapshotDescription, etag: string):
   };
 }
 
-/** Returns the headers for a 304 response, which omit those that describe the body. */
+/** Returns the headers for a 304 response: a copy of `all` without the headers that describe the body. */
 export function unchangedHeaders(all: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(
     Object.entries(all).filter(([name]) => !name.startsWith('content-') && name !== 'accept-ranges'),
@@ -80,7 +83,10 @@ export function readSnapshotEtag(headers: Readonly<Record<string, string>>): str
   return match(headers, 'etag', /^"(?:sha256-[0-9a-f]{64}|interim-[\w-]{1,64})"$/)[0];
 }
 
-/** @throws ShiplogError `peer-protocol`, naming the header that is wrong. */
+/**
+ * Reads the description of a snapshot from the response headers.
+ * @throws ShiplogError `peer-protocol` if a header is missing or malformed. The error names the header.
+ */
 export function readSnapshotHeaders(
   headers: Readonly<Record<string, string>>,
   sizeBytes: number,

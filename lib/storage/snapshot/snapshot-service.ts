@@ -2,8 +2,9 @@
  * Serves `GET /snapshot`: the whole table at one position, as a plain SQLite file.
  *
  * Requests share files. A request that arrives during an export or shortly after it gets that export's file.
- * A client resumes an interrupted transfer by naming the file's ETag. It then gets the rest of exactly that
- * file or a whole new one, never the rest of another file.
+ *
+ * A client resumes an interrupted transfer by naming the file's ETag. The client never gets the rest of a
+ * different file: it either continues the same file or starts over with a new one.
  */
 import { isShiplogError, messageOf, ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
@@ -28,8 +29,8 @@ import {
 } from './snapshot-headers.ts';
 
 /**
- * Normally at most this many snapshot files exist (for exceptions, see `FILES_MAX`). With two, a new file can
- * be made while a slow client still downloads an old one.
+ * The usual limit on the number of snapshot files. Two files allow a new export while a slow client is still
+ * downloading the old file. `FILES_MAX` explains when this limit is exceeded.
  */
 const FILES_KEPT = 2;
 /**
@@ -38,11 +39,11 @@ const FILES_KEPT = 2;
  */
 const FILES_MAX = 3;
 /**
- * The limit on snapshot files when the request comes from a joining node. It is one higher than the limit for
- * backup clients (`FILES_MAX`), so that backup downloads can't block a join.
+ * The limit on the number of snapshot files when the request comes from a joining node. It is one higher than
+ * the limit for backup clients (`FILES_MAX`), so that backup downloads can't block a join.
  */
 const FILES_MAX_FOR_NODES = 4;
-/** A snapshot file up to this age is served again, unless the request needs writes that the file may lack. */
+/** A new snapshot file is reused for this long, unless a request needs writes that the file may lack. */
 const FRESH_MS = 5_000;
 /** An unused file is kept this long, so that a client can resume an interrupted transfer. */
 const IDLE_MS_MAX = 10 * 60_000;
@@ -84,8 +85,8 @@ interface ServedFile {
   /** Resolves to this file once its SHA-256 is computed. */
   readonly digested: Promise<ServedFile>;
   /**
-   * The store from which the file was made. If the node has replaced its store since, the file must not be
-   * served: the new store may have a different history.
+   * The store from which the file was made. The file must not be served after the node has replaced this
+   * store, because the new store may have a different history.
    */
   readonly store: Store;
   readonly madeAtMs: number;
@@ -103,7 +104,7 @@ export class SnapshotService {
   #fileCount = 0;
   #sweepTimer: Timer | undefined;
   #closed = false;
-  /** Logs a failing export only once, because a node that needs a snapshot retries every second. */
+  /** Logs a repeated export failure only once. A node that needs a snapshot retries every second. */
   readonly #failureLog: LogOnce;
 
   constructor(options: SnapshotServiceOptions) {
@@ -177,7 +178,8 @@ export class SnapshotService {
   }
 
   /**
-   * Returns a file that contains `throughLsn`, or a recent file if that is undefined. Exports one if needed.
+   * Returns a snapshot file, and exports a new one if no existing file is recent enough.
+   * @param throughLsn the file must include all writes up to this LSN. If undefined, any recent file will do.
    */
   async #fileWith(throughLsn: number | undefined): Promise<ServedFile> {
     await this.#options.untilApplied(Math.max(throughLsn ?? 0, this.#options.logStartLsn()));
@@ -194,7 +196,8 @@ export class SnapshotService {
         return await this.#exporting!.file;
       }
       const file = await this.#exporting.file;
-      // If another request started this export, the file may end before `throughLsn`. Then export again.
+      // Another request started this export, so the file may lack some of the writes up to `throughLsn`. In
+      // that case, loop and export again.
       if (throughLsn === undefined || file.snapshot.lsn >= throughLsn) return file;
     }
   }
@@ -202,7 +205,7 @@ export class SnapshotService {
   #isRecentEnough({ snapshot, store, madeAtMs }: ServedFile, throughLsn: number | undefined): boolean {
     const { clock, logStartLsn } = this.#options;
     // Never reuse a snapshot that is older than the start of the log. A node that installed it could not
-    // fetch the operations in between.
+    // catch up, because the log lacks the operations that directly follow the snapshot.
     if (snapshot.lsn < logStartLsn()) return false;
     if (throughLsn !== undefined) return snapshot.lsn >= throughLsn;
     return clock.monotonicMs() - madeAtMs <= FRESH_MS || isCurrent(snapshot, store);
@@ -269,10 +272,11 @@ export class SnapshotService {
   }
 
   /**
-   * Makes room for a new snapshot file, by removing unused ones until fewer than `FILES_KEPT` remain.
+   * Makes room for a new snapshot file. Removes unused files until fewer than `FILES_KEPT` remain.
    *
-   * If too many files are being downloaded for that, the newest one is reused where possible. That requires a
-   * request without `throughLsn`, and a log that still has all operations after that file.
+   * If too many files are still in use, this method reuses the newest file instead, on two conditions:
+   * - The request has no `throughLsn`.
+   * - The log still has all operations that follow the snapshot.
    * @returns the file to reuse, or undefined if a new file may be created.
    * @throws ShiplogError `overloaded` if no file can be reused and no further file is allowed.
    */
@@ -326,8 +330,8 @@ export class SnapshotService {
   }
 
   /**
-   * Waits for a file, and resolves to undefined when the request's `Prefer: wait` time is over. The export
-   * continues even if the request times out or is aborted.
+   * Resolves to the file when it is ready, or to undefined if the request's `Prefer: wait` time runs out
+   * first. The export continues even if the request times out or is aborted.
    */
   #waitFor(file: Promise<ServedFile>, request: TransportRequest): Promise<ServedFile | undefined> {
     const { signal } = request;
@@ -405,7 +409,7 @@ export class SnapshotService {
         if (complete) metrics.snapshotsServed.increment();
       },
     });
-    // Register the reader only if the client did not disconnect while the file was being opened.
+    // The client may have disconnected while the file was being opened. In that case, register no reader.
     if (signal?.aborted !== true) file.readers.add(body);
     return body;
   }

@@ -22,8 +22,8 @@ import type { ApplyRequest, EmptyWalRequest } from './store-calls.ts';
 const EMPTYING_WAIT_MS = 100;
 
 /**
- * One SQL statement handles this many rows. With a statement per row, the call into SQLite would be a third
- * of the cost.
+ * One SQL statement writes this many rows. With one statement per row, a third of the time would be spent on
+ * the overhead of calling SQLite.
  */
 const ROWS_PER_STATEMENT = 32;
 
@@ -54,8 +54,8 @@ const PAGES_PER_STEP = 512;
 export interface SqliteWriterOptions {
   readonly idempotencyBounds: IdempotencyBounds;
   /**
-   * The checksum of all rows, if known (see `RollingDigest`). After a vacuum, the writer of the new file gets
-   * it from the writer of the old one.
+   * The checksum of all rows, if known (see `RollingDigest`). A vacuum replaces the database file and its
+   * writer. The old writer's checksum is then passed to the new writer through this option.
    */
   readonly digestSum?: number | undefined;
 }
@@ -111,7 +111,7 @@ export class SqliteWriter {
    */
   apply(request: ApplyRequest): string | null {
     // An earlier transaction turned SQLite's auto-vacuum off because the disk was full. Try to turn it back
-    // on, so that this transaction shrinks the file by its unused pages.
+    // on, so that this transaction releases the file's unused pages.
     if (this.#owesSpace) {
       this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
     }
@@ -140,10 +140,10 @@ export class SqliteWriter {
       const isShorter = this.#hadSpaceTo(() =>
         this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_STEP})`),
       );
-      // Try a checkpoint, so that the next round of shrinking can reuse the space in SQLite's WAL. Try even
-      // if the last checkpoint ran out of space, because the shrunken database has fewer pages to write.
+      // Try a checkpoint, so that the next step can reuse the space in SQLite's WAL. Try even if the previous
+      // checkpoint ran out of space, because the shrunken database has fewer pages to write.
       const isEmptied = this.#hadSpaceTo(() => this.emptyWal({ keepsSize: true }));
-      // The disk is too full both to shrink the file and to checkpoint. Give up until the next transaction.
+      // If both the shrinking and the checkpoint ran out of space, give up until the next transaction.
       if (!isShorter && !isEmptied) return;
     }
     this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
@@ -182,8 +182,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Continues the full table scan by a few rows. It leaves no read transaction open, so the scan does not
-   * block checkpoints.
+   * Reads and checksums the next slice of rows in the full table scan. No read transaction stays open between
+   * calls, so the scan does not block checkpoints.
    * @returns the scan's result, or undefined if more rows remain.
    */
   checkRows(): RowsCheck | undefined {
@@ -228,9 +228,9 @@ export class SqliteWriter {
   /**
    * Checkpoints SQLite's WAL at startup, and returns the log position up to which the database is durable.
    *
-   * It returns that position even if the checkpoint fails on a full disk. That is safe, because SQLite syncs
-   * its WAL before it copies any page. The caller can then free space by deleting the log segments up to
-   * there.
+   * If the checkpoint fails on a full disk, this method still returns the position. The data is durable
+   * anyway, because a checkpoint syncs the WAL before it copies any page. The caller can then free space by
+   * deleting the log segments before that position.
    */
   emptyWalOrSync(): LogPoint | undefined {
     try {
@@ -274,9 +274,9 @@ export class SqliteWriter {
     // This placeholder row id marks keys that are not in the table yet. It sorts after all existing rows.
     const noRow = lastRowId + 1;
     const rowIds = this.#rowIdsOf(keys, noRow);
-    // A background scan checksums the rows in row id order. Give new rows ids beyond the scan's position, or
-    // it would miss them. That position can exceed `lastRowId` if the last rows were deleted after being
-    // scanned.
+    // A background scan checksums the rows in row id order. The id of a new row must be higher than the last
+    // scanned id, or the scan would miss the row. The last scanned id can exceed `lastRowId`, because rows
+    // may have been deleted after the scan read them.
     let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
     let rows: RowValues[number][] = [];
     let hasDeadline = false;
@@ -360,10 +360,11 @@ function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
 }
 
 /**
- * Builds one SQL statement that inserts or updates `rows` rows with distinct keys. Two details make it fast:
+ * Builds one SQL statement that inserts or updates the given number of rows. The rows must have distinct
+ * keys. Two details make the statement fast:
  * - Rows are addressed by row id, so SQLite need not search for their keys.
- * - `OR FAIL` spares SQLite the journal for undoing a half-done statement. That is safe, because any error
- *   rolls back the whole transaction.
+ * - With `OR FAIL`, SQLite keeps no journal for undoing a half-done statement. That is safe, because any
+ *   error rolls back the whole transaction.
  */
 function upsertOf(rows: number): string {
   const places = `(?, ${ROW_COLUMNS.map((column) => (column === 'value' ? 'CAST(? AS TEXT)' : '?')).join(', ')})`;

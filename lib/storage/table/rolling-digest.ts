@@ -1,11 +1,12 @@
 /**
- * A checksum of the whole table that is cheap to keep up to date. Each row is hashed to a number
- * (`digestOfRow`), and the digest is the sum of these numbers. A write subtracts the row's old number and
- * adds the new one. Equal tables have equal digests. Different tables collide once in four billion times.
+ * The digest is a checksum of the whole table that is cheap to keep up to date. Each row is hashed to a
+ * number (`digestOfRow`), and the table's digest is the sum of these numbers. A write subtracts the row's old
+ * number and adds the new one. Equal tables have equal digests. Different tables collide once in four billion
+ * times.
  *
  * The digest is kept in memory only, so a scan of the table computes it after each start. That first scan has
- * nothing to compare with. Rows that were changed while the node was stopped are found only by comparing the
- * digest with the primary's.
+ * nothing to compare with, so it can't tell whether rows were changed while the node was stopped. Only a
+ * comparison with the primary's digest reveals such changes.
  *
  * Later scans compute the sum again. If it differs from the digest, another program or the disk has changed
  * rows.
@@ -47,7 +48,7 @@ export class RollingDigest {
   #sums: DigestSums;
   #allChange = 0;
   #scannedChange = 0;
-  /** The running full scan of the table has read the rows up to this row id. */
+  /** The id of the last row that the current table scan has read, or 0 between scans. */
   #scannedRowId = 0;
 
   /**
@@ -77,13 +78,15 @@ export class RollingDigest {
   }
 
   /**
-   * Records how a write changes the table's checksum. Call it before the row is written, because it may have
-   * to read the old row. `digest` is the checksum of the new row, or 0 for a delete.
+   * Records how a write changes the table's digest. This method may have to read the old row, so call it
+   * before the row is written.
+   * @param digest the digest of the new row, or 0 for a delete.
    */
   note(rowId: number, digest: number, isNew: boolean): void {
     const isScanned = rowId <= this.#scannedRowId;
-    // Ignore the change if the first scan has not reached this row yet. The row's old content was never added
-    // to the digest, and the scan will add the new content.
+    // After a start, the first table scan builds the digest. Ignore the change if that scan has not reached
+    // this row yet. The row's old content was never added to the digest, and the scan will add the new
+    // content.
     if (this.#sums.all === undefined && !isScanned) return;
     const change = digest - (isNew ? 0 : this.#remembered.get(rowId) || this.#readRow(rowId));
     this.#allChange += change;
@@ -102,14 +105,14 @@ export class RollingDigest {
     this.#scannedChange = 0;
   }
 
-  /** Discards the uncommitted changes to the table's checksum. Call it after a rollback. */
+  /** Discards the uncommitted changes to the table's digest. Call it after a rollback. */
   forget(): void {
     this.#allChange = 0;
     this.#scannedChange = 0;
     this.#remembered.clear();
   }
 
-  /** Adds the digest of the next row to the sum of the running full table scan. */
+  /** Records that the table scan has read a row, and adds the row's digest to the scan's sum. */
   scan(rowId: number, digest: number): void {
     if (this.#sums.all === undefined) this.#remembered.set(rowId, digest);
     this.#scannedChange += digest;
@@ -143,8 +146,8 @@ const PAGES_MAX = 4096;
 class RememberedRows {
   readonly #pages = new Map<number, Uint32Array>();
   /**
-   * The most recently used page of the cache. A page holds the checksums of rows with consecutive ids. Rows
-   * are written in id order, so the next access usually needs the same page.
+   * The most recently used page of the cache. A page holds the digests of rows with consecutive ids. Rows are
+   * written in id order, so the next access usually needs the same page.
    */
   #page: Uint32Array = new Uint32Array(PAGE_ROWS);
   #pageNumber = -1;

@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes frames, the log's records. A frame holds one atomic batch of operations. It also holds
- * the "chain": a running checksum over this frame and all earlier ones. FORMAT.md shows the layout.
+ * Encodes and decodes frames. A frame is a log record that holds one atomic batch of operations. It also
+ * holds the "chain": a running checksum over this frame and all earlier ones. FORMAT.md shows the layout.
  */
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/errors.ts';
@@ -23,8 +23,8 @@ export interface FrameHeader {
 }
 
 /**
- * Converts a log segment's random salt to the initial CRC-32 value for the checksums of its record headers.
- * Callers compute it once per segment or replication stream.
+ * Turns a log segment's random salt into a seed. The CRC-32 of each record header in the segment starts from
+ * this seed. Callers compute the seed once per segment or replication stream.
  */
 export function saltSeed(salt: Uint8Array): number {
   return crc32(salt);
@@ -74,8 +74,10 @@ export function encodeFrame(
 }
 
 /**
- * Computes a frame header's checksum and writes it into the header. `seed` comes from a random salt that each
- * segment file has. So this checksum differs between nodes, while the rest of the frame is identical.
+ * Computes a frame header's checksum and writes it into the header.
+ *
+ * `seed` comes from the segment file's random salt, so this checksum differs between nodes. The rest of the
+ * frame is identical on all nodes.
  */
 export function sealFrameHeader(target: Buffer, offset: number, seed: number): void {
   target.writeUInt32LE(crc32(target.subarray(offset, offset + CHECKED_BYTES), seed), offset + CHECKED_BYTES);

@@ -16,11 +16,12 @@ const ZEROS = Buffer.alloc(1 * MIB);
 /** One preallocation adds at most this fraction of the segment size to the file. */
 const ZEROS_SHARE = 1 / 16;
 /**
- * The log preallocates file space by writing zeros. After a write larger than this, it preallocates only a
- * little (`FEW_ZEROS_BYTES`).
+ * A write of more than this many bytes counts as large. After a large write, the log preallocates only a
+ * little file space (`FEW_ZEROS_BYTES`).
  *
- * Preallocating writes every byte twice: first zeros, then data. For large writes, that is slower than
- * extending the file. A little space is still preallocated, so that deletes can be logged on a full disk.
+ * Preallocation means that every byte is written twice: first as a zero, then as data. For large writes, that
+ * is slower than extending the file. The little space that is still preallocated allows deletes to be logged
+ * on a full disk.
  */
 const SMALL_GROUP_BYTES_MAX = 128 * KIB;
 const FEW_ZEROS_BYTES = 64 * KIB;

@@ -14,16 +14,16 @@ const CHECKED_BYTES = 124;
 export interface SegmentHeader {
   readonly clusterId: string;
   /**
-   * The epoch of the write for which this segment was created. The segment may not contain that write, if the
-   * node crashed first.
+   * The epoch of the write for which this segment was created. After a crash, that write can be missing from
+   * the segment.
    */
   readonly epoch: EpochRef;
   /** The log position at which the previous segment ends. This segment's first LSN is `before.lsn + 1`. */
   readonly before: LogPoint;
   readonly createdMs: number;
   /**
-   * A random salt for the checksums of this segment's record (frame) headers. Replicas receive it along with
-   * the records, so that they can verify them.
+   * A random salt for the checksums of this segment's frame headers. Replicas receive the salt along with the
+   * frames, because they need it to verify the headers.
    */
   readonly frameSalt: Buffer;
   /**
@@ -37,7 +37,9 @@ export function segmentFileName(firstLsn: number): string {
   return `${String(firstLsn).padStart(20, '0')}.wal`;
 }
 
-/** Returns the first LSN in a segment's file name, or undefined if the name is not that of a segment. */
+/**
+ * Parses a file name, and returns the segment's first LSN. Returns undefined if the file is not a segment.
+ */
 export function firstLsnOfFileName(name: string): number | undefined {
   const match = /^(\d{20})\.wal$/.exec(name);
   return match === null ? undefined : Number(match[1]);
