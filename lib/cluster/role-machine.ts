@@ -18,11 +18,17 @@ export type RoleState =
    * open the next epoch or to give up.
    */
   | 'handed-over'
-  /** The replica has no consistent data. It downloads a snapshot and stores the log that follows it. */
+  /**
+   * The replica has no consistent data. It downloads a snapshot, and stores the operations that come after
+   * the snapshot.
+   */
   | 'bootstrapping'
   /** The replica serves reads and receives the log from its upstream. */
   | 'following'
-  /** The replica has voted for a promotion. It receives and confirms nothing until that is decided. */
+  /**
+   * The replica has voted for a promotion. Until the promotion is decided, the replica receives and confirms
+   * no operations.
+   */
   | 'promised'
   /**
    * The node was the primary and has lost that role. It serves no reads or writes, and looks for the primary.
@@ -47,7 +53,7 @@ export type RoleEvent =
    * the outcome.
    */
   | 'snapshot-installed-promised'
-  /** The upstream has deleted the log that this replica needs next (HTTP 410). */
+  /** This replica needs a part of the log that the upstream has already deleted (HTTP 410). */
   | 'position-gone'
   /**
    * This node has operations that the primary lacks. It may discard those operations only with an operator's
@@ -62,8 +68,8 @@ export type RoleEvent =
   /** The promotion that this node voted for was abandoned. */
   | 'released'
   /**
-   * The promotion that this node voted for was abandoned. This node is a former primary that was handing over
-   * to a successor before that vote, so it goes back to waiting for the successor to take over.
+   * The promotion that this node voted for was abandoned. Before it voted, this node had ended its own epoch
+   * in a handover. So it goes back to waiting for its successor to take over.
    */
   | 'released-handed-over'
   /** This node's epoch-begin record is durable. */
@@ -77,13 +83,13 @@ export type RoleEvent =
   /** A primary has been found whose log continues this node's log, so this node can follow it. */
   | 'primary-found'
   /**
-   * A snapshot must replace this node's data. Either its table is damaged, or it has to discard operations
-   * that the primary lacks.
+   * This node must replace its data with a snapshot. Either the node's table is damaged, or the node has to
+   * discard operations that the primary lacks.
    */
   | 'reseed'
   /**
    * An operator has allowed this diverged node to follow the primary again. The operations that the primary
-   * lacks will be moved to a salvage file.
+   * lacks will be set aside in a file for the operator (a salvage file).
    */
   | 'rejoin-allowed'
   | 'stop-requested'
@@ -243,7 +249,7 @@ export function commitsWrites(state: RoleState): boolean {
   return state === 'primary' || state === 'handing-over';
 }
 
-/** Returns true during a handover, when new writes wait for its outcome. */
+/** Returns true during a handover. New writes wait for the handover's outcome. */
 export function isChanging(state: RoleState): boolean {
   return state === 'handing-over' || state === 'handed-over';
 }

@@ -67,8 +67,8 @@ export class NodeReport {
   }
 
   /**
-   * Returns `primary` only while this node commits writes. node.json can't tell that: it still says `primary`
-   * after the node has been fenced.
+   * Returns `primary` if this node currently commits writes, and `replica` otherwise. The role in node.json
+   * is not used, because that file still says `primary` after the node has been fenced.
    */
   get role(): NodeRole {
     return commitsWrites(this.#options.role.state) ? 'primary' : 'replica';
@@ -101,8 +101,8 @@ export class NodeReport {
   // ——— status ———
 
   /**
-   * Returns the status after rereading the free disk space and the list of salvage files. The list can change
-   * at any time, because an operator may move those files away.
+   * Rereads the free disk space and the list of salvage files, then returns the status. Salvage files hold
+   * writes that a failover set aside. An operator may move those files away at any time.
    */
   async freshStatus(): Promise<NodeStatus> {
     const { node, role, replacement } = this.#options;

@@ -16,8 +16,9 @@ export interface Increment {
    */
   readonly ttlMs?: number | undefined;
   /**
-   * The counter expires this long after it starts, as for a rate limit. This works like `ttlMs`, with one
-   * difference: an existing counter that has no expiry restarts from 0 and gets one.
+   * The length of a rate limit's window: the counter expires this long after it starts. This works like
+   * `ttlMs`, with one difference. If the counter exists but has no expiry, it restarts from 0 with a new
+   * window.
    */
   readonly windowMs?: number | undefined;
 }
@@ -34,7 +35,10 @@ export const COUNT_EXPECTED = 'a whole number from -9223372036854775807 to 92233
 /** The counter value with the most characters, which is the lowest negative one. */
 export const LONGEST_COUNT = String(-COUNT_MAX);
 
-/** Returns undefined unless the text is a canonical decimal integer within the range of counters. */
+/**
+ * Parses a counter's value. Returns undefined unless the text is a canonical decimal integer within the range
+ * of counters.
+ */
 export function parseCount(text: string): bigint | undefined {
   if (text.length > LONGEST_COUNT.length || !NUMBER.test(text)) return undefined;
   const count = BigInt(text);

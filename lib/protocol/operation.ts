@@ -35,7 +35,10 @@ export interface IdempotencyOperation {
   readonly kind: 'answer';
   /** The request's id: 32 hex digits derived from its idempotency key. */
   readonly requestId: string;
-  /** A hash of the request, as 16 hex digits. It shows if a different request reuses the idempotency key. */
+  /**
+   * A hash of the request, as 16 hex digits. It is used to detect that a different request has reused the
+   * idempotency key.
+   */
   readonly fingerprint: string;
   /** The request's outcome, in the format that `idempotency-record.ts` describes. */
   readonly outcome: string;

@@ -29,8 +29,8 @@ export interface KeyedRow extends StoredRow {
 }
 
 /**
- * A row that is being written to the table. A long value may be given as UTF-8 bytes, to save decoding it.
- * `digestOfRow` returns the same hash for the bytes as for the string.
+ * A row that is being written to the table. A long value may be given as UTF-8 bytes, which avoids decoding
+ * it. `digestOfRow` returns the same hash for the bytes as for the string.
  */
 export type WrittenRow = Omit<KeyedRow, 'value'> & { readonly value: string | Uint8Array };
 

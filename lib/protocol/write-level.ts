@@ -19,8 +19,8 @@ export const WRITE_KINDS = {
 export type WriteKind = keyof typeof WRITE_KINDS;
 
 /**
- * The first version of the log's operation format, which has only puts without expiry and deletes. A node
- * that reports no version is assumed to support only this one.
+ * The lowest write level. It supports only deletes, and puts that have no expiry. A node that reports no
+ * level is assumed to be at this level.
  */
 export const FIRST_WRITE_LEVEL = 1;
 export const OWN_WRITE_LEVEL: number = Math.max(...Object.values(WRITE_KINDS).map(({ level }) => level));

@@ -26,7 +26,7 @@ export interface BenchDocument {
 
 /** The keys that the benchmark may have written. It wrote no others. */
 export interface WroteKeys {
-  /** The benchmark writes a range of numbered keys. This is the first of them, or null if it only read. */
+  /** The first of the numbered keys that the benchmark may have written. Null for a read-only benchmark. */
   readonly firstKey: string | null;
   readonly lastKey: string | null;
   /** The keys that the benchmark wrote to measure replication lag, one for each replica. */
@@ -35,7 +35,10 @@ export interface WroteKeys {
 
 export const LATENCY_HEADING = ['', 'answered', 'per s', 'p50', 'p90', 'p99', 'p99.9', 'max'] as const;
 
-/** Returns a table row for reads and one for writes, if they occurred, and a total row if both did. */
+/**
+ * Returns the rows of the latency table: reads, writes and their total. If there were no reads or no writes,
+ * that row and the total are omitted.
+ */
 export function latencyRows(load: LoadFigures): readonly (readonly string[])[] {
   const seconds = load.elapsedMs / 1_000;
   const row = (name: string, { answered, latencyMs }: OperationFigures): readonly string[] => [

@@ -19,7 +19,7 @@ export interface StatusSurveyOptions {
   readonly clientAt: (url: string) => ShiplogClient;
   /** The survey asks these URLs in every round. */
   readonly urls: readonly string[];
-  /** If true, the status request also goes to every cluster member that the nodes at `urls` list. */
+  /** If true, the survey also asks every cluster member that is listed in a status response. */
   readonly followsMembers: boolean;
 }
 
@@ -38,8 +38,8 @@ const NODES_MAX = 1_000;
 export class StatusSurvey {
   readonly #options: StatusSurveyOptions;
   /**
-   * The URLs of the cluster members that were found in other nodes' status responses. Nodes that the user
-   * named are not included. If no node answers a poll, the previous list is kept.
+   * The URLs of the cluster members that were listed in status responses, except the nodes that the user
+   * named on the command line. If no node answers in a round, the previous list is kept.
    */
   #memberUrls: readonly string[] = [];
 
@@ -91,8 +91,8 @@ export class StatusSurvey {
         try {
           return { url, status: await this.#options.clientAt(url).status() };
         } catch (error) {
-          // Rethrow `bad-config`, rather than show it as the node's failure. It means that this command's own
-          // token or certificate file is invalid.
+          // `bad-config` means that this command's own token or certificate file is invalid. So rethrow the
+          // error instead of showing it as a failure of the node.
           if (isShiplogError(error, 'bad-config')) throw error;
           return failedAnswer(url, error);
         }

@@ -4,8 +4,8 @@ const BLOCKS = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'] as const
 const GAP = '·';
 
 /**
- * Draws one block character per sample, and a gap for null. The scale runs from 0 to the largest sample.
- * @param ceiling the scale reaches at least this high, so that small numbers look small.
+ * Draws one block character per sample, and a gap for null. The scale runs from 0 to the largest sample or to
+ * `ceiling`, whichever is higher. `ceiling` makes a series of small numbers look small.
  */
 export function sparkline(samples: readonly (number | null)[], ceiling: number): string {
   const top = Math.max(ceiling, ...samples.map((sample) => sample ?? 0));

@@ -42,8 +42,8 @@ export interface PromotionFacts {
   readonly keepsStep: boolean;
   readonly options: PromoteOptions;
   /**
-   * True if `answers` are the members' replies to the request to vote. A member stops replicating when it
-   * votes, so the failover need no longer wait for its stream from the old primary to end.
+   * True if `answers` are the members' replies to the vote request. A member stops replicating when it votes.
+   * So the failover does not have to wait for the members' streams from the old primary to end.
    */
   readonly haveVoted: boolean;
 }
@@ -98,9 +98,9 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       refusal = refuse('promotion-under-way', `${own.name} is handing over to another node at this moment`);
       break;
     case 'primary':
-      // Promoting the current primary normally does nothing. The exception is a replica that is stuck,
-      // because it paused replication to vote for a node that has since died. A vote ends when the voter
-      // reaches a later epoch, so the primary opens one by running a failover to itself.
+      // Promoting the current primary normally does nothing. But a replica may be stuck: it paused
+      // replication when it voted for another node, and that node has died. A vote ends when the voter
+      // reaches a later epoch. So the primary opens a new epoch by running a failover to itself.
       kind = hasLaterVote(facts) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
@@ -219,8 +219,8 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
 }
 
 /**
- * Returns the vote, if any, that forbids the node `own` to follow the given primary. A node that votes to
- * replace a primary by failover must not replicate from that primary while the vote stands.
+ * Returns a vote by `own` that keeps `own` from following the given primary, if there is such a vote. A node
+ * that has voted for a failover must not replicate from the old primary as long as the vote stands.
  */
 function voteAgainst(own: PeerState, { history }: PeerState): Vote | undefined {
   const { id, number } = history.current!;
@@ -261,9 +261,9 @@ function judgeFailover(
   }
   const uncounted = whyUncounted(facts);
   if (uncounted !== null) return unlessForced(uncounted);
-  // Refuse a failover while some replica still receives the log from the primary, unless the operator forces
-  // it. Unlike in the check above, the lost operations can be counted here: the replica stops replicating
-  // when it votes, and then reports where its log ends.
+  // If some replica still receives the log from the primary, the failover needs `--force`. The lost
+  // operations can still be counted, because that replica stops replicating when it votes, and then reports
+  // where its log ends.
   const streaming = stillStreaming(facts);
   if (streaming !== undefined) {
     return unlessForced(
@@ -296,8 +296,8 @@ function judgeFailover(
 }
 
 /**
- * Returns a replica that still receives the log from the old primary, if that is what holds up the failover.
- * The caller can then wait for that stream to time out. Returns undefined if waiting would not help, for
+ * Returns a replica that blocks the failover because it still receives the log from the old primary. The
+ * caller can wait for that replica's stream to time out. Returns undefined if waiting would not help, for
  * example because another node has a longer log.
  */
 function stillStreaming(facts: PromotionFacts): PeerState | undefined {
@@ -308,8 +308,8 @@ function stillStreaming(facts: PromotionFacts): PeerState | undefined {
 }
 
 /**
- * Checks whether the operations that a failover would lose can be counted. Returns null if so, and otherwise
- * the reason. For example, a replica that can't be reached may hold any number of operations.
+ * Returns the reason why a failover could lose an unknown number of operations. For example, an unreachable
+ * replica may hold any number of them. Returns null if the loss can be counted.
  */
 function whyUncounted(facts: PromotionFacts): string | null {
   const { own, answers, members, primaryNodeId, fenceReason } = facts;
@@ -338,16 +338,16 @@ function whyUncounted(facts: PromotionFacts): string | null {
       !answers.has(member.nodeId) &&
       !(isSure && member.nodeId === primaryNodeId),
   );
-  // A node that lost its data comes back with a new id, while its old id stays in the member list and never
-  // answers. If that node is being promoted and is the only replica, do not wait for its old id. It can only
-  // have refetched its data from the primary, so it has everything that it had before.
+  // A node that lost its data comes back with a new id. Its old id stays in the member list and never
+  // answers. If that node is being promoted and is the only replica, do not wait for the old id. The node's
+  // new data must have come from the primary, so it includes everything that the node had before.
   const silent =
     answers.size === 0 && unreachableMembers.every((member) => isFormerSelf(facts, member))
       ? []
       : unreachableMembers;
-  // The current primary may promote itself without an answer from one node, if that node has been removed
-  // from the cluster. It needs to do so when replicas have paused replication to vote for the removed node:
-  // opening a later epoch ends those votes.
+  // When the current primary promotes itself, it may ignore one silent node that has been removed from the
+  // cluster. Replicas that voted for the removed node have paused replication. The primary must be able to
+  // open a later epoch, because that ends their votes.
   const isForgotten =
     isSure &&
     own.state === 'primary' &&
@@ -391,8 +391,8 @@ function isInPlaceOf(node: PeerState, former: Member): boolean {
  * Returns true if `member` is an obsolete entry for the node being promoted. A node that loses its data comes
  * back with the same name and URL but a new id, and its old entry stays in the member list.
  *
- * Returns false once all members have confirmed that they know the new id (`isSettled`). `member` has then
- * confirmed it too, so it must be a different node.
+ * Returns false once all members have confirmed the new id (`isSettled`). An obsolete entry cannot confirm
+ * anything, so in that case `member` must be a different node.
  */
 function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): boolean {
   return (
@@ -403,8 +403,8 @@ function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): b
 }
 
 /**
- * Returns true if the node being promoted has received the member list from the latest primary. The sign is
- * that its list names both that primary and itself. A node that has only downloaded a snapshot has no such
+ * Returns true if the node being promoted has received the member list from the latest primary. Such a list
+ * names both the primary and the node being promoted. A node that has only downloaded a snapshot has no such
  * list yet, so it does not know whom to ask for votes.
  */
 function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
@@ -413,8 +413,8 @@ function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
 }
 
 /**
- * Returns true if the node being promoted is already the primary, and `peer` is one of its replicas. A
- * replica that still receives the log normally blocks a failover, but not if this very node is the sender.
+ * Returns true if the node being promoted is already the primary, and `peer` is one of its replicas. Such a
+ * replica does not block the failover, even if it still receives the log.
  */
 function isOwnFollower({ own }: PromotionFacts, peer: PeerState): boolean {
   return own.state === 'primary' && peer.heard?.primaryNodeId === own.nodeId;
@@ -489,9 +489,9 @@ function forcedWarnings(facts: PromotionFacts, overridden: PromotionRefusal): st
   const asked = replicas.filter((member) => member.nodeId === own.nodeId || answers.has(member.nodeId));
   const warnings = [`overridden: ${overridden.message}`];
   if (asked.length < replicas.length) {
-    // Tell the operator which writes survive the forced promotion. If 2 replicas did not answer, a write that
-    // 3 replicas confirmed is on at least one that did. So the node being promoted has that write too,
-    // provided that none of the answering replicas is ahead of it.
+    // Tell the operator which writes survive the forced promotion. Suppose that 2 replicas did not answer. If
+    // 3 replicas confirmed a write, then at least one answering replica has that write. The node being
+    // promoted has the write too, unless an answering replica is ahead of that node.
     const hasMost = [...answers.values()].every(
       (peer) => !['ahead', 'superseded', 'conflict'].includes(judgePeer(own, peer).kind),
     );
@@ -509,9 +509,10 @@ function forceCommand(facts: PromotionFacts, announcedLsn: number): string {
 }
 
 /**
- * Returns how many operations a forced failover would lose. Returns `unknown` in two cases:
+ * Returns how many operations a forced failover would lose. Returns `unknown` in cases such as these:
  * - Another node is in a later epoch than the node being promoted, so their LSNs can't be compared.
- * - An unreachable or unknown node may hold further operations, or two logs conflict.
+ * - An unreachable or unknown node may hold further operations.
+ * - Two logs conflict.
  */
 function lossByForce(facts: PromotionFacts, announcedLsn: number): number | 'unknown' {
   const { own } = facts;

@@ -9,8 +9,8 @@ export interface LogHolder {
 }
 
 /**
- * Returns the lowest `neededAfterLsn` of all holders: the log after it must be kept. Returns null if no
- * holder needs any log.
+ * Returns the lowest `neededAfterLsn` of all holders. Every operation after that LSN must be kept. Returns
+ * null if no holder needs any log.
  */
 export function neededAfterLsn(holders: readonly LogHolder[]): number | null {
   return lowestLsn(holders.flatMap((holder) => holder.neededAfterLsn ?? []));

@@ -1,4 +1,7 @@
-/** Lists the pending salvage files of a data directory, and moves those that an operator has dealt with. */
+/**
+ * Manages the salvage files of a data directory. A salvage file holds writes that a failover set aside. The
+ * file is "pending" until an operator has dealt with it, and then moves to the `done` directory.
+ */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { DONE_DIRECTORY, SALVAGE_DIRECTORY, type SalvageHeader, isSalvageName } from './salvage-file.ts';
@@ -45,7 +48,7 @@ export function salvagePath(dataDirectory: string, name: string): string {
 /**
  * Moves a salvage file into the `done` directory.
  * @returns the file's new path.
- * @throws ShiplogError `not-found`.
+ * @throws ShiplogError `not-found` if no pending salvage file has this name.
  */
 export async function markSalvageDone(disk: Disk, dataDirectory: string, name: string): Promise<string> {
   const from = salvagePath(dataDirectory, name);

@@ -12,7 +12,7 @@ import { LEASE_MS } from './step-lease.ts';
  */
 export const STEP_LAG_MS_MAX = 200;
 const STRIKES_MAX = 3;
-/** The count of a follower's late confirmations is reset once it has been on time for this long. */
+/** Once a follower has kept up for this long, its strike count is reset. */
 const STRIKE_RESET_MS = 5_000;
 
 export class StepPace {
@@ -35,7 +35,7 @@ export class StepPace {
 
   /**
    * Records a delay (a "strike") if the follower has taken too long to apply an operation. Call this for each
-   * progress report from the follower, while the `Follower` still holds the previous report's values.
+   * progress report, before the report's values are stored in the `Follower` object.
    */
   noteConfirmation({ appliedLsn, awaitedLsn, awaitedSinceMs }: Follower, nowMs: number): void {
     if (nowMs - this.#lateMs > STRIKE_RESET_MS) this.#strikeCount = 0;

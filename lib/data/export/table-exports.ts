@@ -46,8 +46,8 @@ export class TableExports {
   }
 
   /**
-   * Opens an export by copying the table. The copy has at least all operations that `store` has applied by
-   * now.
+   * Opens an export by copying the table. The copy includes every operation that `store` applied before this
+   * call.
    * @throws ShiplogError `overloaded`, `disk-full`, `store-failed`.
    */
   async open(store: Store): Promise<OpenedExport> {
@@ -91,8 +91,8 @@ export class TableExports {
     try {
       return await store.copyTable(path);
     } catch (error) {
-      // Remove the file that the failed copy may have left, for example if it was written but could not be
-      // opened.
+      // Remove any leftover file. For example, `copyTable` may have written the file and then failed to open
+      // it.
       await disk.remove(path).catch(() => {});
       if (isDiskFull(error)) {
         throw new ShiplogError('disk-full', `no space for an export: ${error.message}`, { cause: error });

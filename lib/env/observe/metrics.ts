@@ -60,11 +60,11 @@ export interface RequestCounts {
   readonly fastRequests: number;
   readonly koaRequests: number;
   /**
-   * Counts, by reason, how often Shiplog's own fast HTTP parser could not serve a request and passed the
-   * connection to Koa. There are only a few reasons, so they are safe to use as metric labels.
+   * For each reason, how often Shiplog's own fast HTTP parser passed a connection to Koa. The reasons are
+   * safe to use as metric labels, because there are only a few of them.
    */
   readonly handOvers: ReadonlyMap<string, number>;
-  /** The connections closed at once because of a connection limit or a lack of file descriptors. */
+  /** How many connections were refused because of a connection limit or a lack of file descriptors. */
   readonly refusedConnections: number;
 }
 

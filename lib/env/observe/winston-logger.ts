@@ -95,7 +95,7 @@ function sinkInto(destination: Writable): Writable {
   return new Writable({
     decodeStrings: false,
     write: (line: string, _encoding, next) => {
-      // Write each line at once, without waiting for the previous write's callback. On Linux, writes to
+      // Write each line immediately, without waiting for the previous write's callback. On Linux, writes to
       // standard error are synchronous, so even the last lines before a crash are written.
       destination.write(line);
       next();

@@ -36,7 +36,7 @@ export class ForwardedWrites {
 
   /**
    * Returns the handler for the writes of one connection.
-   * @param checkCertificate throws if the connection's certificate does not allow the scope.
+   * @param checkCertificate throws if the connection's certificate does not grant the permission `needed`.
    */
   from(checkCertificate: (needed: Scope) => void): ExecuteWrite {
     const { access, calls, node } = this.options;
@@ -145,7 +145,10 @@ class Replica implements Requester {
   }
 }
 
-/** Converts the response to a forwarded write. It omits the standard headers, which the replica adds. */
+/**
+ * Builds the response that goes back to the replica. The standard headers are omitted, because the replica
+ * adds them.
+ */
 function responseOf({ status, headers, body }: DataAnswer): ForwardedResponse {
   const own: Record<string, string> = {};
   for (const name in headers) {

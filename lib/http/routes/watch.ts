@@ -17,8 +17,8 @@ import { type WatchParameters, watchParametersOf } from '../request/watch-parame
 import { stampedRequestOf } from './koa-request.ts';
 
 /**
- * A write of up to this size to a `/watch` client is always allowed. A larger one must fit in a memory budget
- * that all `/watch` clients share.
+ * A piece of a `/watch` response may always be sent if it is no larger than this. A larger piece must fit in
+ * a memory budget that all `/watch` clients share.
  */
 const OWN_BYTES = 16 * KIB;
 
@@ -56,8 +56,8 @@ class WatchAnswer {
   readonly #writer: ResponseWriter;
   #changeCount = 0;
   /**
-   * The time at which this response last sent a key change, or its first line if there was none yet. A long
-   * poll ends when its `wait` timeout has passed since then.
+   * The time from which a long poll's `wait` timeout is measured. It is set when the response sends its first
+   * line, and is updated whenever the response sends a key change.
    */
   #activeMs: number | undefined;
   #isOver = false;
@@ -71,8 +71,8 @@ class WatchAnswer {
   async send(watch: Watch): Promise<void> {
     const { format, logger } = this.#options;
     try {
-      // Pass the events on with `then`, instead of awaiting them into a variable. Each event references a
-      // whole batch of writes, which the variable would keep in memory while we wait for a slow client.
+      // Use `then`, so that no local variable holds the events. Each event references a whole batch of
+      // writes. A variable would keep those batches in memory during the wait for a slow client.
       while (!this.#isOver) {
         await watch
           .next(Math.min(LIMITS.watchHeartbeatMs, this.#quietLeftMs))

@@ -11,7 +11,7 @@ import type { Clock } from '../../env/time/clock.ts';
 export interface StopSignals {
   /** Resolves with the name of the first signal. */
   readonly stop: Promise<NodeJS.Signals>;
-  /** Resolves when a second signal arrives at least a second after the first. */
+  /** Resolves when another signal arrives, one second or more after the first signal. */
   readonly stopNow: Promise<NodeJS.Signals>;
 }
 
@@ -24,10 +24,7 @@ export function takeStopSignals(process: Pick<EventEmitter, 'on'>, clock: Clock)
   return requests;
 }
 
-/**
- * Tracks stop signals. It tells a deliberate second signal from a duplicate that arrives right after the
- * first.
- */
+/** Tracks stop signals. A signal that arrives right after the first is ignored as a duplicate. */
 export class StopRequests implements StopSignals {
   readonly #clock: Clock;
   readonly #stop = Promise.withResolvers<NodeJS.Signals>();

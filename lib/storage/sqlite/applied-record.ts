@@ -7,10 +7,7 @@ export interface AppliedRecord extends LogPoint {
   readonly epochs: readonly Epoch[];
 }
 
-/**
- * Converts a database's log position and epochs from plain data, as a worker thread sends them, to an
- * `AppliedState`.
- */
+/** Rebuilds an `AppliedState` from the plain data that a worker thread sends. */
 export function stateOf({ clusterId, lsn, chain, epochs }: AppliedRecord): AppliedState {
   return { clusterId, lsn, chain, history: new EpochHistory(epochs) };
 }
