@@ -1,4 +1,4 @@
-/** Passes each request of another node to the part of this node that serves it. */
+/** Routes each request from another node to the right handler on this node. */
 import { ShiplogError } from '../base/errors.ts';
 import type { Position } from '../protocol/position.ts';
 import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';

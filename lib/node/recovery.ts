@@ -53,8 +53,8 @@ export class Recovery {
 
   /**
    * Opens the existing data, founds a cluster, or prepares to join one.
-   * @returns the event that sets the node's first role, such as `recovered-as-replica`. Apply the event only
-   * once other nodes can reach this one.
+   * @returns the event that sets the node's first role, such as `recovered-as-replica`. Do not apply the
+   * event until other nodes can reach this node.
    */
   async run(): Promise<RoleEvent> {
     const begin = await this.#begin();
@@ -91,7 +91,7 @@ export class Recovery {
       case 'open-primary': {
         const begin = await this.#openAsPrimary();
         // Warn that the option `follow` has no effect on a primary. Skip the warning if the primary was
-        // restored from a backup: such a node does contact that URL later, and logs its own warning.
+        // restored from a backup: such a node does contact the `follow` URL later, and logs its own warning.
         if (plan.isFollowIgnored && !isRestoredWithFollow(this.#options)) {
           logger.warn("this data directory is a primary's: follow in the configuration is ignored");
         }
@@ -116,13 +116,13 @@ export class Recovery {
   }
 
   /**
-   * Decides whether a node without data joins a cluster or founds one. Call it once the port is open.
+   * Decides whether a node without data joins a cluster or founds one. The node's port must already be open.
    *
-   * The node normally joins the node named in the option `follow`. If all nodes share one configuration,
-   * `follow` on the primary names the primary itself. That node may be new, or it may have lost its disk
-   * while its cluster lives on. So it founds a cluster only in one of these cases:
+   * The node normally joins the node named in the option `follow`. But if all nodes share one configuration,
+   * `follow` on the primary names the primary itself. Such a primary may be new, or it may have lost its disk
+   * while its cluster lives on. So the primary founds a cluster only in one of these cases:
    * - The option `newCluster` is set.
-   * - Its peers report that no cluster exists.
+   * - The peers report that no cluster exists.
    * @throws ShiplogError `bad-config`, `no-primary`.
    */
   async beginWithoutData(): Promise<RoleEvent> {
@@ -170,8 +170,8 @@ export class Recovery {
   /**
    * Checks a copied or restored data directory. Returns a description of the damage, if there is any.
    *
-   * Copying a running node can mix files from different moments. The check is skipped if the node was stopped
-   * cleanly and the database has not changed since.
+   * A copy that was made while the node was running can mix files from different moments. The check is
+   * skipped if the node was stopped cleanly and the database has not changed since.
    */
   async #findCopyDamage(): Promise<string | undefined> {
     const { node, directory } = this.#options;
@@ -196,8 +196,8 @@ export class Recovery {
   }
 
   /**
-   * Replaces a damaged copy of a data directory with a snapshot from the upstream.
-   * Throws if the node has no upstream.
+   * Replaces a damaged copy of a data directory with a snapshot from the node that this node follows. Throws
+   * if this node follows no other node.
    */
   async #replaceCopy(plan: StartPlan, damage: string): Promise<RoleEvent> {
     const { path } = this.#options.directory;
@@ -248,9 +248,9 @@ export class Recovery {
     const currentEpochId = wal.history.current!.id;
     const term = termOf(directory.identity);
     const opened = term.lastEpochId;
-    // Refuse to start if the log lacks the last epoch that this node began as the primary. The log must have
-    // lost its end. New writes would go into an older epoch that the cluster has left behind, and would be
-    // lost.
+    // Refuse to start if the log lacks the last epoch that this node began as the primary. In that case, the
+    // end of the log is missing. New writes would go into an older epoch that the cluster has left behind,
+    // and would be lost.
     if (opened !== null && wal.history.find(opened) === undefined) {
       throw new ShiplogError(
         'log-damaged',
@@ -263,7 +263,8 @@ export class Recovery {
     const { formerUrl } = this.#options;
     await members.add({ nodeId, name: node.name, url: node.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });
     // If this node's URL has changed, remember the old URL so that it gets polled. This node may be running
-    // on a copy of another node's data directory. The original would then answer there with the same id.
+    // on a copy of another node's data directory. That other node would then answer at the old URL, with the
+    // same id as this node.
     if (formerUrl !== undefined) await members.keepUrl(formerUrl);
     this.#throwIfFailed();
     return wal.ended === undefined ? 'recovered-as-primary' : 'recovered-handed-over';
@@ -306,9 +307,9 @@ export class Recovery {
     const begin = book.hasVotedForPeer ? 'recovered-promised' : 'recovered-as-replica';
     const { own } = book;
     if (own === undefined) return begin;
-    // This node's vote for itself is still on disk, so a crash interrupted its promotion. The log decides:
-    // - If the log contains the new epoch, complete the promotion.
-    // - If it ends with the old primary's handover to this node, `Failover` decides after asking the peers.
+    // This node's vote for itself is still on disk, so a crash interrupted its promotion. Check the log:
+    // - The log contains the new epoch. Complete the promotion.
+    // - The log ends with the old primary's handover to this node. `Failover` decides after asking the peers.
     // - Otherwise, abandon the promotion.
     const { wal } = generation.engine!;
     if (wal.history.current?.id === own.epoch.id) {
@@ -329,8 +330,8 @@ export class Recovery {
   }
 
   /**
-   * Returns the stored setting that says whether this replica switches to the new primary after a failover.
-   * The setting applies only to the URL that it was stored with, so any other `upstreamUrl` gives false.
+   * Returns whether this replica switches to the new primary after a failover. This setting is stored
+   * together with a URL. If `upstreamUrl` differs from the stored URL, the result is false.
    */
   #storedFollowsPrimary(upstreamUrl: string): boolean {
     const { identity } = this.#options.directory;

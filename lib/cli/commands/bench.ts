@@ -55,8 +55,8 @@ interface BenchOptions {
 
 const SECONDS_DEFAULT = 10;
 /**
- * The most connections for writing the keys before the load, and for deleting them afterwards. Neither phase
- * is measured.
+ * The maximum number of connections used to write the keys before the benchmark, and to delete them
+ * afterwards. Neither phase is measured.
  */
 const SIDE_CONNECTIONS_MAX = 64;
 
@@ -119,8 +119,8 @@ Ctrl-C ends it with the figures so far. Exit code 1: some requests failed; 4: th
 
 /**
  * Returns the URL of the node to benchmark: `url` if given, else the local default.
- * @throws ShiplogError `bad-config` if only SHIPLOG_URL names a node. That variable may point to a production
- * node, which nobody should benchmark by accident.
+ * @throws ShiplogError `bad-config` if `url` is missing and SHIPLOG_URL is set. That variable may point to a
+ * production node, which nobody should benchmark by accident.
  */
 function targetOf({ variables }: CommandContext, url: string | undefined): string {
   if (url !== undefined) return url;
@@ -173,8 +173,8 @@ class BenchRun {
   }
 
   /**
-   * Checks that the node and the replicas answer, before anything is written.
-   * @throws TransportError or ShiplogError if one does not.
+   * Checks that the node and the replicas answer. This check runs before the benchmark writes anything.
+   * @throws TransportError or ShiplogError if a status request fails.
    */
   async #checkNodes(): Promise<void> {
     const status = await clientOf(this.#context, this.#url).status();

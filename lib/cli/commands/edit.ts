@@ -85,7 +85,7 @@ async function openEditor({ variables, takeSignals }: CommandContext, file: stri
   // Install signal handlers that do nothing, so that Ctrl-C does not end this process. Ctrl-C is meant for
   // the editor, which controls the terminal.
   takeSignals();
-  // Run the editor through a shell, because the variable may include arguments, as in `code --wait`.
+  // Run the editor through a shell, because $VISUAL or $EDITOR may include arguments, as in `code --wait`.
   const child = spawn('/bin/sh', ['-c', `${editor} "$1"`, 'sh', file], { stdio: 'inherit' });
   const [code] = (await once(child, 'exit')) as [number | null];
   if (code !== 0) {

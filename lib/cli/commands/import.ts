@@ -131,8 +131,8 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
         return;
       }
       // Detect an import that was resumed with the wrong file. `--skip N` claims that the file's first N
-      // lines are already stored. A failure before line N means that this file is too short to be the same
-      // one. The number of imported lines is then meaningless, so it is not printed.
+      // lines are already stored. A failure before line N means that this file is too short to be the
+      // original file. The number of imported lines is then meaningless, so it is not printed.
       const isOtherFile = account.line !== undefined && account.line < account.lines;
       const { unit } = source;
       const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
@@ -206,8 +206,8 @@ function nextStep(failure: ImportFailure, file: string, options: ImportOptions):
     return `correct ${unit} ${line}, then go on with: ${commandFor(file, options, lines)}`;
   }
   if (error instanceof ChoiceNeededError) {
-    // The error message suggests a command that resumes the import after the rows stored so far. If it also
-    // suggests a new `--quotes` setting, those rows may parse differently. They are then imported again.
+    // Normally the suggested command skips the rows stored so far. But a new `--quotes` setting may parse
+    // those rows differently. In that case, the command imports this run's rows again.
     const skip = error.suggestion.quotes === undefined ? lines : options.skip;
     return `go on with: ${commandFor(file, { ...options, ...error.suggestion }, skip)}`;
   }

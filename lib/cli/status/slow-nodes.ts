@@ -15,8 +15,8 @@ import { type NodeAnswer, failedAnswer } from './status-survey.ts';
 const SLOW_AFTER_MS = 1_000;
 
 /**
- * Warns the user of nodes that take over a second to report their status. It sees only the requests of the
- * clients that it creates.
+ * Warns the user when a node needs more than a second to report its status. Only requests made through a
+ * client from `clientAt` are timed.
  */
 export class SlowNodes {
   readonly #context: CommandContext;
@@ -27,8 +27,8 @@ export class SlowNodes {
 
   /**
    * Creates a tracker that warns the user when a node is slow to report its status.
-   * @param showKnown Prints the statuses that other nodes have already sent. It is called just before the
-   * warning, if there are any.
+   * @param showKnown prints the answers of the other nodes. It is called just before the warning, if at least
+   * one node has answered.
    */
   constructor(
     context: CommandContext,
@@ -85,8 +85,8 @@ interface FindOptions {
   /** The node to ask first; undefined for the default node. */
   readonly url: string | undefined;
   /**
-   * The timeout for asking each further cluster member for its status. If undefined, the client's default
-   * timeout applies.
+   * The timeout for the status request to each cluster member other than the first node asked. If undefined,
+   * the client's default timeout applies.
    */
   readonly memberTimeoutMs?: number | undefined;
 }

@@ -1,6 +1,7 @@
 /**
- * Sends and reads calls between nodes. The request and the response are one JSON document each. Both have a
- * checksum, so that a digit corrupted in transit cannot end up in a vote or an epoch.
+ * Sends requests to other nodes, and reads requests from them. A request and its response are one JSON
+ * document each. Both have a checksum, so that a digit corrupted in transit cannot end up in a vote or an
+ * epoch.
  */
 import { crc32 } from 'node:zlib';
 import * as v from 'valibot';

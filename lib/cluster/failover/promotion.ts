@@ -2,12 +2,16 @@
  * Runs one promotion. The node that is being promoted (the target) does the work, so the promotion continues
  * if the operator's command dies.
  *
- *   switchover   vote for itself ▶ the primary ends its epoch ▶ the end record arrives ▶ open the epoch
- *   failover     vote for itself ▶ all other replicas vote ▶ no replica is ahead ▶ open the epoch
+ * A switchover is a planned handover from the primary. A failover proceeds without the primary. The steps:
+ *
+ *   switchover   the target votes for itself ▶ the primary ends its epoch
+ *                ▶ the target receives the epoch-end record ▶ the target opens the new epoch
+ *   failover     the target votes for itself ▶ all other replicas vote
+ *                ▶ the target checks that no replica is ahead ▶ the target opens the new epoch
  *
  * Each promotion has a new, random epoch id. The target saves its own vote for that id first. To cancel the
- * promotion, it withdraws the vote on disk. After that it can never open this epoch, so the other nodes can
- * safely resume.
+ * promotion, the target removes that vote from disk. The target can then never open this epoch, so the other
+ * nodes can safely resume replication.
  */
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -44,8 +48,8 @@ import {
 } from './promotion-plan.ts';
 
 /**
- * A switchover is cancelled if the old primary's epoch-end record does not reach this node's log within this
- * time. Clients' writes are paused during the wait.
+ * How long a switchover waits for the old primary's epoch-end record to reach this node's log. After this
+ * time, the switchover is cancelled. Clients' writes are paused during the wait.
  */
 const CATCH_UP_TIMEOUT_MS = 10_000;
 
@@ -109,8 +113,8 @@ export class Promotion {
   }
 
   async #plan(): Promise<JudgedPromotion> {
-    // If another promotion of this node is already running, give that as the reason for any refusal. The
-    // normal checks would see its half-finished work, and report a misleading reason.
+    // If another promotion of this node is already running, any refusal must name that promotion as its
+    // reason. The normal checks would see the half-finished promotion, and report a misleading reason.
     const isUnderWay = this.#failover.changeUnderWay?.kind === 'promotion';
     const judged = await this.#judgeAfterSilence();
     if (!isUnderWay || judged.plan.refusal === null) return judged;
@@ -122,8 +126,8 @@ export class Promotion {
 
   /**
    * Checks whether the promotion may proceed. If the only obstacle is a replica that still streams from the
-   * primary, retries for a few seconds. The primary may have just died, and the replica notices that only
-   * when its stream times out.
+   * primary, this method retries for a few seconds. The primary may have just died, and a replica does not
+   * notice a dead primary until its stream times out.
    */
   async #judgeAfterSilence(): Promise<JudgedPromotion> {
     const { clock } = this.#parts.environment;
@@ -136,8 +140,9 @@ export class Promotion {
   }
 
   /**
-   * Polls all members, including those that only other members know: the primary may have added a member
-   * while this node was cut off. Each member is returned with the URL at which it answered.
+   * Asks all members for their state. Nodes from the other members' lists are asked too, because the primary
+   * may have added a member while this node was cut off. Each member is returned with the URL at which it
+   * answered.
    */
   async #askEveryone(): Promise<Asked> {
     const { peerUrls, upstreamUrl, nodeId } = this.#facts;
@@ -168,9 +173,9 @@ export class Promotion {
     const answers = new Map(
       [...states].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId),
     );
-    // A node is suspect if others have voted to promote it, but it has no record of that promotion. Its disk
-    // may have been reset to an older state. Or it may simply have answered just before its promotion began.
-    // Ask it again to rule that out.
+    // Find each node that has received votes for a promotion, but has no record of that promotion. The node's
+    // disk may have been reset to an older state. Or the node may simply have answered just before its
+    // promotion began. Ask the node again to tell the two cases apart.
     const rolledBack = rolledBackTargets([this.#facts.peerState(), ...answers.values()]);
     for (const answer of (await this.#failover.peers.askStates(rolledBack.map(({ url }) => url))).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);
@@ -186,8 +191,9 @@ export class Promotion {
   }
 
   /**
-   * Adds to `members` the nodes in a peer's member list, and the nodes that the peer has voted for in a
-   * failover. Stops adding at the maximum cluster size.
+   * Adds these nodes to `members`, up to the maximum cluster size:
+   * - the nodes in a peer's member list
+   * - the nodes that the peer has voted for in a failover
    */
   #addMembers(members: Map<string, Member>, { members: listed, promises }: PeerState): void {
     // Also add the nodes that the peer voted for in a failover. One of them may be the primary by now, even
@@ -331,7 +337,8 @@ export class Promotion {
     const refusal = this.#refusalOf(judged, refusals);
     if (refusal !== null) {
       await this.#giveUp(vote, members);
-      // If a member was only busy, advise the operator to retry, and not to force the promotion.
+      // If a member refused only because it was busy, advise the operator to retry instead of forcing the
+      // promotion.
       return this.#refuse(
         busy === undefined || refusal.betterUrl !== null ? refusal : this.#refusalFrom(busy),
       );
@@ -400,13 +407,14 @@ export class Promotion {
    * Asks every member to vote for this node's promotion. In the result, `refusals` has the messages of the
    * members that refused. `busy` is set if one of them refused only because it was busy.
    *
-   * Each answer includes the voter's member list, and any unknown node in that list is asked too. It may have
-   * joined recently, and be the only replica that has some acknowledged write.
+   * Each answer includes the voter's member list, and any unknown node in that list is asked too. Such a node
+   * may be a new replica that holds the only surviving copy of an acknowledged write.
    *
-   * No such replica can be missed. A new replica helps to acknowledge writes only after all members have
-   * confirmed a list that names it. For each voter, there are two cases:
-   * - It confirmed that list before voting. Then its answer names the new replica.
-   * - It did not. A voter confirms nothing after voting, so the new replica can't start to count.
+   * This search finds every such replica. A new replica helps to acknowledge writes only after all members
+   * have confirmed a list that names it. For each voter, there are two cases:
+   * - The voter confirmed the list before voting. Then its answer names the new replica.
+   * - The voter had not confirmed the list. A voter confirms nothing after voting, so the new replica cannot
+   *   help to acknowledge any write.
    */
   async #collect(
     known: readonly Member[],
@@ -447,8 +455,8 @@ export class Promotion {
       const unasked = [...members.values()].filter(({ nodeId }) => !asked.has(nodeId));
       if (unasked.length === 0) return { members: [...members.values()], answers, refusals, busy };
       for (const { nodeId } of unasked) asked.add(nodeId);
-      // Ask members that share a URL one after the other, because a node refuses a second concurrent request
-      // as busy. A URL is shared when a wiped node is listed under both its old and its new id.
+      // Send only one request at a time to each URL, because a node refuses a second concurrent request as
+      // busy. Two members share a URL when a wiped node is listed under both its old and its new id.
       await Promise.all(
         [...Map.groupBy(unasked, ({ url }) => url).values()].map(async (sharing) => {
           for (const member of sharing) await ask(member);
@@ -477,8 +485,8 @@ export class Promotion {
   }
 
   /**
-   * Cancels this node's promotion. It first removes its vote for itself from disk, so that it can never
-   * complete the promotion. Only then is it safe to tell the other members to resume replication.
+   * Cancels this node's promotion. The node first removes its own vote from disk, so that the promotion can
+   * never complete. Only then is it safe to tell the other members to resume replication.
    */
   async #giveUp(vote: Vote, members: readonly Member[]): Promise<void> {
     await this.#failover.giveUp(vote);
@@ -495,8 +503,8 @@ export class Promotion {
     this.#step('opening', `opening epoch ${epoch.number}`);
     const { acceptLoss } = this.#options;
     const afterLsn = this.#facts.peerState().end.lsn;
-    // Log the warnings and the extent of any loss. The operator's command may have disconnected, and then
-    // this is the only place where they appear.
+    // Log the warnings and the extent of any loss. If the operator's command has disconnected, this log
+    // message is the only record of them.
     this.#parts.logger.info('opening an epoch', {
       kind,
       epoch: epoch.number,

@@ -14,8 +14,8 @@ export interface ForwardedWrite {
   /** The request's path and query, percent-encoded. */
   readonly target: string;
   /**
-   * The headers that affect the write, including the client's token, with lower-case names. Passing the same
-   * object for consecutive writes lets the encoder reuse their encoding.
+   * The headers that affect the write, including the client's token. Header names are lower-case. If
+   * consecutive writes pass the same object, the encoder reuses the encoded headers.
    */
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | undefined;
@@ -53,8 +53,8 @@ export interface ForwardListener {
 }
 
 /**
- * A client's write request that a replica has forwarded, as the primary receives it. Its URL (`target`) and
- * `body` are slices of a receive buffer. That buffer is never overwritten, so the slices are safe to keep.
+ * The primary's view of a write request that a replica has forwarded. The URL (`target`) and `body` are
+ * slices of a receive buffer. That buffer is never overwritten, so the slices are safe to keep.
  */
 export interface ReceivedWrite {
   readonly method: string;
@@ -80,5 +80,5 @@ export interface ForwardedWriteSender {
   onAnswer(response: ForwardedResponse): void;
 }
 
-/** Executes a forwarded write, and responds exactly as to a direct HTTP request. Never throws. */
+/** Executes a forwarded write. The response is the same as for a direct HTTP request. Never throws. */
 export type ExecuteWrite = (write: ReceivedWrite, sender: ForwardedWriteSender) => void;

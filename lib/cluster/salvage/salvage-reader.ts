@@ -1,6 +1,8 @@
 /**
- * Reads a salvage file that may be larger than memory. `open` verifies the whole file first, so that no
- * caller acts on an operation of a damaged file. `operations` then reads the file a second time.
+ * Reads a salvage file, which preserves operations that a node had to discard from its log.
+ *
+ * The file may be larger than memory. `open` verifies the whole file first, so that no caller acts on an
+ * operation from a damaged file. `operations` then reads the file a second time.
  */
 import { crc32 } from 'node:zlib';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
@@ -35,14 +37,14 @@ export interface ReadOperation {
 export interface SalvageReaderOptions {
   /** Reports progress while `open` verifies the file. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
-  /** Is called for each operation during verification, when the file may still turn out to be damaged. */
+  /** Receives each operation while `open` verifies the file. The file may still turn out to be damaged. */
   readonly onOperation?: (operation: SalvagedOperation) => void;
 }
 
 export class SalvageReader {
   readonly path: string;
   readonly header: SalvageHeader;
-  /** The epoch history of the discarded log that the file's operations come from. */
+  /** The file's operations come from a discarded log. This is the epoch history of that log. */
   readonly history: EpochHistory;
   readonly sizeBytes: number;
   readonly operationCount: number;

@@ -5,8 +5,8 @@
  * A client can ask to get all current rows first (`initial`). The watcher then takes three steps:
  * 1. It lists the rows page by page. A row that changes during the listing may be missed.
  * 2. It reads the log that was written during the listing, which supplies the missed rows.
- * 3. It sends a log position, from which the client can resume after a disconnect. It sends none earlier,
- *    because the client's copy of the rows is complete only at this point.
+ * 3. It sends the first log position from which the client can resume after a disconnect. This step comes
+ *    last, because the client's copy of the rows is incomplete until step 2 ends.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { KeyRange, PageRange } from '../../protocol/key-range.ts';
@@ -45,8 +45,9 @@ export interface WatcherOptions {
   readonly hasValues: boolean;
   readonly afterLsn: number;
   /**
-   * Set if the client wants all current rows before any changes. The watcher lists the rows with this
-   * function. SQLite must already have applied the log through `afterLsn`, where the watch starts.
+   * Lists the current rows, which the watcher sends before any changes. Undefined if the client wants only
+   * changes. If this function is given, SQLite must already have applied the log through `afterLsn`, where
+   * the watch starts.
    */
   readonly readPage: ReadPage | undefined;
 }
@@ -103,9 +104,9 @@ export class Watcher implements FeedMember {
       const events: WatchEvent[] = [];
       if (this.#ranges.length > 0) {
         await feed.batches.inTurn(() => this.#list(events));
-        // The rows come from SQLite, which may hold writes that watchers are not allowed to see yet.
-        // `feed.lsn` is how far they may see. Hold the rows back until it reaches the LSN at which they were
-        // listed.
+        // The rows come from SQLite, which may hold writes that watchers are not allowed to see yet. Watchers
+        // may see writes only up to `feed.lsn`. So hold the rows back until `feed.lsn` reaches the LSN of the
+        // listing.
         while (feed.lsn < this.#firstLsn! && this.#failure === undefined) {
           await this.#notifier.next(PAGE_POLL_MS);
         }
@@ -172,8 +173,8 @@ export class Watcher implements FeedMember {
    * Adds an event to `piece.events` for each change of a watched key in the batch. Returns false if it
    * stopped early because the events have reached `PIECE_BYTES`.
    *
-   * The size is checked before adding an event, never after. The batch's last event gets its log position
-   * only at the end of the method, so an early return after adding that event would leave it without one.
+   * The method must not stop early after adding the batch's last event, because that event still needs its
+   * log position. So the size is checked before adding an event, never after.
    */
   #take(
     { payload, firstLsn, lastLsn }: Batch,

@@ -1,4 +1,4 @@
-/** Validation and responses that set, del, incr and touch share. */
+/** Holds the validation and the responses shared by the `set`, `del`, `incr` and `touch` requests. */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { WriteResult } from '../../data/write-api.ts';
@@ -53,9 +53,9 @@ export function refuseBody({ headers }: RequestHead, hint: string): void {
 }
 
 /**
- * Returns the size limit with which to check that a request has no body. For a chunked request the limit is
- * zero, because only reading the body shows whether it is empty. For other requests it returns undefined,
- * because Content-Length already tells.
+ * Returns the body size limit for a request that must have no body. A chunked request gets a limit of zero,
+ * because only reading the body shows whether it is empty. Other requests need no limit (undefined), because
+ * their Content-Length shows whether they have a body.
  * @param hint text for the error message, which tells the client where to put the content instead.
  */
 export function emptyBodyBounds({ headers }: RequestHead, hint: string): BodyBounds | undefined {
@@ -67,7 +67,10 @@ function unexpectedBody(hint: string): ShiplogError {
   return new ShiplogError('bad-request', `the request has a body, expected none: ${hint}`);
 }
 
-/** Returns the write for one operation, with the condition and the idempotency key of the request. */
+/**
+ * Builds a write that consists of one operation. The write takes its condition and its idempotency key from
+ * the request.
+ */
 export function singleWrite(call: WriteCall, operation: RequestedOperation): ParsedWrite {
   const { request } = call;
   const { head } = request;

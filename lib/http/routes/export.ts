@@ -1,6 +1,6 @@
 /**
- * `GET /export` sends all keys at one position, as JSON lines that `POST /import` accepts. The format is in
- * protocol/export-document.ts.
+ * `GET /export` sends a consistent snapshot of all keys and values, as JSON lines that `POST /import`
+ * accepts. The format is in protocol/export-document.ts.
  */
 import type { Router } from '@koa/router';
 

@@ -35,8 +35,8 @@ export interface LoadedConfig {
   readonly values: Config;
   readonly sources: Readonly<Record<OptionName, ConfigSource>>;
   /**
-   * The `SHIPLOG_*` variables that were ignored, because Kubernetes or Docker set them for a service named
-   * shiplog.
+   * The `SHIPLOG_*` variables that were ignored. Kubernetes and Docker set such variables automatically for a
+   * service named shiplog, so they are not meant as options.
    */
   readonly ignoredVariables: readonly string[];
 }

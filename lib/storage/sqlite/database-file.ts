@@ -10,14 +10,15 @@ import { keepFewPages, mapBeginning, openUnchecked } from './sqlite-connection.t
 import type { AppliedRecord } from './applied-record.ts';
 import type { FileCheck } from './store-calls.ts';
 
-/** @throws ShiplogError `data-directory-invalid` if the file is foreign, of a newer format or damaged. */
+/**
+ * @throws ShiplogError `data-directory-invalid` if the file is not a Shiplog database, has a newer format, or
+ * is damaged.
+ */
 export function verifyDatabaseFile(path: string, depth: FileCheck): AppliedRecord {
   return withFile(path, { readonly: true }, (database) => check(database, path, depth));
 }
 
-/**
- * Verifies a database file and rewrites its cluster id to `clusterId`. The file is synced when this returns.
- */
+/** Verifies a database file, sets its cluster id to `clusterId`, and syncs the file to disk. */
 export function adoptDatabaseFile(path: string, clusterId: string): AppliedRecord {
   return withFile(path, { readonly: false }, (database) => {
     check(database, path, 'all');
@@ -33,8 +34,8 @@ function check(database: Database, path: string, depth: FileCheck): AppliedRecor
   assertSchema(database, path);
   if (depth === 'pages') {
     keepFewPages(database);
-    // Memory-map the file for speed. A disk error on a mapped page would kill the process. But this file was
-    // written moments ago, so nearly all its pages are still in the page cache.
+    // Memory-map the file for speed. A disk error on a mapped page would kill the process. That risk is small
+    // here: the file was written moments ago, so nearly all its pages are still in the page cache.
     mapBeginning(database);
   }
   const verdict = database.pragma(depth === 'all' ? 'integrity_check(1)' : 'quick_check(1)', {

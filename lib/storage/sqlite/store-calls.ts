@@ -10,13 +10,13 @@ import type { SentKeyPage } from './key-pages.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 
 export interface StoreCalls {
-  /** Opens the thread's connection. Every other call except `verifyFile` and `adoptFile` needs it first. */
+  /** Opens the thread's connection. Only `verifyFile` and `adoptFile` work without this connection. */
   readonly open: { readonly request: OpenRequest; readonly result: OpenedTable };
   /** Applies one transaction. Only the writer thread takes this call. */
   readonly apply: { readonly request: ApplyRequest; readonly result: ApplyResult };
   /**
-   * Continues the writer thread's scan of the whole table by a few rows. Returns undefined until the scan is
-   * complete, and then the scan's result.
+   * Checks the next few rows in the writer thread's scan of the whole table. Returns the scan's result, or
+   * undefined if the scan is not complete yet.
    */
   readonly checkRows: { readonly request: undefined; readonly result: RowsCheck | undefined };
   /** Finishes a checkpoint and empties the WAL, in the writer thread. */
@@ -30,21 +30,27 @@ export interface StoreCalls {
    * prevented the replacement.
    */
   readonly finishVacuum: { readonly request: undefined; readonly result: boolean };
-  /** Runs a passive checkpoint. Only the checkpointer thread takes this call. */
+  /**
+   * Runs a checkpoint in SQLite's PASSIVE mode, which waits for no reader or writer. Only the checkpointer
+   * thread takes this call.
+   */
   readonly checkpoint: { readonly request: undefined; readonly result: CheckpointResult };
   readonly exportSnapshot: { readonly request: { readonly path: string }; readonly result: ExportResult };
   /** Returns the SHA-256, in hex, of a file that `exportSnapshot` wrote. */
   readonly digestFile: { readonly request: { readonly path: string }; readonly result: string };
   /**
-   * Opens a read transaction and leaves it open. Later `digest` and `rowsAfter` calls to this thread then all
-   * see the table as it was at this call.
+   * Opens a read transaction and leaves it open. All later `digest` and `rowsAfter` calls to this thread see
+   * the table as it was when the transaction began.
    */
   readonly pin: { readonly request: undefined; readonly result: LogPoint };
   readonly digest: {
     readonly request: DigestRequest;
     readonly result: { readonly rowCount: number; readonly sha256: string };
   };
-  /** Reads one page in row id order. Call `pin` first, so that all pages come from one state. */
+  /**
+   * Reads one page of rows, in row id order. Call `pin` first, so that all pages show the table at the same
+   * moment.
+   */
   readonly rowsAfter: { readonly request: RowsRequest; readonly result: RowsPage };
   /** Copies the table, and switches the thread's connection to the copy. */
   readonly copyTable: { readonly request: { readonly path: string }; readonly result: CopiedTable };
@@ -88,7 +94,7 @@ export interface OpenRequest {
    * scans.
    */
   readonly hints?: SharedArrayBuffer;
-  /** The limits by which the writer thread removes idempotency records. */
+  /** The maximum age and number of idempotency records. The writer thread removes the excess records. */
   readonly idempotencyBounds?: IdempotencyBounds;
 }
 
@@ -103,7 +109,7 @@ export interface OpenedTable extends AppliedRecord {
  * shared memory, so they cross to that thread without a copy.
  */
 export interface ApplyRequest {
-  /** The position that the database must have before this transaction. */
+  /** The log position that the database must be at before this transaction. */
   readonly after: LogPoint;
   readonly end: LogPoint;
   /**

@@ -142,8 +142,8 @@ export class Checkpointer implements Backlog {
       this.#checkpointedLsn = point.lsn;
       this.#options.onCheckpointed(point);
     }
-    // Wake the commits that wait for a checkpoint only if this one made progress or the log has room again.
-    // Otherwise each would request another checkpoint at once, in a busy loop.
+    // Wake the waiting commits only if the checkpoint made progress or the log has room again. Otherwise each
+    // woken commit would request another checkpoint at once, in a busy loop.
     if (isFurther || this.#hasCapacity()) this.#progress.fire();
     this.#schedule(point === undefined ? RETRY_MS : this.#options.intervalMs);
   }
@@ -157,8 +157,9 @@ export class Checkpointer implements Backlog {
     try {
       const point = await store.checkpoint();
       this.#diskFullWarning.end();
-      // If a long read blocked the checkpoint, raise the log's size limit so that writes can continue. Keep
-      // the normal limit if disk space is low, because the read may be a table copy that needs the space.
+      // If a long-running read has blocked the checkpoint, raise the log's size limit so that writes can
+      // continue. Keep the normal limit if disk space is low, because the reader may be copying the table and
+      // need the space.
       this.#isHeldUp = point === undefined && (await freeBytes()) >= LIMITS.diskFreeBytesMin;
       // Computing a checksum of the whole table blocks checkpoints, and without checkpoints the log grows. At
       // the log's size limit, writes could stall for minutes. So cancel such computations when the log is
@@ -195,7 +196,7 @@ export class Checkpointer implements Backlog {
     });
   }
 
-  /** Stops starting checkpoints, and rejects the commits that wait for capacity. */
+  /** Prevents new checkpoints, and rejects the commits that wait in `waitForCapacity`. */
   beginStop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();

@@ -9,7 +9,7 @@ export function hashOfKey(bytes: Uint8Array, start: number, end: number): number
   return (hash ^ (hash >>> 15)) & 0x7fff_ffff;
 }
 
-/** Returns whether the bytes from `bytes[at]` on equal the key in `source[start, end)`. */
+/** Returns whether `bytes` contains the key `source[start, end)` at index `at`. */
 export function isSameKey(
   bytes: Uint8Array,
   at: number,

@@ -68,7 +68,7 @@ export class TableHealth {
       : { isSound: true, lsn, reason: null };
   }
 
-  /** This table's digests after its latest transactions. Replicas compare their own digests with these. */
+  /** The most recent digests of this table. Replicas compare their own digests with these. */
   get digests(): readonly DigestPoint[] {
     return this.#agreement.newest;
   }
@@ -88,8 +88,8 @@ export class TableHealth {
   }
 
   /**
-   * Call this when the node becomes the primary. Its table is then the reference for the replicas, so it is
-   * no longer compared with another table. Full scans still check it.
+   * Stops comparing this node's table with the primary's table. Call it when this node becomes the primary,
+   * because its table is then the reference for the replicas. Full scans still check the table.
    */
   beginTerm(): void {
     if (this.#agreement.finding?.isSound === false) {
@@ -108,8 +108,8 @@ export class TableHealth {
   }
 
   /**
-   * Reads the whole table now.
-   * @returns whether its rows are as they were written.
+   * Scans the whole table immediately.
+   * @returns true if the rows still match what this node wrote.
    */
   async check(): Promise<boolean> {
     return (await this.#scrubber.check()).isSound === true;

@@ -60,12 +60,12 @@ export class WalTail {
   }
 
   /**
-   * Adds the bytes from the last `allocate` to the cache, so that readers find them. Call it once they are
-   * durable.
+   * Adds the bytes from the last `allocate` to the cache, so that readers find them. The bytes must already
+   * be durable.
    */
   add(segment: Segment, offset: number, sizeBytes: number): void {
-    // An append larger than the whole cache is not cached. Clear the cache too: a reader of the older entries
-    // would have to switch to the file at this append anyway.
+    // An append larger than the whole cache is not cached. Drop the older appends too, because their readers
+    // will have to read this append from the file anyway.
     if (sizeBytes > this.#bytesMax) return this.#dropBefore(Infinity);
     this.#groups.push({ segment, offset, sizeBytes, at: this.#head });
     this.#head += sizeBytes;
@@ -73,9 +73,9 @@ export class WalTail {
   }
 
   /**
-   * Returns the cached bytes from `offset` in `segment` to the end of that group, or undefined if they are
-   * not cached. The next `allocate` may overwrite them, so the caller must copy them before it awaits
-   * anything.
+   * Finds the cached append that contains `offset` in `segment`, and returns its bytes from that offset
+   * onward. Returns undefined if the append is not cached. The next `allocate` may overwrite the bytes, so
+   * the caller must copy them before it awaits anything.
    */
   at(segment: Segment, offset: number): Buffer | undefined {
     let low = this.#first;
