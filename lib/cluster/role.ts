@@ -55,8 +55,8 @@ export class Role {
   }
 
   /**
-   * Puts the node into the final state `failed`. If the node has already failed or is stopping, it only logs
-   * the error.
+   * Puts the node into the final state `failed`. If the node has already failed or is stopping, this method
+   * only logs the error.
    */
   fail(error: unknown): void {
     if (error === this.#failure) return;

@@ -15,8 +15,8 @@ export interface HttpState {
   /** The parsed request target. The admission middleware sets it before any route runs. */
   target: RequestTarget;
   /**
-   * Returns the current guard that checks access tokens. A route that makes a request wait checks the token
-   * again afterwards, because it may have been revoked meanwhile. The admission middleware sets this.
+   * Returns the current guard that checks access tokens. The admission middleware sets this field. If a
+   * request had to wait, its route checks the token again, because the token may have been revoked meanwhile.
    */
   access: () => AccessGuard;
   /**

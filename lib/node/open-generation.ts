@@ -27,8 +27,8 @@ export interface OpenGenerationOptions {
   /** Holds the writes that wait for confirmations from replicas. */
   readonly acknowledgements: Acknowledgements;
   /**
-   * Is called when a write that waits for replicas may have become ready to acknowledge. That happens when a
-   * replica has applied more of the log, or when the primary stops waiting for a replica.
+   * Is called when a replica has applied more of the log, or when the primary stops waiting for a replica.
+   * Either event may end a write's wait for replicas.
    */
   readonly onConfirmed: () => void;
   /** Sends this node's state to the other members and asks for theirs. It waits only briefly for answers. */
@@ -44,8 +44,8 @@ export interface OpenGenerationOptions {
    */
   readonly keepsStep: () => boolean;
   /**
-   * Returns the free disk space in bytes. If space is low, it first deletes unused snapshots.
-   * Deleting those is better than deleting log that replicas need.
+   * Returns the free disk space in bytes. If space is low, this function first deletes unused snapshots. That
+   * is better than deleting log records that replicas still need.
    */
   readonly freeBytes: () => Promise<number>;
   readonly keepsLog: () => boolean;
@@ -152,7 +152,7 @@ export class OpenGeneration {
       visibleWriteLevel: () => this.engine.table.writeLevel,
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
       // Read the role from node.json, not from the in-memory role state. A promotion updates node.json first,
-      // and then enrolls the followers as members. That step must already see this node as the primary.
+      // and then enrolls the followers as members. The enrollment must already see this node as the primary.
       isPrimary: () => directory.identity.role === 'primary',
       onConfirmed: () => {
         acknowledgements.noteChange();
@@ -192,9 +192,9 @@ export class OpenGeneration {
         neededAfterLsn: this.#logNeeds.neededAfterLsn ?? wal.end.lsn,
       };
     }
-    // A replica forwards the primary's last heartbeat to its own followers, however old that heartbeat is. It
-    // appends its id to `path`, the list of nodes that the heartbeat has passed through. If it has no
-    // heartbeat from the primary, it sends its own log position with an empty `path`.
+    // A replica forwards the primary's last heartbeat to its own followers, however old that heartbeat is.
+    // `path` lists the nodes that the heartbeat has passed through, so the replica appends its id. A replica
+    // without a heartbeat from the primary sends its own log position and an empty `path`.
     const last = this.#options.lastHeartbeat();
     return last === undefined || last.path.length === 0
       ? own
@@ -202,9 +202,8 @@ export class OpenGeneration {
   }
 
   /**
-   * Returns how much log must be kept for other nodes.
-   * A replica also keeps what the primary's other replicas need. If it is promoted, they will fetch that log
-   * from it.
+   * Returns how much of the log must be kept for other nodes.
+   * A replica also keeps the records that the other replicas need, in case it becomes their primary.
    */
   get #logNeeds(): LogNeeds {
     if (this.#downstream === undefined) return KEEP_ALL;

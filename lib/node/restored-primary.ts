@@ -1,5 +1,6 @@
 /**
- * Decides what a primary that was restored from a backup does if the option `follow` names another node.
+ * Restoring a backup makes a node a primary, yet its `follow` option may name another node. This module
+ * decides what such a primary does.
  *
  * The danger is one backup restored on two nodes. Every restore creates a separate cluster, so both nodes
  * would stay primaries. To detect that, this node contacts the address in `follow`.
@@ -12,9 +13,9 @@
  *   any other cluster                 refuses to start          is the primary
  *   no answer                         is the primary            is the primary
  *
- * No answer can mean that `follow` names the old primary, which is gone for good. It can also mean that a
- * second restored node has not started yet. This node therefore keeps asking while it is the primary. If a
- * cluster from the same backup answers later, the first row applies.
+ * If nothing answers, `follow` may name the old primary, which is permanently gone. But it may also name a
+ * second restored node that has not started yet. This node therefore keeps asking as long as it is the
+ * primary. If a cluster from the same backup answers later, the first row applies.
  */
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -57,8 +58,8 @@ export function isRestoredWithFollow({
 }): boolean {
   const { identity, current } = directory;
   if (node.follow === undefined || node.follow === node.advertiseUrl) return false;
-  // Rule out a replica that was promoted right after it installed a snapshot, because its log looks like that
-  // of a restored node. Only the former replica has a stored value of the option `follow`.
+  // A replica may be promoted right after it installs a snapshot. Its log then looks like the log of a
+  // restored node. `configuredFollow` tells the two apart: a node saves that value when it becomes a replica.
   if (identity.role !== 'primary' || identity.configuredFollow !== null) return false;
   if (current === undefined || current.base.lsn === 0) return false;
   return generation.engine?.history.current?.firstLsn === current.base.lsn + 1;
@@ -74,8 +75,8 @@ export class RestoredPrimary {
   }
 
   /**
-   * Checks, before the first write, whether the node in the option `follow` was restored from the same backup
-   * as this primary. If so, this node drops its data to become that node's replica.
+   * Checks whether the peer at the `follow` URL was restored from the same backup as this node. If so, this
+   * node drops its data to become the peer's replica. Call this before the first write.
    * @returns true if this node has dropped its data.
    * @throws ShiplogError `bad-config` if an operator has to choose between two clusters.
    */
@@ -130,8 +131,9 @@ export class RestoredPrimary {
   }
 
   /**
-   * Returns the state of the node in the option `follow`, if it belongs to a different cluster that is
-   * running. A cluster counts as running if that node is its primary, or is replicating from its primary.
+   * Asks the peer at the `follow` URL for its state. Returns the state only if both of these hold:
+   * - The peer belongs to a different cluster.
+   * - That cluster is running: the peer is its primary, or is replicating from its primary.
    */
   async #findOtherCluster(): Promise<PeerState | undefined> {
     const { node, generation, failover } = this.#options;
@@ -145,8 +147,8 @@ export class RestoredPrimary {
   /**
    * Returns true if the peer's cluster was restored from the same backup as this node.
    *
-   * A restore ends the backup's last epoch at the backup's last LSN. So the peer's history must show that
-   * epoch ending at the same LSN, and with the same log checksum, as this node's backup.
+   * A restore ends the backup's last epoch at the backup's last LSN. So this method looks up that epoch in
+   * the peer's history. The epoch's final LSN and log checksum must match this node's backup.
    */
   #hasSameBackup({ history }: PeerState): boolean {
     const backup = this.#options.directory.current!;
@@ -185,16 +187,16 @@ export class RestoredPrimary {
     if (!this.#isLeading) return;
     if (!this.#isUnused) throw this.#twoPrimariesError();
     this.#options.role.apply('superseded');
-    // Wait until all accepted writes have reached the log. The next step drops this node's data only if the
-    // log shows no client writes, and it would overlook a write that is still in progress.
+    // Wait until all accepted writes have reached the log. `#becomeReplica` drops this node's data only if
+    // the log shows no client writes. Without the wait, `#becomeReplica` would overlook a write in progress.
     await this.#options.generation.untilIdle();
     await this.#becomeReplica();
     if (!isEnding(this.#options.role.state)) this.#options.role.apply('reseed');
   }
 
   /**
-   * Drops the restored data, so that this node can become a replica of the node in the option `follow`.
-   * Nothing is lost: both were restored from the same backup, and this node has taken no writes since.
+   * Drops the restored data, so that this node can become a replica of the peer at the `follow` URL. Nothing
+   * is lost: both nodes were restored from the same backup, and this node has taken no writes since.
    */
   async #becomeReplica(): Promise<void> {
     if (!this.#isUnused) throw this.#twoPrimariesError();

@@ -1,6 +1,6 @@
 /**
- * Decides which nodes must have a write before the client gets its response. The write path knows only this
- * interface; `Acknowledgements` implements it by counting the replicas that have confirmed the write.
+ * Decides which nodes must confirm a write before the client gets its response. The write path knows only
+ * this interface. `Acknowledgements` implements it by counting the replicas that have confirmed the write.
  */
 import type { ShiplogError } from '../base/errors.ts';
 import type { AckLevel } from '../protocol/ack-level.ts';
@@ -13,8 +13,8 @@ export interface AckPolicy {
    */
   admit(requested: AckLevel | undefined, settings: AckSettings): AckLevel;
   /**
-   * Registers a write that is synced on this node. Calls the waiter back once enough replicas for `level`
-   * have confirmed it.
+   * Registers a write that is already synced on this node. Notifies `waiter` when as many replicas as `level`
+   * requires have confirmed the write.
    */
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void;
   /**

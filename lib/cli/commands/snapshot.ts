@@ -49,8 +49,8 @@ Examples:
           `${file} exists already: name another file, or remove it first`,
         );
       }
-      // Ask for the status first, so that an unreachable node fails at once. The download itself would keep
-      // retrying.
+      // Ask for the status first, so that the command fails at once if the node is unreachable. The download
+      // itself would keep retrying.
       const { name, positions, table } = await clientOf(context, url).status();
       if (table.verdict === 'damaged') {
         terminal.warn(

@@ -26,8 +26,8 @@ const KEPT_NOTICE = 'kept the quotation marks around a cell (if a spreadsheet ad
 const BOTH_CHOICES = '--quotes csv reads them as a spreadsheet does, --quotes literal keeps them';
 
 /**
- * Yields the text of a table file in a form that a CSV parser can read. Cells whose quotation marks are part
- * of the value get escaped.
+ * Yields the text of a table file in a form that a CSV parser can read. Quotation marks are escaped if they
+ * are part of a value.
  * @throws ChoiceNeededError if the marks could be either CSV quoting or part of the values, and a wrong guess
  * would garble the data.
  */
@@ -122,8 +122,8 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
     if (quoted !== undefined) {
       const needsQuotes = /["\r\n]/.test(quoted) || quoted.includes(delimiter);
       if (spansRows(quoted, delimiter)) ambiguousIndex ??= index;
-      // Take the quotation marks for CSV quoting if this cell contains a delimiter, quote or line break. Do
-      // the same if two adjacent cells are quoted, because some programs quote every cell.
+      // The file uses CSV quoting if this quoted cell contains a delimiter, quote or line break. Two quoted
+      // cells side by side also indicate CSV quoting, because some programs quote every cell.
       else if (needsQuotes || isAfterQuotedCell) isCsv = true;
     }
     isAfterQuotedCell = quoted !== undefined && end === delimiter;

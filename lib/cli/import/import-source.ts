@@ -32,7 +32,7 @@ export class ImportSource {
   }
 
   /**
-   * Returns the word that messages use for one item of this file: `line` or `record`. The word depends on the
+   * Returns what one item of this file is called in messages: `line` or `record`. The word depends on the
    * file's format, so it is reliable only after `lines()` has yielded something.
    */
   get unit(): ImportUnit {

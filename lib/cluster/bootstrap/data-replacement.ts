@@ -6,7 +6,8 @@
  * - The node's log has forked from the primary's.
  * - The node's data is damaged.
  *
- * If the node has operations that the primary lacks, they are first saved in a salvage file.
+ * The node may have operations that the primary lacks. It first saves those operations for the operator, in
+ * a "salvage file".
  */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
@@ -81,9 +82,9 @@ export class DataReplacement {
   // ——— giving up the old data ———
 
   /**
-   * Saves the operations after `forkLsn`, which the primary lacks, to a salvage file for the operator. Then
-   * replaces this node's data with a snapshot from `url`.
-   * @param openedEpoch is the epoch with which the primary's history continues after the fork, if known.
+   * Saves the operations after `forkLsn` in a salvage file, because the primary lacks them. Then replaces
+   * this node's data with a snapshot from `url`.
+   * @param openedEpoch the primary's first epoch after the fork, if known.
    */
   async setAside(forkLsn: number, url: string, openedEpoch: EpochRef | undefined): Promise<void> {
     await this.#options.upstream.stop();
@@ -136,9 +137,9 @@ export class DataReplacement {
       { generation: directory.current!.generation.name, url },
     );
     if (forkLsn < end.lsn) await this.#writeSalvage(forkLsn, undefined);
-    // From now on, tell other nodes that this node's log ends at `forkLsn`, the last LSN it shares with the
-    // primary. The real log may be longer than the primary's. A primary that sees a longer log in its own
-    // epoch concludes that it has lost data, and stops taking writes.
+    // From here on, tell other nodes that this node's log ends at `forkLsn`, the last LSN it shares with the
+    // primary. Reporting the real end is unsafe, because this log may be longer than the primary's. A primary
+    // that sees a longer log in its own epoch concludes that it has lost data, and stops taking writes.
     this.#own = { ...ownDataOf(engine, forkLsn), end: { lsn: forkLsn, chain: end.chain } };
     try {
       await beforeReseed();
@@ -224,17 +225,18 @@ export class DataReplacement {
     if (this.#isCancelled) return;
     await fencing.saveFence(null);
     await this.#open();
-    // Remove this node's votes for promotions that the snapshot shows to have finished. If the disk is full,
-    // skip this instead of waiting for space: the votes can be removed later, and reads need not wait for
-    // that.
+    // The snapshot may show that a promotion has finished. Remove this node's votes for such promotions. If
+    // the disk is full, leave the votes for later: waiting for space would delay reads.
     await fullDisk.trySave('note what became of a promise', async () => {
       await fulfilVotes(book, generation.engine);
       if (book.hasVotedForPeer) await directory.setIdentity({ installedUnder: book.latest!.epoch.id });
     });
     // If this node voted to promote another node during the download, the snapshot may hold operations that
-    // the new primary lacks. Allow this node to move those to a file and rejoin, without asking an operator.
+    // the new primary lacks. Allow this node to move such operations to a file and rejoin, without asking an
+    // operator.
     //
-    // That is safe: this node never confirmed those operations, so no acknowledged write depends on its copy.
+    // That is safe: this node never confirmed those operations, so no acknowledged write depends on this
+    // node's copy of them.
     fencing.setRejoinAllowed(book.hasVotedForPeer);
     if (this.#isCancelled) return;
     // If this node has voted to make another node the primary, keep replication paused. A voter must not
@@ -287,8 +289,8 @@ export class DataReplacement {
 }
 
 /**
- * Describes the data in a directory that is too damaged to open, such as a bad copy. The end of its log can't
- * be read, so the start of the log is reported in its place.
+ * Describes the data in a directory that is too damaged to open, such as a bad copy. The end of the log can't
+ * be read, so `end` is set to the start of the log.
  */
 function unopenedData(current: Current | undefined): OwnData | undefined {
   return (

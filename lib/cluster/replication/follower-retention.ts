@@ -8,7 +8,7 @@ export interface FollowerRetentionOptions {
   readonly followers: Pick<FollowerTable, 'all' | 'get'>;
   readonly membership: Pick<Membership, 'others' | 'isMember'>;
   /**
-   * Returns how much log the primary's last heartbeat says to keep: everything after the returned LSN.
+   * Returns the LSN after which the log must be kept, according to the primary's last heartbeat.
    * Returns undefined on the primary itself, and before the first heartbeat.
    */
   readonly primaryNeededAfterLsn: () => number | undefined;
@@ -32,9 +32,9 @@ export class FollowerRetention implements LogHolder {
         membership.others.map(({ nodeId }) => followers.get(nodeId)?.durableLsn ?? wal.start.lsn),
       );
     }
-    // Keep the log that the cluster's members need, which the primary reports as `primaryLsn`. Also keep what
-    // this replica's own followers need, if they are not members. Include disconnected followers, which may
-    // be busy loading a snapshot.
+    // The cluster's members need the log after `primaryLsn`. This replica may also have followers that are
+    // not members, so keep what they need too. Include disconnected followers, which may be busy loading a
+    // snapshot.
     const own = followers.all.filter(
       ({ nodeId, hasConfirmed }) => hasConfirmed && !membership.isMember(nodeId),
     );

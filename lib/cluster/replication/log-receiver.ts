@@ -65,15 +65,16 @@ const FINAL_REFUSALS = [
 /**
  * How long the receiver keeps retrying after a `duplicate-node` refusal.
  *
- * The upstream may still have this node's previous, broken stream open, and take that for the duplicate. It
- * drops such a stream within this time. If it refuses for longer, another process is using this node's id.
+ * The upstream may mistake this node's previous, broken stream for a second node with the same id. The
+ * upstream drops a broken stream within this time. So if the refusals last longer, another process really is
+ * using this node's id.
  */
 const DUPLICATE_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
 const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 3_000;
 /**
- * This text is appended to the timeout error if data from the upstream node has only ever arrived with long
- * gaps. A likely cause is a proxy that buffers the stream.
+ * This text is appended to the timeout error if the upstream's data has always arrived with long gaps. A
+ * likely cause is a proxy that buffers the stream.
  */
 const NEVER_STEADY_HINT = ': it is cut off, or a proxy in between buffers its answers';
 /**
@@ -115,7 +116,10 @@ export class LogReceiver {
     this.#options = options;
   }
 
-  /** Sends a confirmation at once. Call this after a new member list has been saved. */
+  /**
+   * Immediately reports to the upstream what this node has stored and applied. Call this after saving a new
+   * member list, because the report also confirms that list.
+   */
   confirm(): void {
     this.#session?.confirmations.confirm();
   }
@@ -157,8 +161,9 @@ export class LogReceiver {
   }
 
   /**
-   * Returns true if the primary has recently stopped renewing this replica's read lease, an early sign that
-   * the primary is down. The last renewal must be over two intervals old, but younger than `peerSilentMs`.
+   * Returns true if the primary has recently stopped renewing this replica's read lease. That is an early
+   * sign that the primary is down. The time since the last renewal must be longer than two renewal intervals,
+   * but shorter than `peerSilentMs`.
    */
   isQuiet(): boolean {
     const quietMs = this.#options.clock.monotonicMs() - this.#grantedMs;
@@ -350,7 +355,7 @@ export class LogReceiver {
         }
         refuseOutOfReach(control.epoch, this.#options.sink);
         // Count the heartbeat as a sign that the primary is alive only if both of these hold:
-        // - It came from a primary. Its `path` (the nodes that it has passed) is empty if it did not.
+        // - It came from a primary. Only such a heartbeat has a non-empty `path` (the nodes it has passed).
         // - It differs from the previous one. A replica that relays heartbeats keeps repeating the last one
         //   after the primary has died.
         if (

@@ -18,7 +18,8 @@ import { LEASE_MS } from './step-lease.ts';
 import type { StepReadsApi } from './step-reads-api.ts';
 
 /**
- * How long a read waits at most for the other nodes to apply the write that it is about to return.
+ * A read may see a write that other nodes have not applied yet. The read then waits for those nodes, for at
+ * most this long.
  *
  * A replica may serve up-to-date reads only while it holds a lease. This timeout outlasts a lease, so a
  * replica that stays silent for that long has stopped serving such reads, and can be ignored.
@@ -55,9 +56,8 @@ export class StepReads implements StepReadsApi {
   }
 
   /**
-   * The LSN through which the primary and all lease holders have applied the log. Special values:
-   * - -1: the LSN is not known yet.
-   * - Infinity: there is no other node to wait for.
+   * The LSN through which the primary and all lease holders have applied the log. It is -1 if the LSN is not
+   * known yet, and Infinity if there is no other node to wait for.
    */
   get minAppliedLsn(): number {
     const { role, generation, upstream } = this.#options;

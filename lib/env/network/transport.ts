@@ -9,7 +9,9 @@ export interface TransportRequest {
   /** The request's headers, with names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | AsyncIterable<Uint8Array>;
-  /** Client side: aborts the exchange. Server side: aborted when the peer is gone. */
+  /**
+   * A client uses this signal to abort the request. On the server, the signal fires when the client is gone.
+   */
   readonly signal?: AbortSignal;
   /**
    * Lets the transport reuse its buffers, which saves allocations on large responses. The caller must then be
@@ -46,8 +48,8 @@ export interface TransportResponse {
 /** The client side of requests between nodes. */
 export interface Transport {
   /**
-   * Resolves with the head of the answer.
-   * @throws TransportError when the peer can't be reached or breaks off before its head.
+   * Sends a request. Resolves as soon as the response's status and headers have arrived.
+   * @throws TransportError if the peer can't be reached, or disconnects before it has sent the headers.
    */
   request(baseUrl: string, request: TransportRequest): Promise<TransportResponse>;
   close(): Promise<void>;
@@ -87,8 +89,8 @@ export async function* bodyOf(...chunks: readonly Uint8Array[]): AsyncGenerator<
 }
 
 /**
- * Collects a body that is expected to be small.
- * @throws TransportError above `bytesMax`.
+ * Reads a small body into one buffer.
+ * @throws TransportError if the body is larger than `bytesMax`.
  */
 export async function readBody(body: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Buffer> {
   const chunks: Buffer[] = [];

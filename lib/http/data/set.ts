@@ -11,8 +11,8 @@ export function set(request: DataRequest, calls: CallContext): void {
 }
 
 /**
- * Returns whether a set is "plain": it has no condition, idempotency key, `ttl=keep` or `min`. Most sets are
- * plain. A connection may have several plain sets in flight, and they are committed in order.
+ * Returns whether a `/set` request is "plain": it has no condition, idempotency key, `ttl=keep` or `min`.
+ * Most are plain. A connection may have several plain requests in flight, and they are committed in order.
  */
 export function isPlainSet(head: RequestHead): boolean {
   return (
@@ -27,8 +27,8 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { head, key } = call.request;
   const { expiry } = head;
   const value = valueBytesOf(head.bodyKind, body!);
-  // A set without a condition or similar options goes to the log as bytes, without being decoded into
-  // strings.
+  // A plain `/set` request (see `isPlainSet`) goes to the log as bytes. Its key and value are not decoded
+  // into strings.
   if (expiry !== 'keep' && isPlainSet(head)) {
     return {
       kind: 'plain-set',

@@ -25,10 +25,10 @@ export function isFresh(node: ReadingNode, { min, isSure }: Freshness): boolean 
 /**
  * Waits until this node is up to date enough for the request:
  * - It must have reached the log position in the request's `min` parameter.
- * - For `read=step`, it must also show every acknowledged write.
+ * - For `read=step`, it must also have applied every acknowledged write.
  *
- * The request is dropped if the client disconnects during the wait. Otherwise a write could take effect
- * minutes after the client had given up on it.
+ * The request is dropped if the client disconnects during the wait. The request may be a write, which must
+ * not take effect minutes after the client has given up.
  * @throws ClientGoneError if the client disconnects.
  * @throws ShiplogError from `Reads.waitFor`, `StepReadsApi.untilSure` or `RequestHead.checkAccess`.
  */
@@ -62,8 +62,9 @@ async function waitUntilFresh(
 }
 
 /**
- * Delays the response to a read until all nodes that serve up-to-date reads have applied the write that it
- * saw. Otherwise a client could read the new value here, and then the old one on another node.
+ * Waits until the key's last write has been applied on all nodes that serve up-to-date reads. Call this
+ * before answering a read. Otherwise a client could read the new value here, and then the old one on another
+ * node.
  * @param lsn the LSN of the key's last write, or undefined if the key is missing.
  * @returns undefined if no wait is needed.
  * @throws ShiplogError `not-in-step` if the client demanded up-to-date data (`read=step`) and this node may

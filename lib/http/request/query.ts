@@ -1,6 +1,6 @@
 /**
- * Parses a request's query string. An invalid parameter causes a ShiplogError that states the given and the
- * expected value.
+ * Parses a request's query string. An invalid parameter causes a ShiplogError, whose message says what was
+ * given and what was expected.
  */
 import { parseDuration } from '../../base/duration.ts';
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';

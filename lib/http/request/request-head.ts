@@ -43,9 +43,11 @@ export class RequestHead {
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
   /**
-   * These two fields remember that this head has passed the token check and the Host and Origin check, so
-   * that repeated requests can skip them. Each holds the object that made the check. A configuration reload
-   * replaces those objects, which makes the checks run again.
+   * These two fields let repeated requests skip the checks that this head has already passed:
+   * - `#admittedBy` is the guard that accepted the access token.
+   * - `#allowedBy` is the guard that accepted the Host and Origin headers.
+   *
+   * A configuration reload replaces the guards, so the checks run again.
    */
   #admittedBy: AccessGuard | undefined;
   #allowedBy: WriteGuard | undefined;

@@ -6,15 +6,17 @@ import { sortRanges } from './sort-ranges.ts';
  * Finds the last put or delete of each key in a transaction's payload. The writer can skip the key's earlier
  * operations, since they would be overwritten anyway.
  *
- * Keys are compared as bytes. A `Map` of strings would take a fifth of the transaction's time.
+ * Keys are compared as bytes, for speed. A transaction would spend a fifth of its time on a `Map` of strings.
  */
 export class LastWrites {
-  /** The number of distinct keys. A key's index in `offsets` and `indexes` is called its "place". */
+  /** The number of distinct keys. */
   count = 0;
   /**
    * Both arrays have one entry per distinct key, which describes the key's last operation:
    * - `offsets`: the byte at which the operation starts in the payload
    * - `indexes`: the operation's number within the payload
+   *
+   * A key's index in these arrays is called its "place".
    */
   readonly offsets: Uint32Array;
   readonly indexes: Uint32Array;

@@ -3,13 +3,13 @@
  * ring buffer, which gives the garbage collector nothing to trace.
  *
  *   ring    entry ▸ entry ▸ … ▸ head ▸ (free) ▸ tail ▸ entry ▸ … ▸ lapEnd
- *   entry   hash u32 | key bytes 11 bits | value bytes 21 bits | LSN u64 |
+ *   entry   hash u32 | key length 11 bits | value length 21 bits | LSN u64 |
  *           1 + deadline u64, 0 = never | key | value | padding to a multiple of 4
  *   index   buckets of 8 slots: hash u32 | 1 + place of the entry, 0 = free
  *
  * - An entry's "place" is its offset in the ring. Places and sizes are counted in 4-byte words.
  * - New rows are written at the head, and overwrite the oldest.
- * - A row that is read shortly before its eviction moves to the head, so rows in regular use stay.
+ * - Reading a row that is close to eviction moves it to the head, so rows in regular use stay cached.
  * - Adding a row to a full index bucket evicts another row of that bucket.
  * - Keys are compared as bytes, so a lookup creates no string.
  * - A key that does not exist is cached as an entry with LSN 0 and no value.
@@ -143,8 +143,7 @@ export class RowCache {
    *
    * Each lookup needs two slow memory reads: the index bucket, and then the entry. This method reads the
    * buckets of all keys first, and then all their entries. The processor can then overlap the reads.
-   * @param ends the boundaries of the keys in `keys`. Key `i` runs from `ends[i]` to just before `ends[i +
-   * 1]`.
+   * @param ends the boundaries of the keys in `keys`. Key `i` is `keys.subarray(ends[i], ends[i + 1])`.
    */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void {
     if (this.#usedSlots === 0 || count < 2) return;

@@ -1,4 +1,4 @@
-/** Checks that a frame continues the epoch history. Frames from disk and frames from peers both pass here. */
+/** Checks that a frame continues the epoch history. The checks apply to frames from disk and from peers. */
 import type { EpochHistory, EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { ControlOperation, EpochEndOperation } from '../../protocol/operation.ts';
@@ -6,8 +6,9 @@ import type { ControlOperation, EpochEndOperation } from '../../protocol/operati
 /**
  * Returns the epoch history after one more log record (a frame).
  *
- * If the frame begins an epoch, it states where the previous epoch ended. That must be the LSN just before
- * the frame. The log checksum that it states must equal `frame.chainBefore`, if that is given.
+ * An epoch-begin record states where the previous epoch ended, as an LSN and a log checksum:
+ * - The LSN must be the one just before the frame.
+ * - The checksum must equal `frame.chainBefore` (the log's checksum before the frame), if that is given.
  * @param control the epoch-begin or epoch-end record in the frame, if any.
  * @throws ShiplogError `history-diverged` if the frame's epoch does not continue the history.
  */
@@ -46,7 +47,7 @@ export function historyAfter(
 }
 
 /**
- * Checks the order of the log records that end and begin epochs. There are two rules:
+ * Checks the order of the epoch-end and epoch-begin records in the log. There are two rules:
  * - After an epoch-end record, the next record must be an epoch-begin record.
  * - If an epoch begins with a planned handover (switchover), the previous record must be an epoch-end record.
  * @param ended the previous record, if that is an epoch-end record.
