@@ -48,9 +48,9 @@ export class ReadGate {
   #noSnapshot(failure: SnapshotFailure): ShiplogError {
     const { directory, role, upstreamAddress } = this.#options;
     const { nodeId } = directory.identity;
-    // Detect a cycle in which nodes wait for each other's snapshots, such as A for B and B for A. In a cycle,
-    // do not quote the other node's error. It quotes this node's error in turn, so the text would keep
-    // growing.
+    // Detect a cycle: for example, A waits for a snapshot from B, and B waits for a snapshot from A. The
+    // message normally quotes the other node's error. In a cycle it must not do so, because the nodes would
+    // quote each other and the text would keep growing.
     const isCycle = failure.waitingNodeIds.includes(nodeId);
     const reason = isCycle
       ? 'that node waits for this one; set follow so that it leads to the primary'

@@ -5,7 +5,7 @@ import type { RowContent } from '../protocol/row.ts';
 import type { HotReads } from '../storage/hot-reads.ts';
 
 export interface Reads {
-  /** Returns the position of the newest operation that reads on this node show. */
+  /** Returns the position of the newest operation that clients can read on this node. */
   visiblePosition(): Position;
 
   /**
@@ -42,14 +42,17 @@ export interface Reads {
   countKeys(range: KeyRange): Promise<KeyCount>;
 
   /**
-   * Opens a copy of the table as of the visible position, or a later one. Writes continue meanwhile.
+   * Opens a copy of the table. The copy includes at least every write that clients can already read on this
+   * node. The export does not block writes.
    * @throws ShiplogError `overloaded`, or the same codes as `listKeys`.
    */
   exportTable(): Promise<TableExport>;
 
   /**
-   * Resolves once `position` is visible to reads on this node. The wait continues across epoch changes.
-   * @throws the signal's reason if it aborts, or a ShiplogError:
+   * Resolves when clients can read all writes up to `position` on this node. The wait continues across epoch
+   * changes.
+   * @throws the abort reason if `signal` aborts.
+   * @throws ShiplogError with one of these codes:
    * - `position-lost`: a failover discarded the position.
    * - `position-not-reached`: `waitMs` has passed.
    * - `not-ready`: the node has no consistent state.

@@ -22,7 +22,7 @@ export function formatPosition(position: Position): string {
   return `${position.epochNumber}.${position.epochTag}-${position.lsn}`;
 }
 
-/** Returns undefined if the text is not a position. The caller reports the error. */
+/** Parses a position such as `1.c04d-42`. Returns undefined if the text is not a valid position. */
 export function parsePosition(text: string): Position | undefined {
   const match = POSITION_PATTERN.exec(text);
   if (match === null) return undefined;

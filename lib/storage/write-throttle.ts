@@ -17,18 +17,18 @@ import { type Clock, sleep } from '../env/time/clock.ts';
  * covered by a checkpoint.
  */
 export interface Backlog {
-  /** The bytes left until the backlog reaches its target size. Negative if it is above the target. */
+  /** The bytes left until the backlog reaches its target size. Negative if that size is exceeded. */
   readonly headroomBytes: number;
   /**
-   * How long the transaction or checkpoint that reduces this backlog takes. With 0, this backlog does not
-   * slow commits down.
+   * The duration of one transaction or checkpoint that reduces this backlog. If the duration is 0, this
+   * backlog does not slow commits down.
    */
   readonly stepMs: number;
 }
 
 /**
- * The allowed write rate is proportional to the bytes by which SQLite may still fall behind the log. That
- * number counts as at least this much, so that the throttle slows commits down but never stops them.
+ * The smallest headroom that is used to compute the allowed write rate. This minimum keeps the rate above
+ * zero, so the throttle never stops commits completely. The file header explains headroom.
  */
 const HEADROOM_BYTES_MIN = 8 * MIB;
 /**
@@ -45,7 +45,7 @@ const RECHECK_MS = 20;
 export class WriteThrottle {
   readonly #clock: Clock;
   readonly #backlogs: readonly Backlog[];
-  /** How many bytes commits have written beyond what the allowed rate permits. It shrinks as time passes. */
+  /** The number of bytes written in excess of the allowed write rate. This debt shrinks as time passes. */
   #debtBytes = 0;
   #settledAtMs = 0;
 
@@ -58,8 +58,7 @@ export class WriteThrottle {
    * Counts a commit of `bytes` against the allowed write rate. Returns a promise if the commit has to wait
    * first, and otherwise undefined.
    *
-   * A commit waits at most as long as writing twice its own size takes at that rate. So a small write is not
-   * held up for long by a large one before it.
+   * The wait is at most `2 * bytes / rate`. So a small commit does not wait long, even after a large commit.
    */
   admit(bytes: number): Promise<void> | undefined {
     this.#settle();
@@ -70,9 +69,11 @@ export class WriteThrottle {
   }
 
   /**
-   * Returns a promise to await if recent commits have exceeded the allowed write rate. Bulk work, such as an
-   * import, calls this before it queues each batch. That way it waits without blocking other clients' writes
-   * in the queue.
+   * Returns a promise that resolves when commits are back within the allowed write rate. Returns undefined if
+   * no wait is needed.
+   *
+   * Bulk work, such as an import, calls this before it queues each batch. The batch then waits outside the
+   * queue, and does not block other clients.
    */
   waitForBulk(): Promise<void> | undefined {
     return this.#waitForDebt(0);
@@ -85,7 +86,7 @@ export class WriteThrottle {
   }
 
   /**
-   * Updates `#debtBytes`, the bytes written in excess of the allowed rate, for the time since the last call.
+   * Reduces `#debtBytes` by the number of bytes that the allowed rate has permitted since the last call.
    * @returns the current allowed rate, in milliseconds per byte.
    */
   #settle(): number {

@@ -11,10 +11,7 @@ import type { BatchedOperation, Counts } from './commit-request.ts';
 
 export interface DecidedOperations {
   readonly operations: readonly { readonly operation: DataOperation }[];
-  /**
-   * One flag per operation. It is false if the operation writes nothing, because it deletes a key that does
-   * not exist.
-   */
+  /** Says for each operation whether it writes anything. For example, deleting a missing key does not. */
   readonly isWritten: readonly boolean[];
   /**
    * The new value after each increment, by index in the batch. It is undefined if the batch has no increment.
@@ -30,7 +27,7 @@ export type PresentRow = RowContent & { readonly lsn?: number };
 
 /**
  * Returns the operations to write, or the first increment that is refused.
- * @param present returns the row of a key before the batch.
+ * @param present returns a key's row as it was before the batch.
  */
 export function decideBatch(
   batch: readonly BatchedOperation[],
@@ -46,9 +43,9 @@ export function decideBatch(
   for (const [index, { operation: requested }] of batch.entries()) {
     const { key } = requested;
     const before = (): PresentRow | undefined => (last.has(key) ? last.get(key) : present(key));
-    // Increments, changes of expiry and puts with a TTL are all converted to ordinary puts for the log.
-    // Changing the expiry of a missing key gives no put. A delete stands in for it, because deleting a
-    // missing key writes nothing either.
+    // Convert increments, changes of expiry and puts with a TTL to ordinary puts for the log. If a change of
+    // expiry targets a missing key, there is nothing to write. Represent that case as a delete, because
+    // deleting a missing key also writes nothing.
     const operation = isDerived(requested)
       ? (derive(requested, before, nowMs) ?? ({ kind: 'delete', key } as const))
       : requested;

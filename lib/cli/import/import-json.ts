@@ -36,14 +36,14 @@ const TAIL_LENGTH_MAX = 64 * KIB;
 
 class JsonSplitter {
   /**
-   * Says whether a top-level JSON array (`[`) or object (`{`) is split up. 1 means that each element or
-   * member is returned separately. 0 means that the array or object is returned whole.
+   * The depth at which to split a top-level JSON array (`[`) or object (`{`). At depth 1, each element or
+   * member is returned separately. At depth 0, the array or object is returned whole.
    */
   readonly #containerDepth: { readonly '[': 0 | 1; readonly '{': 0 | 1 };
   #depth = 0;
   /**
-   * The nesting depth at which the JSON text is cut into pieces. It is 1 inside a top-level array or object
-   * whose elements are returned one by one, and 0 otherwise.
+   * The nesting depth at which the JSON text is currently being split. At depth 1, the splitter returns the
+   * elements of a top-level array or object one by one. At depth 0, it returns whole top-level values.
    */
   #pieceDepth: 0 | 1 = 0;
   #isInString = false;
@@ -53,13 +53,13 @@ class JsonSplitter {
   readonly #isOnlyOne: boolean;
   #isDone = false;
   /**
-   * The text after the end of the JSON array, if the caller asked to split only one array. Once it reaches
-   * `TAIL_LENGTH_MAX`, further text is dropped.
+   * The text that follows the array in `one-array` mode. Once this string reaches `TAIL_LENGTH_MAX`, further
+   * text is dropped.
    */
   #tail = '';
   /**
-   * True once the array or object being split has had a comma, so another element must follow. This makes a
-   * trailing comma, as in `[1,]`, yield an empty element that fails to parse.
+   * True if another element must follow, because the splitter has seen a comma in the top-level array or
+   * object. A trailing comma, as in `[1,]`, therefore yields an empty element, which fails to parse.
    */
   #isPieceDue = false;
 

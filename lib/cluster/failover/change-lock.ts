@@ -27,7 +27,7 @@ export class ChangeLock {
   readonly #released = new Broadcast();
   #holder: RoleChange | undefined;
 
-  /** @param busyError makes the error for a change that does not get the lock. */
+  /** @param busyError creates the error that is thrown when a role change cannot get the lock. */
   constructor(clock: Clock, busyError: (holder: RoleChange) => Error) {
     this.#clock = clock;
     this.#busyError = busyError;

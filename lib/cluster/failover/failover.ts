@@ -36,11 +36,11 @@ import type { Vote, VoteBook } from './vote-book.ts';
  * writes wait until the node knows who the new primary is.
  */
 const HANDED_OVER_INTERVAL_MS = 200;
-/** How long `askBriefly` waits for the members' answers. It is short because it delays clients' writes. */
+/** How long `askBriefly` waits for the members' answers. Clients' writes wait too, so keep this short. */
 const BRIEFLY_MS = 300;
 /**
- * This node keeps at most this many of the states that peers send it between two polls. If a member's state
- * is evicted, no harm is done: the member is still polled.
+ * The maximum number of peer states that this node remembers between two polls. Evicting a member's state
+ * does no harm, because this node still polls that member.
  */
 const REPORTED_MAX = 32;
 
@@ -49,7 +49,7 @@ export interface FailoverParts extends PeerQuestionsParts {
   readonly following: Following;
   readonly epochs: Pick<EpochChanges, 'endEpoch' | 'openEpoch'>;
   readonly replacement: Pick<DataReplacement, 'setAside'>;
-  /** Removes a node that will never return from the member list. */
+  /** Removes a node from the member list. Call it for a node that will never return. */
   readonly dropMember: (nodeId: string) => Promise<void>;
   /** Is called before each periodic poll of the peers, about once a second. */
   readonly onTick: () => void;
@@ -71,14 +71,14 @@ export class Failover {
   #timer: Timer | undefined;
   #isRound = false;
   #isWanted = false;
-  /** Ends the running poll's wait for slow peers. The poll continues with the answers that it already has. */
+  /** Makes the current poll stop waiting for slow peers, and continue with the answers that it has. */
   #stopAsking = (): void => {};
   #round: Promise<void> = Promise.resolve();
   #isStopped = false;
   readonly #roundFailure: LogOnce;
   /**
-   * Another primary that runs with this node's id, because one data directory is a copy of the other. This
-   * node may have to step down in its favour.
+   * Another primary with the same id as this node. The ids match because one data directory is a copy of the
+   * other. This node may have to step down.
    */
   #clone: PeerState | undefined;
 
@@ -123,8 +123,8 @@ export class Failover {
   }
 
   /**
-   * Withdraws this node's vote for a promotion, and saves that to disk. Voting pauses replication, so
-   * replication resumes once no vote is left.
+   * Durably withdraws this node's vote for a promotion. Replication is paused by a vote, and resumes when no
+   * vote is left.
    */
   giveUp(vote: Vote): Promise<void> {
     return this.#search.giveUp(vote);
@@ -179,10 +179,11 @@ export class Failover {
   }
 
   async #runRound(): Promise<void> {
-    // Note which promotions this node has voted for before it polls its peers.
+    // Record this node's current votes before asking the peers for their states.
     //
-    // This node drops a vote if the candidate's answer shows no such promotion. That is only safe for votes
-    // cast before the poll. For a newer vote, the answer may date from before the promotion began.
+    // This node withdraws a vote if the candidate's answer shows that the promotion was abandoned. That is
+    // safe only for the votes recorded here. For a newer vote, the answer may date from before the promotion
+    // began.
     const before: BeforePoll = {
       voteIds: this.#book.votes.map(({ epoch }) => epoch.id),
       endedId: this.#facts.ended?.nextEpoch.id,
@@ -208,7 +209,8 @@ export class Failover {
 
   /**
    * Updates the member list with the URLs that the members report for themselves. Normally the primary keeps
-   * the list current. Without a primary, this node must do so, or a promotion could miss a member that moved.
+   * the list current. If there is no primary, this node updates the list itself. Otherwise a promotion could
+   * miss a member whose URL has changed.
    */
   async #noteMoved(peers: readonly PeerState[]): Promise<void> {
     const { members } = this.#parts;
@@ -235,8 +237,8 @@ export class Failover {
   }
 
   /**
-   * Sends this node's state to all members and configured peers. If this node is the primary and an answer
-   * shows that it must not be, it fences itself.
+   * Sends this node's state to all members and configured peers. If this node is the primary, it fences
+   * itself when an answer shows that it has to give up that role.
    * @param enough when this promise resolves, the call stops waiting for the remaining answers.
    */
   async announce(enough?: Promise<void>): Promise<void> {
@@ -263,8 +265,8 @@ export class Failover {
    * Returns the nodes that have recently contacted this node, but are not in its member list. They may have
    * joined the cluster while this node was down or cut off, so a promotion must ask them too.
    *
-   * A node with older news of the primary's log than this node is left out. It may have been removed from the
-   * cluster without knowing it.
+   * A peer is left out if the latest log position that it knows of is older than the one this node knows of.
+   * Such a peer may have been removed from the cluster without knowing it.
    */
   get strangers(): readonly PeerState[] {
     const sinceMs = this.#parts.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
@@ -343,7 +345,7 @@ export class Failover {
    * - The two nodes are in different epochs with the same number.
    * - This node has lost data.
    *
-   * Call it on a node that is the primary or is about to become it.
+   * Call this on the primary, or on a node that is about to become the primary.
    * @returns true if this node was fenced.
    */
   judgeRival(peer: PeerState): boolean {
@@ -410,8 +412,8 @@ export class Failover {
   /**
    * Returns the "busy" error for a role change that cannot get the lock.
    *
-   * The message gives this node's name and URL instead of saying "this node". A node that is being promoted
-   * may relay the message to the operator, and "this node" would then mislead.
+   * Another node may relay the message to the operator during a promotion. The words "this node" would then
+   * mislead, so the message gives the busy node's name and URL.
    */
   busyWith({ activity }: RoleChange): ShiplogError {
     const { name, url } = this.#facts.peerState();

@@ -2,7 +2,7 @@
  * Decides what a node other than the primary does next, given its peers' states. The node can:
  *
  * - follow a primary
- * - save the operations that the primary lacks to a file, and then rejoin
+ * - rejoin the cluster, after saving to a file any operations that the primary lacks
  * - stop as diverged, and wait for an operator
  *
  * This module also resolves the votes that interrupted promotions have left open.
@@ -40,11 +40,12 @@ export interface PrimarySearchParts {
 }
 
 /**
- * The promotions that were pending when this node began to poll its peers. Each promotion is identified by
- * the id of the epoch that it would open.
+ * The promotions that were pending when this node began to ask its peers for their states. Each promotion is
+ * identified by the id of the epoch that it would open.
  *
  * - `voteIds`: the promotions that this node had voted for.
- * - `endedId`: the planned handover to a new primary with which this node's log ended, if any.
+ * - `endedId`: set if the last record in this node's log was a planned handover. It identifies the promotion
+ *   of the node that was to take over.
  */
 export interface BeforePoll {
   readonly voteIds: readonly string[];
@@ -113,17 +114,17 @@ export class PrimarySearch {
     }
     const primary = this.#primaryAmong(peers);
     if (primary !== undefined) return this.#turnTo(primary, peers, asked);
-    // No primary was found, so drop this node's votes for promotions that have been abandoned. Do this even
-    // if replication is running. A vote for a failover to epoch N forbids following a primary of an earlier
-    // epoch, so a leftover vote could keep this node from following the real primary.
+    // No primary was found, so withdraw this node's votes for abandoned promotions. Do this even if
+    // replication is running, because a leftover vote could keep this node from following the real primary.
+    // After voting for a failover to epoch N, a node may not follow a primary of an earlier epoch.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
     if (state === 'following' && !this.#facts.peerState().isFollowing) this.#parts.following.reconnect();
   }
 
   /**
-   * Completes or cancels a promotion of this node that an error or a crash interrupted. Otherwise the nodes
-   * that voted for it would wait forever.
+   * Completes or cancels this node's own promotion, if an error or a crash interrupted it. The nodes that
+   * voted for the promotion wait until it has an outcome.
    *
    * The promotion is completed if the old primary has already handed over to this node, and no peer has
    * opened a later epoch. Otherwise it is cancelled.
@@ -133,8 +134,8 @@ export class PrimarySearch {
   async #settleOwnVote(peers: readonly PeerState[], before: BeforePoll): Promise<void> {
     const { own: vote } = this.#book;
     const { state, ended } = this.#facts;
-    // If this node voted for its own promotion during this poll, leave that vote to the next poll. The peers'
-    // answers may be older than the vote, so they can't show how the promotion went.
+    // Skip a vote that this node cast after it began to ask its peers. Their answers may be older than the
+    // vote, so they can't show how the promotion went. The next search handles that vote.
     if (vote === undefined || !before.voteIds.includes(vote.epoch.id)) return;
     if (state === 'starting' || state === 'stopping' || state === 'failed') return;
     if (
@@ -165,15 +166,15 @@ export class PrimarySearch {
     return peers.some((peer) => judgePeer(own, peer).kind === 'superseded');
   }
 
-  /** Withdraws a vote durably. If no vote remains, this node resumes following. */
+  /** Withdraws a vote durably. If no vote remains, this node resumes replication. */
   async giveUp({ epoch }: Vote): Promise<void> {
     await this.#book.withdraw(epoch.id);
     if (this.#facts.state === 'promised' && this.#book.latest === null) this.#parts.following.resume();
   }
 
   /**
-   * Chooses the primary to follow: the one with the latest epoch. A primary is skipped if following it would
-   * break a vote that this node has cast.
+   * Chooses the primary to follow: the one with the latest epoch. If this node has voted for a failover, the
+   * primary must be in that failover's epoch, or in an epoch with a higher number.
    */
   #primaryAmong(peers: readonly PeerState[]): PeerState | undefined {
     const own = this.#facts.peerState();
@@ -208,8 +209,8 @@ export class PrimarySearch {
     const { state, isDamaged, upstreamUrl, followsPrimary } = this.#facts;
     const own = this.#facts.peerState();
     const isSameEpoch = primary.history.current!.id === own.history.current?.id;
-    // If this node's log conflicts with the primary's within the same epoch, do nothing. Neither log is newer
-    // by its epoch, so the conflict lasts until an operator steps in or a later epoch begins.
+    // Do nothing if this node's log conflicts with the primary's and both are in the same epoch. The epoch
+    // cannot decide which log wins, so the conflict lasts until an operator steps in or a later epoch begins.
     if (state === 'diverged' && isSameEpoch) return;
     const forkLsn = sharedWith(own, primary);
     if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) {
@@ -229,8 +230,8 @@ export class PrimarySearch {
     }
     this.#addressFailure.end();
     if (state === 'bootstrapping') {
-      // This node is downloading a snapshot, and retries that by itself. Make the next attempt fetch from the
-      // primary, unless the operator chose another source and that source is ready to serve.
+      // This node is downloading a snapshot, and the download has its own retries. Make the primary the
+      // source for the next attempt, unless the operator chose another source that is ready to serve.
       const hasReadyUpstream =
         !followsPrimary && peers.some((peer) => peer.url === upstreamUrl && peer.isReady);
       if (upstreamUrl !== primary.url && !hasReadyUpstream) await this.#parts.following.follow(primary);
@@ -279,20 +280,22 @@ export class PrimarySearch {
   }
 
   /**
-   * Handles a log whose checksum differs from the primary's. One of the two logs is damaged, and this node
-   * cannot tell which. So it replaces its own data only if an operator has allowed that.
+   * Handles the case that this node's log and the primary's log have different checksums. One of the two logs
+   * is damaged, and this node cannot tell which.
    *
-   * Otherwise it does nothing. It does not even reconnect, because the primary would refuse it.
+   * This node therefore replaces its own data only if an operator has allowed that. Without permission, it
+   * does not even reconnect, because the primary would refuse the connection.
    */
   async #replaceDamaged(primary: PeerState): Promise<void> {
     if (this.#parts.fencing.isRejoinAllowed) await this.#parts.following.replaceDamaged(primary.url);
   }
 
   /**
-   * Returns true if this replica should keep replicating from the same node. It switches if that node has
-   * been silent for long, or has stopped being the primary that this replica is meant to follow.
+   * Returns true if this replica should keep its upstream, the node that it replicates from. The replica
+   * switches if the upstream has been silent for too long. It also switches if it is meant to follow the
+   * primary, and the upstream has lost that role.
    *
-   * After a change of primary, the replica stays only if both of these hold:
+   * After a change of primary, the replica keeps its upstream only if both of these hold:
    *
    * - The operator told it to follow another replica.
    * - The new primary has every operation in this replica's log (`isContained`).
@@ -322,11 +325,11 @@ export class PrimarySearch {
   }
 
   /**
-   * Returns true if it is certain that the node `target` never became the primary of `epoch`. Call it only
-   * once `target` has stopped trying.
+   * Returns true if it is certain that the node `target` never became the primary of `epoch`. The caller must
+   * first check that `target` has stopped trying to become the primary.
    *
-   * Normally it is enough that the epoch is missing from the log of `target`. But if its disk was reset to an
-   * older state, it may have forgotten the epoch. Then the epoch must be missing from every member's log.
+   * Normally it is enough that the log of `target` lacks the epoch. But `target` may have forgotten the epoch
+   * if its disk was reset to an older state. In that case, every member's log must lack the epoch.
    */
   #isGivenUp(epoch: EpochRef, target: PeerState, asked: ReadonlyMap<string, PeerState>): boolean {
     const knowsNothing = (peer: PeerState | undefined): boolean => {
@@ -345,9 +348,8 @@ export class PrimarySearch {
   }
 
   /**
-   * Makes this node the primary again if its planned handover to another node has failed. This node has
-   * already ended its epoch, so it opens a new one. It does so only once it is certain that the other node
-   * has given up.
+   * Makes this node the primary again if its planned handover to another node has failed. This requires
+   * proof that the other node has given up. This node has already ended its epoch, so it opens a new epoch.
    */
   async #takeBackIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: BeforePoll): Promise<void> {
     const { ended } = this.#facts;
@@ -360,11 +362,11 @@ export class PrimarySearch {
     ) {
       return;
     }
-    // Reuse the epoch number that this node had assigned to its successor. Never take a higher one.
+    // Reuse the epoch number that this node assigned to the handover's target. Never take a higher number.
     //
-    // A failover may have happened meanwhile without this node's knowledge, and its epoch must win over this
-    // one. Such a failover needed the successor's vote, and the successor votes only for numbers above the
-    // one assigned to it. So the failover's number is higher.
+    // A failover may have happened meanwhile without this node's knowledge. The failover's epoch must win
+    // over the epoch opened here, so it must have the higher number. That is guaranteed: the failover needed
+    // the target's vote, and the target votes only for numbers above its assigned number.
     const { number } = ended.nextEpoch;
     this.#parts.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,

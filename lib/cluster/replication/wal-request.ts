@@ -63,8 +63,8 @@ export function parseWalRequest({ target, headers }: TransportRequest): WalReque
 }
 
 /**
- * Throws if the reader cannot continue from its position in this node's log. `planHandshake` makes the
- * decision, and this function turns it into an error.
+ * Throws if this node's log cannot continue from the requester's position. `planHandshake` decides that, and
+ * this function turns a refusal into an error.
  */
 export function refuseOtherHistory(
   claim: FollowerClaim,
@@ -108,9 +108,9 @@ export function refuseOtherHistory(
 
 /**
  * Refuses a follower whose confirmations could not be trusted. There are two cases:
- * - It has the same id as this node.
- * - Its log is not empty, but it did not send both its epoch and its log's checksum. Without them, this node
- *   cannot check that the two logs match.
+ * - The follower has the same id as this node.
+ * - The follower's log is not empty, but the request lacks the epoch or the log's checksum. This node needs
+ *   both to check that the two logs match.
  */
 export function refuseImposter(
   { afterLsn, epochId, chain }: FollowerClaim,

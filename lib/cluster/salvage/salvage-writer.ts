@@ -5,8 +5,8 @@
  * The operations are read from this node's log. If segments are missing or damaged, the earliest operations
  * may be unavailable. Table rows are then saved in their place, and the header marks the file as incomplete.
  *
- * The file is created atomically. After a crash, the next attempt replaces it. Only one batch is held in
- * memory at a time.
+ * The file is created atomically. If the node crashes, the next attempt writes the whole file again. Only one
+ * batch is held in memory at a time.
  */
 import { crc32 } from 'node:zlib';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
@@ -41,7 +41,7 @@ export interface SalvageInput {
   readonly nodeId: string;
   /** The last LSN that this node's log shares with the cluster's log. The later operations are salvaged. */
   readonly forkLsn: number;
-  /** The epoch with which the cluster's log continues where this node's log branched off, if known. */
+  /** The epoch that the cluster opened right after `forkLsn`, if known. */
   readonly openedEpoch?: EpochRef;
   /** A human-readable reason why this node has to discard the operations. */
   readonly reason?: string;
@@ -71,8 +71,8 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
     for (;;) {
       const readableAfterLsn = await writeTemporary(input, temporary, logAfterLsn);
       if (readableAfterLsn === undefined) break;
-      // A log segment is damaged, so start the file over and read the log from after the damage. Each retry
-      // starts at a higher LSN, so the loop ends.
+      // A log segment is damaged. Write the salvage file again, and skip the log up to the end of the damage.
+      // Each retry starts at a higher LSN, so the loop ends.
       logAfterLsn = readableAfterLsn;
     }
   } catch (error) {
@@ -87,8 +87,8 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
 
 /**
  * Writes the salvage file's content to the temporary `path`, and syncs it.
- * @returns undefined on success. If part of the log is damaged, returns the last LSN of that part, so that
- * the caller can retry from there.
+ * @returns undefined on success. If part of the log is damaged, returns the last LSN of that part. The caller
+ * can retry with that LSN as `logAfterLsn`.
  */
 async function writeTemporary(
   input: SalvageInput,

@@ -191,8 +191,8 @@ class RealDiskFile implements DiskFile {
   async prepareSmallWrites(offset: number, length: number, writeBytes: number): Promise<void> {
     const pieceBytes = Math.max(CACHE_PIECE_BYTES_MIN, 2 ** Math.floor(Math.log2(writeBytes)));
     const zeros = Buffer.alloc(pieceBytes);
-    // Reopen the file through /proc, because it may have been renamed since it was opened. Only Linux has
-    // this path. On other systems the open fails, and the range is not prepared.
+    // Reopen the file through /proc, because the file may have been renamed since it was opened. Only Linux
+    // has this path. On other systems the open fails, and this method writes no zeros.
     const path = `/proc/self/fd/${this.#descriptor}`;
     this.#begin('write to');
     try {

@@ -37,8 +37,8 @@ export function batch(request: DataRequest, calls: CallContext): void {
 }
 
 /**
- * Validates everything but the body. The getters of `head` throw on invalid input, so reading them is the
- * check. Their values are not needed here.
+ * Validates everything but the body. The getters of `head` throw on invalid input, so this function reads
+ * them and discards their values.
  * @throws ShiplogError
  */
 export function admitBatch({ head }: DataRequest): void {
@@ -86,9 +86,9 @@ function answerTo(
 
 const WRITTEN = Buffer.from('{"outcome":"written","position":');
 /**
- * An upper bound on the JSON size of one operation's result, apart from the digits of its log position and
- * counter value. It is used to size the response buffer. The same bound covers the JSON that encloses the
- * list of results.
+ * An upper bound on the bytes of JSON in one operation's result, not counting its log position and counter
+ * value. The JSON around the list of results also fits in this many bytes. The bound is used to size the
+ * response buffer.
  */
 const FIXED_BYTES_MAX = 52;
 

@@ -35,10 +35,10 @@ export function get(request: DataRequest, calls: CallContext): Answering {
 }
 
 /**
- * Waits for `waiting`, then reads the key and builds the response. It reads the value as a string, because
- * bytes in the row cache could be overwritten before the response is sent.
- * @param hasTurn true if the wait gives this request an event-loop turn to itself. Encoding a large value is
- * slow, and is done only in such a turn.
+ * Awaits the given promise, then reads the key and builds the response. The value is read as a string,
+ * because bytes in the row cache could be overwritten before the response is sent.
+ * @param hasTurn true if `waiting` comes from `untilTurn`, which gives this request its own turn of the event
+ * loop. Encoding a large value as JSON is slow, so it is done only in such a turn.
  */
 async function readAfter(
   waiting: Promise<void>,
@@ -52,8 +52,8 @@ async function readAfter(
 }
 
 /**
- * Responds with `row`, but first waits until all nodes that serve up-to-date reads have applied the write
- * that produced it. Otherwise a client could read the new value here, and then the old one on another node.
+ * Responds with `row`, but first waits until every node that serves up-to-date reads has this version of the
+ * row. Otherwise a client could read the new value here, and then the old value on another node.
  */
 function whenEverywhere(
   row: Row | undefined,
@@ -61,9 +61,9 @@ function whenEverywhere(
   calls: CallContext,
   hasTurn: boolean,
 ): Answering {
-  // Take the log position for the response before any wait, so that it matches `row`. If the key changed
-  // during the wait, a later position would cover a change that the client has not seen. A client that then
-  // watches for changes after that position would miss it.
+  // Take the log position for the response before any wait, so that the position matches `row`. The key may
+  // change during the wait. If the response had a later position, a client that starts a watch from that
+  // position would miss the change.
   const visible = calls.node.reads.visiblePosition();
   const waiting = untilEverywhere(request, calls.node, row?.position.lsn, request.key);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);
@@ -133,8 +133,8 @@ function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
 }
 
 /**
- * Removes `Content-Length` from the response to a HEAD request for a large JSON value. Finding the length
- * would require the expensive encoding.
+ * Removes `Content-Length` from the response to a HEAD request for a large JSON value. To find the length,
+ * the server would have to encode the value as JSON, which is expensive.
  */
 function unmeasured({ status, headers, body }: DataAnswer): DataAnswer {
   const { 'Content-Length': _length, ...others } = headers;

@@ -1,6 +1,7 @@
 /**
  * Handles one HTTP write. It parses the request, and then executes the write on this node, forwards it to the
- * primary, or redirects the client there. For most writes, all this starts synchronously, without a promise.
+ * primary, or redirects the client there. Most writes are parsed and started synchronously, without a
+ * promise.
  */
 import { assert } from '../../base/errors.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
@@ -20,7 +21,7 @@ import { untilShown } from './until-shown.ts';
 import { checkForwarded, redirectTo, routeAtOnce, routeOfWrite } from './write-route.ts';
 
 /**
- * Parses the request of a write. A replica parses it too, so that it forwards no invalid write.
+ * Parses a write request. A replica also parses the request, so that it never forwards an invalid write.
  * @param body is undefined if the call takes no body.
  * @throws ShiplogError if the request is invalid.
  */
@@ -28,9 +29,9 @@ export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => Parse
 
 /**
  * A parsed write, in one of two forms:
- * - For a `/set` without a condition or similar options, the key and value as bytes.
- * - For any other write, a function that builds it. Building may need a hash of the request. A replica that
- *   only forwards the write never calls the function, and so saves that work.
+ * - A `/set` without a condition or similar options is just its key and value, as bytes.
+ * - Any other write is a function that builds the `WriteRequest`, which may involve hashing the HTTP request.
+ *   A replica that only forwards the write never calls the function, and so saves that work.
  */
 export type ParsedWrite = PlainSet | (() => WriteRequest);
 
@@ -63,8 +64,8 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     checkForwarded(head, route, this.#calls.node);
     const body = bounds && (request.body(bounds) as ByteRange);
     this.#parsed = parse(this, body);
-    // Let the connection start its next write before this one is answered, but only on the primary. A replica
-    // must forward them one at a time, or a broken connection to the primary could reorder them.
+    // On the primary, let the connection start its next write before this write is answered. A replica must
+    // forward writes one at a time. Otherwise they could be reordered if its link to the primary breaks.
     request.isQueued = route.kind === 'local' && call.mayQueue?.(head) === true;
     this.#dispatch(route, body);
   }

@@ -22,7 +22,7 @@ export interface RequestTarget {
   /** The query string with its question mark, still encoded, or an empty string. */
   readonly search: string;
   /**
-   * The `host:port` from the request line, if that has a full URL (`GET http://host:port/path`). It takes
+   * The `host:port` part, if the request line has a full URL (`GET http://host:port/path`). This value takes
    * precedence over the Host header (RFC 9112, 3.2.2).
    */
   readonly authority: string | undefined;
@@ -57,9 +57,7 @@ export function isDataTarget(target: RequestTarget): boolean {
   return target.rawKey !== undefined || BULK_ROUTES.has(target.route);
 }
 
-/**
- * Escapes a request target for a `Location` header, so that a client that follows it asks for the same key.
- */
+/** Escapes a request target for a `Location` header, so that the redirected request names the same key. */
 export function targetForRedirect(target: string): string {
   const { route, rawKey, search } = parseRequestTarget(target);
   if (rawKey === undefined) return target;

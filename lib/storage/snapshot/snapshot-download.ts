@@ -1,9 +1,9 @@
 /**
  * Downloads a snapshot from a peer into a complete, verified and durable file.
  *
- * After an interruption, the download requests only the rest of the file. If the peer no longer has that
- * file, it sends a newer snapshot, and the download starts over. `onBegin` then tells the caller, which has
- * to fetch the log from the newer snapshot's position.
+ * After an interruption, the download requests only the rest of the snapshot. If the peer no longer has that
+ * snapshot, the peer sends a newer one, and the download starts over. `onBegin` reports the newer snapshot to
+ * the caller, which then has to fetch the log from that snapshot's position.
  */
 import { createHash, type Hash } from 'node:crypto';
 import { dirname } from 'node:path';
@@ -34,8 +34,8 @@ const ATTEMPTS_WITHOUT_PROGRESS_MAX = 10;
 const BACKOFF_MS = 100;
 const BACKOFF_MS_MAX = 5_000;
 /**
- * The download starts a background sync each time it has stored this many bytes. It goes on during the sync,
- * but only until the next sync is due. So at most twice this amount is ever unsynced.
+ * The download starts a background sync each time it has stored this many bytes. The download pauses if the
+ * previous sync is still running at that point. So at most twice this amount is ever unsynced.
  */
 const SYNC_BYTES = 32 * MIB;
 
@@ -57,18 +57,19 @@ export interface SnapshotDownloadOptions {
   /** The path of the incomplete file, which nothing else may use. The default is `<path>.part`. */
   readonly partPath?: string;
   /**
-   * Is called before the first byte of the snapshot is stored. Is called again if the download starts over
-   * because the peer sends a different snapshot. If the callback throws, the download fails.
+   * The download calls this before it stores the first byte of the snapshot. It calls this again if the peer
+   * switches to a different snapshot. If the callback throws, the download fails.
    */
   readonly onBegin?: (description: SnapshotDescription) => void | Promise<void>;
   /**
-   * Is called with a `reason` when a download attempt fails without receiving any bytes. Is called with
-   * undefined when the peer responds normally. `refusal` is the peer's error response, if it sent one.
+   * The download calls this with a `reason` when an attempt fails without receiving any bytes. `refusal` is
+   * the peer's error response, if there was one. When the peer responds normally, the download calls this
+   * with undefined.
    */
   readonly onStalled?: (reason: string | undefined, refusal?: ShiplogError) => void;
   /** The download fails after this many consecutive attempts that receive no bytes. */
   readonly attemptsWithoutProgressMax?: number;
-  /** A background sync starts after every `syncBytes` received, which keeps the final sync short. */
+  /** The number of bytes to receive between two background syncs. These syncs keep the final sync short. */
   readonly syncBytes?: number;
   readonly signal?: AbortSignal;
 }
@@ -253,8 +254,8 @@ export class SnapshotDownload {
     const body = await this.#awaitPeer(readBody(response.body, LIMITS.controlPayloadBytesMax), signal);
     if (response.status === 202) return { kind: 'wait' };
     const error = errorFromProblem(response.status, body);
-    // Retry temporary server errors, except `disk-full`. A 5xx response that is not a Shiplog error, such as
-    // a proxy's 502, has the code `peer-protocol` and counts as temporary.
+    // Retry temporary server errors, except `disk-full`. Errors from other software, such as a proxy's 502,
+    // have the code `peer-protocol`. They count as temporary if their status is 5xx.
     const isTransient =
       response.status >= 500 && (error.code === 'peer-protocol' || ERROR_KINDS[error.code].retryable);
     if (isTransient && error.code !== 'disk-full') {
@@ -390,8 +391,8 @@ export class SnapshotDownload {
       await this.#partial?.file.close();
       await this.#options.disk.remove(this.#partPath);
     } catch (error) {
-      // Only log the failed cleanup, so that the caller gets the error that ended the download. The next
-      // download removes the file.
+      // Log this error instead of throwing it, so that the caller gets the error that ended the download. The
+      // next download removes the partial file.
       this.#options.logger.warn('a partial snapshot could not be removed', { error: messageOf(error) });
     }
   }

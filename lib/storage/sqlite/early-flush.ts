@@ -9,8 +9,8 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 
 /**
- * Background syncing starts once a transaction or checkpoint has run this long. A shorter one writes little,
- * so a single sync at its end does not delay Shiplog's log.
+ * Background syncing starts once a transaction or checkpoint has run this long. Work that ends sooner writes
+ * little data, so a single sync at the end does not delay Shiplog's log.
  */
 const BEGIN_AFTER_MS = 100;
 const PAUSE_MS = 20;
@@ -35,7 +35,7 @@ export class EarlyFlush {
     this.#clock = clock;
   }
 
-  /** Syncs the database file and SQLite's WAL repeatedly until `work` settles, and returns its result. */
+  /** Awaits `work` and returns its result. Meanwhile, syncs the database file and SQLite's WAL repeatedly. */
   async during<Result>(work: Promise<Result>): Promise<Result> {
     this.#workCount += 1;
     const timer = this.#clock.setTimer(BEGIN_AFTER_MS, () => {
