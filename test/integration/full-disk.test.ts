@@ -77,12 +77,7 @@ describe('a node process whose disk is full', () => {
         if (status === 507) await sleep(300);
       }
       expect(count, 'of half a megabyte each').to.be.above(80);
-      if (filledBy === 'others') {
-        // A known limit: if the log's segment is full just when others take the last byte, the next segment
-        // finds no space, and deletes are refused, too. This delete starts that segment if it is due.
-        await node.delete(`key${count - 2}`);
-        await disk.fill(0);
-      }
+      if (filledBy === 'others') await disk.fill(0);
       const lines = Array.from({ length: count - 5 }, (_, index) => `{"del":"key${index}"}\n`);
       const answer = await fetch(`${url}/import`, { method: 'POST', body: lines.join('') });
       expect(await answer.text()).to.include(`"done","lines":${count - 5}`);

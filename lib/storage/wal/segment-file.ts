@@ -26,6 +26,11 @@ const ZEROS_SHARE = 1 / 16;
 const SMALL_GROUP_BYTES_MAX = 128 * KIB;
 const FEW_ZEROS_BYTES = 64 * KIB;
 
+/** Returns how many zeros a new segment file starts with, so that deletes can be logged on a full disk. */
+export function fewZerosBytes(segmentBytes: number): number {
+  return Math.min(FEW_ZEROS_BYTES, Math.floor(segmentBytes * ZEROS_SHARE));
+}
+
 export class SegmentFile {
   readonly #file: DiskFile;
   #zeroBytes: number;
@@ -33,7 +38,7 @@ export class SegmentFile {
   #sizeBytes: number;
 
   /**
-   * @param sizeBytes the current size of the file, which must end with the log's last record.
+   * @param sizeBytes the current size of the file. Only zeros may follow the log's last record.
    * @param segmentBytes the size at which the log starts a new segment.
    */
   constructor(file: DiskFile, sizeBytes: number, segmentBytes: number) {

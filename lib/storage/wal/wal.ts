@@ -37,7 +37,7 @@ import { damaged } from './log-damage.ts';
 import { MARK_BYTES, type MarkKind, encodeMark } from './mark.ts';
 import { type LogNeeds, type RetentionRules, type RetentionState, planRetention } from './retention.ts';
 import { Segment } from './segment.ts';
-import { SegmentFile } from './segment-file.ts';
+import { SegmentFile, fewZerosBytes } from './segment-file.ts';
 import { SALT_BYTES, SEGMENT_HEADER_BYTES, encodeSegmentHeader, segmentFileName } from './segment-header.ts';
 import { SegmentReader } from './segment-reader.ts';
 import { WalTail } from './wal-tail.ts';
@@ -115,7 +115,10 @@ export interface WalOptions {
    * `applied.lsn`.
    */
   readonly checkpointedLsn?: number;
-  /** The log starts a new segment once the active one has reached this size. It never splits a group. */
+  /**
+   * The log starts a new segment once the active one has reached this size, provided that the disk has space
+   * for a new one. The log never splits a group.
+   */
   readonly segmentBytes: number;
   readonly tailBytesMax?: number;
 }
@@ -288,7 +291,13 @@ export class Wal {
 
   async #appendWithinSpace(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
     if (!this.#needsRotation()) return this.#appendGroup(sources);
-    await this.#rotate(sources[0]!);
+    try {
+      await this.#rotate(sources[0]!);
+    } catch (error) {
+      if (!isDiskFull(error) || !this.#isActiveWritable()) throw error;
+      // The disk has no space for a new segment, so let the active segment grow past its target size.
+      return this.#appendGroup(sources);
+    }
     const batches = await this.#appendGroup(sources);
     // Recreate the reserve file if it is missing. That file holds disk space, so that an epoch can begin or
     // end even on a full disk. Create it after the append, so that it can not take space that the append
@@ -412,25 +421,28 @@ export class Wal {
   }
 
   #needsRotation(): boolean {
-    const active = this.#segments.at(-1);
-    return (
-      active === undefined ||
-      this.#isActiveSealed ||
-      this.#isActiveDamaged ||
-      active.sizeBytes >= this.#options.segmentBytes
-    );
+    return !this.#isActiveWritable() || this.#segments.at(-1)!.sizeBytes >= this.#options.segmentBytes;
+  }
+
+  /** Returns true if the last segment can take more records, even though it may be past its target size. */
+  #isActiveWritable(): boolean {
+    return this.#segments.length > 0 && !this.#isActiveSealed && !this.#isActiveDamaged;
   }
 
   /**
-   * Ends the active segment with a closing record, and creates the next segment. Two steps make this
-   * crash-safe:
-   * - The new file gets its final name only after its header is synced. So every segment has a header.
+   * Creates the next segment, and ends the active segment with a closing record (the seal).
+   *
+   * The new file is written before the seal, because nothing may follow a seal. If the disk has no space for
+   * the new file, the active segment stays as it is, and its preallocated space can still take deletes.
+   *
+   * Two steps make the rotation crash-safe:
+   * - The new file gets its final name only after its header and the seal are synced. So every segment has a
+   *   header, and every segment but the last has a seal.
    * - The directory is synced before any record is written. So a crash can not lose a file that holds
    *   records.
    */
   async #rotate(next: FrameSource): Promise<void> {
-    const { disk, random, clock } = this.#options;
-    if (this.#activeFile !== undefined && !this.#isActiveSealed) await this.#writeLastMark('seal');
+    const { disk, random, clock, segmentBytes } = this.#options;
     const header = {
       clusterId: this.#options.clusterId,
       epoch: next.type === 'operations' ? next.epoch : this.#epochOf(next),
@@ -439,19 +451,23 @@ export class Wal {
       frameSalt: random.bytes(SALT_BYTES),
       markSalt: random.bytes(SALT_BYTES),
     };
+    // The seal gives up the active segment's preallocated space, so the new file must have such space first.
+    const zeros = Buffer.alloc(this.#isActiveWritable() ? fewZerosBytes(segmentBytes) : 0);
     const sparePath = `${this.directory}/${SPARE_NAME}`;
     const path = `${this.directory}/${segmentFileName(this.#end.lsn + 1)}`;
     let file: DiskFile | undefined;
     try {
       await disk.remove(sparePath);
       file = await disk.open(sparePath, { mode: 'create', dataSync: true });
-      await writeFully(file, 0, encodeSegmentHeader(header));
+      await writeFully(file, 0, encodeSegmentHeader(header), zeros);
+      if (this.#activeFile !== undefined && !this.#isActiveSealed) await this.#writeLastMark('seal');
       // A rename can fail on a full disk if the directory has to grow. A failed rename changes nothing, so
       // the caller can safely retry later.
       await disk.rename(sparePath, path);
     } catch (error) {
       await file?.close();
-      if (!isDiskFull(error)) throw this.#poisoned('making a segment', error);
+      if (!isDiskFull(error)) throw this.#poison ?? this.#poisoned('making a segment', error);
+      await this.#removeSpare(sparePath);
       throw new ShiplogError('disk-full', `no room for another segment: ${messageOf(error)}`, {
         cause: error,
         retryAfterS: 5,
@@ -463,7 +479,7 @@ export class Wal {
       throw this.#poisoned('naming a segment', error);
     }
     await this.#activeFile?.close();
-    this.#activeFile = new SegmentFile(file, SEGMENT_HEADER_BYTES, this.#options.segmentBytes);
+    this.#activeFile = new SegmentFile(file, SEGMENT_HEADER_BYTES + zeros.length, segmentBytes);
     this.#isActiveSealed = false;
     this.#isActiveDamaged = false;
     this.#segments.push(new Segment(path, header, SEGMENT_HEADER_BYTES, this.#nowMs));
@@ -510,13 +526,18 @@ export class Wal {
       this.#isReserveHeld = true;
     } catch (error) {
       logger.warn('no disk space is held back for control records', { path, reason: messageOf(error) });
-      // Remove the partly written reserve file. It would only use up free space that the log needs.
-      await disk
-        .remove(path)
-        .catch((cause: unknown) =>
-          logger.warn('can not remove half a reserve', { path, reason: messageOf(cause) }),
-        );
+      await this.#removeSpare(path);
     }
+  }
+
+  /** Removes a `*.spare` file that could not be completed, so that the log can use its disk space. */
+  async #removeSpare(path: string): Promise<void> {
+    const { disk, logger } = this.#options;
+    await disk
+      .remove(path)
+      .catch((cause: unknown) =>
+        logger.warn('can not remove an unfinished file', { path, reason: messageOf(cause) }),
+      );
   }
 
   async #releaseReserve(): Promise<boolean> {

@@ -7,6 +7,7 @@ import { allBatches, decodeDisk, expectSameBatches } from './wal-story.ts';
 import {
   DIRECTORY,
   FIRST_EPOCH,
+  del,
   frame,
   makeWalDirectory,
   nextEpoch,
@@ -249,6 +250,67 @@ describe('a disk that fails under the log', () => {
       expect(decoded.marks.filter((mark) => mark.kind === 'seal')).to.have.length(1);
       expect(decoded.expectedLastLsn).to.equal(wal.end.lsn);
       expect(disk.openFiles).to.have.length(1);
+    });
+
+    describe('while the last segment is full', () => {
+      const segmentBytes = 1 << 14;
+
+      beforeEach(async () => {
+        await wal.close();
+        wal = await openWal(disk, { segmentBytes });
+        await wal.append([frame([put('large', 'x'.repeat(segmentBytes))])]);
+      });
+
+      /** Leaves `roomBytes` free. Another program then takes every byte that the log gives back. */
+      function fillDisk(roomBytes: number): void {
+        let capacityBytes = disk.usedBytes + roomBytes;
+        let usedBefore = disk.usedBytes;
+        fail = () => {
+          capacityBytes -= Math.max(0, usedBefore - disk.usedBytes);
+          usedBefore = disk.usedBytes;
+          disk.setCapacity(capacityBytes);
+          return undefined;
+        };
+      }
+
+      // The free space ranges from nothing, over a bare segment header, to a header with preallocated zeros.
+      for (const roomBytes of [0, 100, 170, 400, 2000]) {
+        it(`takes deletes with ${roomBytes} bytes free, and keeps them through a crash`, async () => {
+          fillDisk(roomBytes);
+          for (let index = 0; index < 5; index += 1) await wal.append([frame([del(`key${index}`)])]);
+          expectSameBatches(await allBatches(wal), decodeDisk(disk));
+          expect(disk.contents(DIRECTORY).has('next.spare')).to.be.false;
+          expect(disk.openFiles).to.have.length(1);
+          for (const restarted of [disk.kill(), disk.crash({ survives: 'nothing' }), disk.crash()]) {
+            expect((await openWal(restarted)).end).to.deep.equal(wal.end);
+          }
+        });
+      }
+
+      it('starts the next segment as soon as there is space', async () => {
+        disk.setCapacity(disk.usedBytes);
+        await wal.append([frame([del('large')])]);
+        expect(wal.segments).to.have.length(1);
+        disk.setCapacity(Number.POSITIVE_INFINITY);
+        await wal.append([frame([put('k', 'v')])]);
+        expect(wal.segments).to.have.length(2);
+        expect(decodeDisk(disk).end.kind).to.equal('clean');
+        expectSameBatches(await allBatches(wal), decodeDisk(disk));
+      });
+
+      it('appends nothing after the seal if the next segment can not be named', async () => {
+        fail = once('rename', { kind: 'error', code: 'ENOSPC' });
+        expect(await rejectionOf(wal.append([frame([del('large')])]))).to.include({ code: 'disk-full' });
+        await wal.append([frame([del('large')])]);
+        expect(decodeDisk(disk).marks.filter((mark) => mark.kind === 'seal')).to.have.length(1);
+        expect((await openWal(disk.crash({ survives: 'nothing' }))).end).to.deep.equal(wal.end);
+      });
+
+      it('appends nothing to a damaged segment', async () => {
+        wal.noteDamage(wal.segments.at(-1)!, new Error('a bit has flipped'));
+        fillDisk(0);
+        expect(await rejectionOf(wal.append([frame([del('large')])]))).to.include({ code: 'disk-full' });
+      });
     });
 
     it('still takes a control record, from the space that is held back for it', async () => {

@@ -193,7 +193,7 @@ describe('the log', () => {
     expect(calls.map((call) => call.name)).to.deep.equal(['writeAt', 'sync']);
   });
 
-  it('syncs the header before the segment has its name, and the directory before the first frame', async () => {
+  it('syncs header and seal before the segment has its name, and the directory before the first frame', async () => {
     const wal = await openWal(disk, { segmentBytes: 300 });
     await wal.append([FIRST_EPOCH]);
     while (wal.segments.length === 1) {
@@ -205,13 +205,13 @@ describe('the log', () => {
       .map((call) => `${call.name} ${call.path.split('/').at(-1)}`);
     // Every segment was made as a spare, so its handle bears that name.
     expect(order).to.deep.equal([
-      'truncate next.spare',
-      'writeAt next.spare',
-      'sync next.spare', // the seal
       'remove next.spare',
       'open next.spare',
       'writeAt next.spare',
       'sync next.spare', // the header
+      'truncate next.spare',
+      'writeAt next.spare',
+      'sync next.spare', // the seal
       'rename next.spare',
       'syncDirectory wal',
       'close next.spare',
