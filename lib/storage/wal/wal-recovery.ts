@@ -229,12 +229,7 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
 async function endOfSegment(disk: Disk, segment: Segment): Promise<EpochEndOperation | undefined> {
   const file = await disk.open(segment.path, { mode: 'read' });
   try {
-    const reader = new SegmentReader(
-      file,
-      segment,
-      segment.boundaryBefore(segment.sizeBytes),
-      segment.sizeBytes,
-    );
+    const reader = new SegmentReader(file, segment, segment.boundaryBefore(0), segment.sizeBytes);
     let ended: EpochEndOperation | undefined;
     for (let record = await reader.next(); record !== undefined; record = await reader.next()) {
       if (record.type === 'frame') {

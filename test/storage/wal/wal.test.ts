@@ -275,6 +275,21 @@ describe('the log', () => {
     expect(wal.history.current?.number).to.equal(2);
   });
 
+  it('finds an epoch-end record in the previous segment if the last segment is empty', async () => {
+    const wal = await openWal(disk, { segmentBytes: 300 });
+    const ended = {
+      kind: 'epoch-end',
+      targetNodeId: 'ab'.repeat(16),
+      nextEpoch: { number: 2, id: '2e'.repeat(16) },
+    } as const;
+    await wal.append([FIRST_EPOCH, frame([put('k', 'v'.repeat(300))]), frame([ended])]);
+    // This append starts the next segment, but is then refused, because the epoch has ended.
+    await rejectionOf(wal.append([frame([put('k', 'v')])]));
+    const reopened = await openWal(disk.crash(), { applied: { ...wal.end, history: wal.history } });
+    expect(reopened.segments.map(({ firstLsn }) => firstLsn)).to.deep.equal([1, 4]);
+    expect(reopened.ended).to.deep.equal(ended);
+  });
+
   it('asserts that appends do not overlap, and that none is empty', async () => {
     const wal = await openWal(disk);
     const first = wal.append([FIRST_EPOCH]);
