@@ -104,11 +104,14 @@ const KINDS: ReadonlySet<unknown> = new Set<PromotionKind>(['none', 'switchover'
  * @throws ShiplogError `bad-json`, `bad-request`.
  */
 export function promoteOptionsIn(text: string): PromoteOptions {
-  let content: Record<string, unknown>;
+  let content: Record<string, unknown> | null;
   try {
-    content = text === '' ? {} : (JSON.parse(text) as Record<string, unknown>);
+    content = text === '' ? {} : (JSON.parse(text) as Record<string, unknown> | null);
   } catch (error) {
     throw new ShiplogError('bad-json', 'the body is not JSON', { cause: error });
+  }
+  if (content === null) {
+    throw new ShiplogError('bad-request', 'the body is null, expected an object or no body');
   }
   const { force = false, dryRun = false, acceptLoss = null, expectKind, ...unknown } = content;
   const isLoss =

@@ -36,6 +36,7 @@ describe('POST /promote', () => {
     '{"force":"yes"}',
     '{"acceptLoss":-1}',
     '{"haste":true}',
+    'null',
   ]) {
     it(`refuses ${body}`, async () => {
       rawProblemOf(await promote(body), 400, 'bad-request');
