@@ -59,6 +59,7 @@ export class FakeNode implements NodeApi {
     readonly durability: WriteDurability;
   }[] = [];
 
+  inStep = true;
   /** In step with all the others, unless a test says otherwise. */
   step: StepReadsApi = {
     doubt: undefined,
@@ -430,7 +431,7 @@ export class FakeNode implements NodeApi {
         applied: position,
         checkpointed: position,
       },
-      inStep: true,
+      inStep: this.inStep,
       doubt: null,
       uptimeMs: 1,
       upstream: null,

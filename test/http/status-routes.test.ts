@@ -77,6 +77,17 @@ describe('the routes for people, monitors and load balancers', () => {
     await problemOf(await server.fetch('/readyz?max_lag=%zz'), 400, 'bad-request');
   });
 
+  it('demand that the node is in step with ?step, but not with step=false', async () => {
+    server.node.role = 'replica';
+    server.node.inStep = false;
+    for (const path of ['/readyz', '/replica']) {
+      for (const query of ['step', 'step=true', 'step=1']) {
+        expect((await server.fetch(`${path}?${query}`)).status, `${path}?${query}`).to.equal(503);
+      }
+      expect((await server.fetch(`${path}?step=false`)).status, path).to.equal(200);
+    }
+  });
+
   it('answer 404 where there is nothing', async () => {
     for (const path of [
       '/nothing',

@@ -68,5 +68,8 @@ function demandsOf(ctx: HttpContext): {
       );
     }
   }
-  return { lagMsMax: parameters.durationMs('max_lag'), mustBeInStep: parameters.has('step') };
+  return {
+    lagMsMax: parameters.durationMs('max_lag'),
+    mustBeInStep: parameters.has('step') && parameters.get('step') !== 'false',
+  };
 }
