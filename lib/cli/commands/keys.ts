@@ -72,7 +72,7 @@ Examples:
     )
     .action(async (prefix: string | undefined, options: KeysCommandOptions) => {
       const { terminal } = context;
-      const { url, from, before, json, values } = options;
+      const { url, from, before, json, values, min } = options;
       const client = clientOf(context, url);
       const range = { prefix, from, before };
       if (values === true && json !== true) {
@@ -86,7 +86,7 @@ Examples:
       }
       if (options.delete === true) return deleteKeys(keys, context, { client, range, options });
       if (options.count === true) {
-        const count = await client.countKeys(range);
+        const count = await countKeys(client, range, min);
         if (json === true) terminal.json({ count });
         else terminal.write(`${count}\n`);
         return;
@@ -98,6 +98,12 @@ Examples:
         ),
       );
     });
+}
+
+/** Counts the keys in `range`, as soon as the node shows the position `min`. */
+function countKeys(client: ShiplogClient, range: KeysRange, min: string | undefined): Promise<number> {
+  const asked: KeysOptions = { ...range, min };
+  return client.countKeys(asked);
 }
 
 async function* linesOf(
@@ -162,7 +168,7 @@ interface Deletion {
 async function deleteKeys(
   command: Command,
   context: CommandContext,
-  { client, range, options: { all = false, yes, json } }: Deletion,
+  { client, range, options: { all = false, yes, json, min } }: Deletion,
 ): Promise<void> {
   const { terminal } = context;
   const isWhole = Object.values(range).every((text) => text === undefined || text === '');
@@ -174,7 +180,9 @@ async function deleteKeys(
   if (yes !== true && !canAsk(context)) {
     command.error('error: there is no terminal to ask at: add --yes to go on without being asked');
   }
-  const count = yes === true ? undefined : await client.countKeys(range);
+  // `DELETE /keys` has no `min` parameter, so a read waits for the position: this listing, or the count below.
+  if (yes === true && min !== undefined) await client.keys({ ...range, min, limit: 1 });
+  const count = yes === true ? undefined : await countKeys(client, range, min);
   if (
     count !== undefined &&
     !(await isConfirmed(
