@@ -56,7 +56,7 @@ export function addKeysCommand(program: Command, context: CommandContext, result
     .option('--limit <count>', 'at most so many lines', integerIn(1, Number.MAX_SAFE_INTEGER))
     .option('--values', 'with --json: values, too')
     .option('--min <position>', 'wait until the node shows this position, as a write printed it', parseMin)
-    .option('--count', 'print only how many there are')
+    .option('--count', 'print only the number of keys; not with --delete')
     .option('--delete', 'delete them, after a question; keys that are written meanwhile stay')
     .option('--all', 'with --delete, in place of a prefix: every key there is')
     .option('--yes', 'with --delete: go on without asking')
@@ -83,6 +83,11 @@ Examples:
       );
       if ((options.count === true || options.delete === true) && alone !== undefined) {
         keys.error(`error: --${alone} goes with a list only`);
+      }
+      if (options.count === true && options.delete === true) {
+        // With `--yes`, the deletion goes ahead, because scripts may rely on this combination.
+        if (options.yes !== true) keys.error('error: use either --count or --delete');
+        terminal.warn('--count is ignored: --delete --yes deletes the keys');
       }
       if (options.delete === true) return deleteKeys(keys, context, { client, range, options });
       if (options.count === true) {
