@@ -223,7 +223,10 @@ export class WriteService implements Writes {
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
     const { engine, groupCommit } = this.#writable([], undefined);
     if (engine !== scanned) {
-      throw new ShiplogError('not-primary', 'this node has taken the data of another one meanwhile');
+      throw new ShiplogError(
+        'not-primary',
+        'this node replaced its data with a snapshot during the deletion',
+      );
     }
     const level = this.#admitSynced(durability);
     const { deletedCount, endLsn } = await new Promise<Deletion>((onResult, onFailed) =>

@@ -136,7 +136,7 @@ export class GenerationSlot implements CurrentGeneration {
     // error names the write's log position, which is looked up in the engine.
     this.releaseWaiters(
       'ack-timeout',
-      'stored by this node, which ends before enough replicas have confirmed it',
+      'the write is stored here, but this node is stopping before enough replicas have confirmed it',
     );
     this.#open = undefined;
     await generation.engine.close();

@@ -63,7 +63,7 @@ export function planStart(facts: StartFacts): StartPlan {
     if (upstreamUrl !== undefined) return { kind: 'open-replica', upstreamUrl };
     throw new ShiplogError(
       'bad-config',
-      "this data directory is a replica's, but nothing says whom to follow: set follow (--follow URL)",
+      "this data directory is a replica's, but no node to follow is configured: set follow (--follow URL)",
     );
   }
   // Ask the peers for the primary even if an upstream URL is stored, because that URL may be out of date.

@@ -145,7 +145,7 @@ describe('a hostile peer', () => {
     expect(refusals[0])
       .to.include({ code: 'promotion-refused' })
       .and.to.have.property('message')
-      .that.contains('came to no end');
+      .that.contains('never finished');
     // The primary goes beyond them all, by the command that its refusal names, and the replica follows it
     // again.
     expect(await promote(cluster, a)).to.include({

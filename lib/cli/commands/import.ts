@@ -172,7 +172,9 @@ function describeAccount(
   unit: ImportUnit,
 ): string {
   const at = position === null ? '' : `, at ${position}`;
-  const rest = isExact ? ', and nothing behind them' : '; the node could not be asked whether there are more';
+  const rest = isExact
+    ? `; no later ${unit} was imported`
+    : '; the node could not be asked whether there are more';
   const first = `the first ${lines === 1 ? `${unit} is` : `${lines} ${unit}s are`} in the cluster`;
   const sure =
     lines === 0 && isExact

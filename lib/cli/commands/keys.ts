@@ -49,7 +49,7 @@ export function addKeysCommand(program: Command, context: CommandContext, result
     .option('--before <key>', 'only keys before this one', parseText)
     .option(
       '--delimiter <text>',
-      'show keys that have it behind the prefix as one line, up to there',
+      'group keys by their text up to the first delimiter after the prefix',
       parseText,
     )
     .option('--reverse', 'the last key first')
@@ -82,7 +82,7 @@ Examples:
         (name) => options[name] !== undefined,
       );
       if ((options.count === true || options.delete === true) && alone !== undefined) {
-        keys.error(`error: --${alone} goes with a list only`);
+        keys.error(`error: --${alone} can't be combined with --count or --delete`);
       }
       if (options.count === true && options.delete === true) {
         // With `--yes`, the deletion goes ahead, because scripts may rely on this combination.

@@ -123,7 +123,7 @@ Examples:
         if (/^(?:\u00ef\u00bb\u00bf)?\s*\{/.test(head.toString('latin1'))) {
           throw new ShiplogError(
             'bad-request',
-            `${file} is no snapshot, but holds JSON, as \`shiplog export\` makes it; start a node, ` +
+            `${file} is not a snapshot, but holds JSON, as \`shiplog export\` makes it; start a node, ` +
               `then: ${commandLine(['shiplog', 'import', file], {})}`,
           );
         }

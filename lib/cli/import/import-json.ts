@@ -149,8 +149,5 @@ class JsonSplitter {
 }
 
 function unexpected(): ShiplogError {
-  return new ShiplogError(
-    'bad-json',
-    'the file is not JSON: there is something between or behind its objects',
-  );
+  return new ShiplogError('bad-json', 'the file is not JSON: it has other text between or after its objects');
 }

@@ -108,7 +108,7 @@ function memberOf(piece: string): KeyValue {
   if (typeof value !== 'string') {
     throw new ShiplogError(
       'bad-request',
-      `the value of ${JSON.stringify(key)} is no string; ${OBJECT_OF_OTHERS_HINT}`,
+      `the value of ${JSON.stringify(key)} is not a string; ${OBJECT_OF_OTHERS_HINT}`,
     );
   }
   return { key, value };

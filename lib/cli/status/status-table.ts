@@ -117,7 +117,7 @@ function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDoc
   const waitingFor =
     away.length === 0
       ? ''
-      : `; away: ${awayInWords.join(', ')} (where it is gone for good: ` +
+      : `; away: ${awayInWords.join(', ')} (if it is gone for good: ` +
         `${commandLine(['shiplog', 'forget', away[0]!.name], { url })})`;
   return [`not counted for ack yet: ${who}; every replica has to know all members first${waitingFor}`];
 }
@@ -159,8 +159,8 @@ function remarksOnOutsiders(answers: readonly NodeAnswer[]): string[] {
       !primary.members.some((member) => member.nodeId === nodeId);
     if (!isOutsider || upstream === null || upstream.url === primary.url) return [];
     return [
-      `${name} follows a replica, ${upstream.url}: it counts for no ack, and can't be promoted; ` +
-        `where it should, start it with --follow ${primary.url}`,
+      `${name} follows a replica, ${upstream.url}: it does not count towards ack levels, ` +
+        `and can't be promoted; to change that, start it with --follow ${primary.url}`,
     ];
   });
 }

@@ -81,7 +81,7 @@ export class FailoverRequests {
     if (vote.targetNodeId === this.#facts.nodeId) {
       throw new ShiplogError(
         'duplicate-node',
-        'this node has asked itself: the member that it looks for is somewhere else',
+        'this node sent the request to itself: the member that it looks for has another address',
       );
     }
     const activity = `promising itself to ${vote.targetUrl}`;
@@ -126,10 +126,10 @@ export class FailoverRequests {
       );
     }
     if (!isWithinReach(vote.epoch.number, highest)) {
-      refuse(`knows of epoch ${highest}, and does not believe in an epoch ${vote.epoch.number}`);
+      refuse(`knows of epoch ${highest}, and rejects epoch ${vote.epoch.number} as too far ahead`);
     }
     if (this.#book.votes.length >= VOTES_MAX) {
-      refuse(`has promised itself to ${VOTES_MAX} promotions that came to no end`);
+      refuse(`has promised itself to ${VOTES_MAX} promotions that never finished`);
     }
     // Refuse to vote for a failover while this node still receives the log, because the primary is evidently
     // alive. There are two exceptions:
@@ -182,7 +182,7 @@ export class FailoverRequests {
       }
       if (!isWithinReach(epoch.number, highestEpochNumber(this.#facts, this.#book))) {
         refuse(
-          `is in epoch ${own.history.current?.number}, and does not believe in an epoch ${epoch.number}`,
+          `is in epoch ${own.history.current?.number}, and rejects epoch ${epoch.number} as too far ahead`,
         );
       }
       const behind = own.end.lsn - (this.#facts.confirmedLsn(state.nodeId) ?? state.end.lsn);

@@ -193,7 +193,7 @@ function parseHistory(value: unknown): EpochHistory {
   try {
     return new EpochHistory(v.parse(EPOCHS, value));
   } catch (error) {
-    throw new ShiplogError('peer-protocol', 'the peer sent an epoch history that is none', { cause: error });
+    throw new ShiplogError('peer-protocol', 'the peer sent an invalid epoch history', { cause: error });
   }
 }
 

@@ -90,7 +90,7 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       refusal = refuse(
         'not-ready',
         `${own.name} is ${own.state}: it can't be promoted until it has a consistent ` +
-          `state${own.state === 'bootstrapping' ? '. Where no snapshot will come, a restart opens the data that it had, if any' : ''}`,
+          `state${own.state === 'bootstrapping' ? '. If it can get no snapshot, restart it to reopen its previous data, if any' : ''}`,
       );
       break;
     case 'handing-over':
@@ -470,7 +470,7 @@ function judgeForce(
   if (isAccepted(loss, acceptLoss)) return null;
   const why =
     loss === 'unknown'
-      ? 'how many operations would be given up by force can not be counted'
+      ? 'the number of operations that a forced failover would lose is unknown'
       : `${counted(loss, 'operation')} would be given up, --accept-loss allows ${acceptLoss ?? 'none'}`;
   return { ...refusal, message: `${refusal.message}; ${why}`, command: forceCommand(facts, announcedLsn) };
 }

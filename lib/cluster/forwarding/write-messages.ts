@@ -314,7 +314,7 @@ function headersOf(text: string): Readonly<Record<string, string>> {
   for (let at = 0; at < text.length;) {
     const colon = text.indexOf(':', at);
     const end = text.indexOf('\n', at);
-    if (colon === -1 || end < colon) throw protocolError('fields that are none');
+    if (colon === -1 || end < colon) throw protocolError('malformed header fields');
     headers[text.slice(at, colon)] = text.slice(colon + 1, end);
     at = end + 1;
   }

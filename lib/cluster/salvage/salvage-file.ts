@@ -203,7 +203,7 @@ export function salvageHistoryOf(path: string, header: SalvageHeader): EpochHist
   try {
     return new EpochHistory(header.epochs);
   } catch (error) {
-    throw salvageDamaged(path, 'the epochs in its header are no history', error);
+    throw salvageDamaged(path, 'its header has an invalid epoch history', error);
   }
 }
 

@@ -76,7 +76,7 @@ export class SalvageReader {
     let lineNumber = 0;
     let sizeBytes = 0;
     for await (const { bytes, endOffset, fileBytes } of linesOf(disk, path)) {
-      if (footer !== undefined) throw salvageDamaged(path, 'there is something behind its footer');
+      if (footer !== undefined) throw salvageDamaged(path, 'it has data after its footer');
       const text = bytes.toString('utf8');
       lineNumber += 1;
       sizeBytes = endOffset;

@@ -80,7 +80,7 @@ export class StepReads implements StepReadsApi {
     if (!keepsStep()) {
       throw new ShiplogError(
         'bad-request',
-        'read=step needs ackDefault or ackMinimum "step" on all nodes: none is in step otherwise',
+        'read=step needs ackDefault or ackMinimum "step" on all nodes: without that, no node is in step',
       );
     }
     const { clock } = node.environment;

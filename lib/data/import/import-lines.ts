@@ -111,7 +111,7 @@ export class ImportLines {
         if (!this.#isFirst()) {
           throw new ShiplogError(
             'bad-request',
-            'the header of an export stands here, expected it as the first line only',
+            'this line is an export header, which is allowed only as the first line',
           );
         }
         if (format !== EXPORT_FORMAT) {
@@ -126,7 +126,7 @@ export class ImportLines {
         if (!this.#isExport) {
           throw new ShiplogError(
             'bad-request',
-            'the footer of an export stands here, but the first line is no header of one',
+            'this line is an export footer, but the first line is not an export header',
           );
         }
         if (count !== keys) {

@@ -48,7 +48,7 @@ const JSON_BYTES_MAX = 6;
 function overBudget(): ShiplogError {
   return new ShiplogError(
     'overloaded',
-    'answers that their clients do not read fill the memory that is set aside for them; try again shortly',
+    'the memory for large responses is full, because clients read them too slowly; try again shortly',
     { retryAfterS: 1 },
   );
 }

@@ -68,7 +68,7 @@ export function problemAsHttp(error: unknown): string {
 }
 
 const INTERNAL_DETAIL = 'an internal error; the log of this node says more';
-const FULL_DISK_DETAIL = 'this node has no room on its disk to write that down; its log names the file';
+const FULL_DISK_DETAIL = 'this node has no disk space to save the change; its log names the file';
 
 /** Serializes a response's status line and headers, without the last line break. */
 export function headOf({ status, headers }: Omit<Problem, 'body'>): string {

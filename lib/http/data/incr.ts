@@ -4,7 +4,7 @@ import type { CallContext, DataRequest } from './data-request.ts';
 import { admitWrite, singleWrite, emptyBodyBounds, refuseBody } from './one-key.ts';
 import { WriteCall } from './write-call.ts';
 
-const BODY_HINT = 'how much to add is the parameter by';
+const BODY_HINT = 'pass the amount in the query, as in ?by=5';
 
 export function incr(request: DataRequest, calls: CallContext): void {
   const { by, max, ttlMs, windowMs } = request.head.counting;

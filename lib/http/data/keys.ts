@@ -25,7 +25,7 @@ export async function keys(request: DataRequest, { node, largeAnswers }: CallCon
   if (other !== undefined) {
     throw new ShiplogError(
       'bad-request',
-      `count and ${other} don't go together: count is of all keys in a range`,
+      `count and ${other} can't be combined: count covers all keys in the range`,
     );
   }
   if (asked.flag('values') && format !== 'json') {

@@ -34,9 +34,11 @@ interface KeyedRequest {
  */
 export function checkIdempotencyKey({ idempotencyKey: key }: Pick<KeyedRequest, 'idempotencyKey'>): void {
   if (key === undefined || BARE_KEY.test(key) || QUOTED_KEY.test(key)) return;
-  const got = `${key.length} characters or one that is no visible ASCII`;
-  const expected = '1 to 255 of these; a key with spaces needs double quotes';
-  throw new ShiplogError('bad-request', `Idempotency-Key has ${got}, expected ${expected}`);
+  throw new ShiplogError(
+    'bad-request',
+    `Idempotency-Key is invalid (length ${key.length}), expected 1 to ${IDEMPOTENCY_KEY_LENGTH_MAX} ` +
+      'visible ASCII characters; a key with spaces needs double quotes',
+  );
 }
 
 /**

@@ -66,7 +66,10 @@ function startOf(parameters: Query, lastEventId: string | string[] | undefined):
   const after = parameters.get('after');
   const isInitial = parameters.flag('initial');
   if (isInitial && after !== undefined) {
-    throw new ShiplogError('bad-request', "initial and after don't go together: the rows are those of now");
+    throw new ShiplogError(
+      'bad-request',
+      "initial and after can't be combined: initial starts with the current rows",
+    );
   }
   if (typeof lastEventId === 'string' && lastEventId !== '') return positionOf('Last-Event-ID', lastEventId);
   if (after !== undefined) return positionOf('after', after);

@@ -74,7 +74,7 @@ export class ForwardedWrites {
       (each) => each.route === route && each.isRead !== true && each.methods.includes(method),
     );
     if (call === undefined) {
-      throw new ShiplogError('no-such-route', `${method} ${route} is no write that could be passed on`);
+      throw new ShiplogError('no-such-route', `${method} ${route} is not a write that a replica can forward`);
     }
     let head = this.#last?.headers === headers ? this.#last.head : undefined;
     if (head?.method !== method || head.route !== route || head.search !== search) {

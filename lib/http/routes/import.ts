@@ -35,7 +35,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
       throw new ShiplogError(
         'bad-request',
         'ack is memory, expected local, step, all, or a number of replicas: ' +
-          'what an import counts as done is synced',
+          'an import always syncs its writes',
       );
     }
     bodyKindOf(ctx.req.headers);

@@ -33,12 +33,16 @@ export function addKeysRoute(
       );
     }
     if (isNarrow && asked.has('all')) {
-      throw new ShiplogError('bad-request', 'all goes with no prefix and no range: it means all keys');
+      throw new ShiplogError(
+        'bad-request',
+        "all can't be combined with prefix, from or before: it deletes every key",
+      );
     }
     if (durability.ack === 'memory') {
       throw new ShiplogError(
         'bad-request',
-        'ack is memory, expected local, step, all, or a number of replicas: what counts as deleted is synced',
+        'ack is memory, expected local, step, all, or a number of replicas: ' +
+          'a range delete always syncs its writes',
       );
     }
     if (await redirectsToPrimary(ctx, request, node)) return;

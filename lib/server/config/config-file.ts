@@ -31,7 +31,7 @@ export function decodeConfigFile(path: string, bytes: Buffer): string {
   if (bytes.length > BYTES_MAX) {
     throw new ShiplogError(
       'bad-config',
-      `${path} is longer than ${BYTES_MAX / MIB} MiB: it is no file of a configuration`,
+      `${path} is longer than ${BYTES_MAX / MIB} MiB: expected a configuration file`,
     );
   }
   // Detect UTF-16 by its byte order mark, or by a zero in the first two bytes. A configuration file starts

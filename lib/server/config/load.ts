@@ -172,9 +172,9 @@ function describeUnknown(
 ): readonly string[] {
   const first = names
     .slice(0, UNKNOWN_SHOWN_MAX)
-    .map((name) => `${prefix}${shortened(name)} is no option${didYouMean(name, known)}`);
+    .map((name) => `${prefix}${shortened(name)} is not a known option${didYouMean(name, known)}`);
   const more = names.length - first.length;
-  return more === 0 ? first : [...first, `${prefix}${more} more names are no options`];
+  return more === 0 ? first : [...first, `${prefix}${more} more options are unknown`];
 }
 
 function isOptionName(name: string): name is OptionName {

@@ -90,7 +90,7 @@ export const OPTIONS = {
   caFile: optional({
     type: filePath,
     group: 'node',
-    description: "CAs to believe other nodes by, beside the system's",
+    description: "CAs to trust for other nodes, in addition to the system's",
   }),
   clientCaFile: optional({
     type: filePath,
@@ -214,7 +214,7 @@ export const OPTIONS = {
     type: integer(1_000, 100_000_000),
     fallback: LIMITS.idempotencyKeysMax,
     group: 'log',
-    description: 'answers that are kept for that at most; the oldest go first',
+    description: 'most answers to keep for idempotency keys; the oldest are dropped first',
   }),
 
   readyLagMs: option({
@@ -310,7 +310,7 @@ export function contradictions(config: Config): readonly (readonly [OptionName, 
   } else if (isEveryAddress(config.host) && config.advertise === undefined) {
     found.push([
       'advertise',
-      `host ${config.host} is no address that another node could use: ` +
+      `host ${config.host} is not an address that other nodes can reach: ` +
         'set advertise to the URL under which others reach this node',
     ]);
   }

@@ -44,14 +44,14 @@ export function parseTokens(file: string, text: string): readonly AccessToken[] 
     if (!isScope(scope)) {
       throw new ShiplogError(
         'bad-config',
-        `${file}: line ${number} begins with no scope, expected one of ${SCOPES.join(', ')}, ` +
+        `${file}: line ${number} does not begin with a scope, expected one of ${SCOPES.join(', ')}, ` +
           'a space and the token',
       );
     }
     if (!SECRET.test(secret) || rest.length > 0) {
       throw new ShiplogError(
         'bad-config',
-        `${file}: line ${number} has no token behind the scope, expected ${EXPECTED}`,
+        `${file}: line ${number} has no token after the scope, expected ${EXPECTED}`,
       );
     }
     return { scope, secret };

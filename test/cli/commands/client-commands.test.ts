@@ -632,7 +632,7 @@ describe('shiplog', () => {
       expect({ code, stdout }).to.deep.equal({ code: 78, stdout: '' });
       expect(stderr.split('\n')).to.deep.equal([
         'shiplog: --port is "x", expected an integer from 0 to 65535',
-        'shiplog: SHIPLOG_HSOT is no option; did you mean SHIPLOG_HOST?',
+        'shiplog: SHIPLOG_HSOT is not a known option; did you mean SHIPLOG_HOST?',
         '',
       ]);
     });

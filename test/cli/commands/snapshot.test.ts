@@ -160,7 +160,7 @@ describe('shiplog snapshot restore', () => {
       for (const [content, message] of [
         [
           '{"type":"header","format":1}\n{"key":"a","value":"1"}\n',
-          /is no snapshot, but holds JSON, .*: shiplog import \S+all\n$/,
+          /is not a snapshot, but holds JSON, .*: shiplog import \S+all\n$/,
         ],
         [gzipSync('SQLite format 3'), /compressed with gzip: unpack it with gunzip first\n$/],
       ] as const) {

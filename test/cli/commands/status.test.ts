@@ -166,7 +166,7 @@ describe('status', () => {
     await run(primary, await start(tableRoute({ status: FOLLOWING })));
     expect(context.said.stderr).to.equal(
       'not counted for ack yet: new; every replica has to know all members first; away: ' +
-        `old (where it is gone for good: shiplog forget old --url ${primary})\n`,
+        `old (if it is gone for good: shiplog forget old --url ${primary})\n`,
     );
   });
 
@@ -228,8 +228,8 @@ describe('status', () => {
       await follower('far', 'http://m:1'),
     );
     expect(context.said.stderr).to.equal(
-      "far follows a replica, http://m:1: it counts for no ack, and can't be promoted; " +
-        'where it should, start it with --follow http://p:1\n',
+      "far follows a replica, http://m:1: it does not count towards ack levels, and can't be promoted; " +
+        'to change that, start it with --follow http://p:1\n',
     );
   });
 

@@ -128,7 +128,7 @@ describe('shiplog export and import', () => {
       expect(what).to.equal('shiplog: line 2500: value is missing, expected a string');
       expect(account).to.equal(
         'shiplog: the first 2499 lines are in the cluster, ' +
-          `at ${(await target.status()).positions.visible}, and nothing behind them`,
+          `at ${(await target.status()).positions.visible}; no later line was imported`,
       );
       const go =
         /^shiplog: correct line 2500, then go on with: shiplog (import .* --skip 2499 --ack 1 --url .*)$/.exec(
@@ -248,7 +248,7 @@ describe('shiplog export and import', () => {
       proxy.cutAll();
       expect((await exited)[0]).to.equal(75);
       expect(await said).to.match(
-        /\nshiplog: the first 5 lines are in the cluster, at .*, and nothing behind them\nshiplog: go on with: shiplog import - --skip 5 --url http/,
+        /\nshiplog: the first 5 lines are in the cluster, at .*; no later line was imported\nshiplog: go on with: shiplog import - --skip 5 --url http/,
       );
       expect((await rowsOf(target)).filter((row) => row.includes('"broken'))).to.deep.equal(rows);
       await proxy.close();
@@ -264,7 +264,7 @@ describe('shiplog export and import', () => {
       child.kill('SIGINT');
       expect((await exited)[0]).to.equal(75);
       expect(await said).to.match(
-        /^shiplog: ended by SIGINT\nshiplog: the first 2 lines are in the cluster, at .*, and nothing behind them\nshiplog: go on with: shiplog import - --skip 2 /,
+        /^shiplog: ended by SIGINT\nshiplog: the first 2 lines are in the cluster, at .*; no later line was imported\nshiplog: go on with: shiplog import - --skip 2 /,
       );
     });
 

@@ -301,9 +301,9 @@ describe('ImportSource', () => {
     [
       'has a value that is no string',
       '{"a":"1","port":5432}',
-      /^record 2: the value of "port" is no string; .* jq -c/,
+      /^record 2: the value of "port" is not a string; .* jq -c/,
     ],
-    ['has something behind its end', '[{"key":"a","value":"1"}] oops', /something between or behind/],
+    ['has something behind its end', '[{"key":"a","value":"1"}] oops', /other text between or after/],
   ] as const) {
     it(`says where JSON ${title}, after all before it`, async () => {
       const { text, failure } = await read([Buffer.from(content)]);

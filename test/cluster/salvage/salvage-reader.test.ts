@@ -109,7 +109,7 @@ describe('a salvage file', () => {
   it('is refused where something stands behind its footer, or a line is missing', async () => {
     const whole = (await readWhole(disk, PATH)).toString('utf8');
     await replace(disk, `${whole}${whole}`);
-    expect(await rejection(SalvageReader.open(disk, PATH))).to.include('something behind its footer');
+    expect(await rejection(SalvageReader.open(disk, PATH))).to.include('data after its footer');
     const lines = whole.trimEnd().split('\n');
     await replace(disk, `${[lines[0], lines[2], lines[3]].join('\n')}\n`);
     expect(await rejection(SalvageReader.open(disk, PATH))).to.include(
@@ -154,7 +154,7 @@ describe('a salvage file', () => {
       sealed([JSON.stringify({ ...header, epochs: [...header.epochs, ...header.epochs] }), ...lines]),
     );
     expect(await rejection(SalvageReader.open(disk, PATH))).to.include(
-      'the epochs in its header are no history',
+      'its header has an invalid epoch history',
     );
   });
 

@@ -85,19 +85,24 @@ describe('configuration', () => {
     file: string | undefined,
     message: string,
   ])[] = [
-    ['an unknown option in the file', {}, '{"prot": 1}', 'n.json: prot is no option; did you mean port?'],
+    [
+      'an unknown option in the file',
+      {},
+      '{"prot": 1}',
+      'n.json: prot is not a known option; did you mean port?',
+    ],
     [
       'another spelling of an option',
       {},
       '{"data-dir": "x"}',
-      'n.json: data-dir is no option; did you mean dataDir?',
+      'n.json: data-dir is not a known option; did you mean dataDir?',
     ],
-    ['an option that resembles nothing', {}, '{"colour": 1}', 'n.json: colour is no option'],
+    ['an option that resembles nothing', {}, '{"colour": 1}', 'n.json: colour is not a known option'],
     [
       'an unknown variable',
       { environment: { SHIPLOG_HSOT: 'a' } },
       undefined,
-      'SHIPLOG_HSOT is no option; did you mean SHIPLOG_HOST?',
+      'SHIPLOG_HSOT is not a known option; did you mean SHIPLOG_HOST?',
     ],
     [
       'a wrong value in the file',
@@ -184,7 +189,7 @@ describe('configuration', () => {
     const startedMs = performance.now();
     const lines = complaintOf({ ...nothing, file: 'n.json' }, JSON.stringify(many)).split('\n');
     expect(lines).to.have.lengthOf(6);
-    expect(lines.at(-1)).to.equal('n.json: 24995 more names are no options');
+    expect(lines.at(-1)).to.equal('n.json: 24995 more options are unknown');
     expect(
       complaintOf({ ...nothing, file: 'n.json' }, JSON.stringify({ ['x'.repeat(1_000_000)]: 1 })).length,
     ).to.be.below(200);
@@ -245,7 +250,7 @@ describe('configuration', () => {
   for (const name of ['__proto__', 'constructor', 'toString']) {
     it(`refuses an option named ${name}`, () => {
       expect(complaintOf({ ...nothing, file: 'n.json' }, `{"${name}": {}}`)).to.equal(
-        `n.json: ${name} is no option`,
+        `n.json: ${name} is not a known option`,
       );
     });
   }
@@ -386,7 +391,7 @@ describe('configuration', () => {
     it('is refused where it is far too long', async () => {
       const message = await rejectionOf(loadConfig(new RealDisk(), { ...nothing, file: '/dev/zero' }));
       expect(message).to.include({
-        message: '/dev/zero is longer than 16 MiB: it is no file of a configuration',
+        message: '/dev/zero is longer than 16 MiB: expected a configuration file',
       });
     });
 

@@ -46,15 +46,11 @@ describe('the file of access tokens', () => {
     [
       'a token alone',
       `\n${ONE}`,
-      /^t: line 2 begins with no scope, expected one of admin, replication, client-write, client-read/,
+      /^t: line 2 does not begin with a scope, expected one of admin, replication, client-write, client-read/,
     ],
-    ['an unknown scope', `root ${ONE}`, /^t: line 1 begins with no scope/],
-    ['a scope alone', 'admin', /^t: line 1 has no token behind the scope/],
-    [
-      'a short token',
-      `admin ${ONE.slice(1)}`,
-      /^t: line 1 has no token behind the scope, expected 32 to 256/,
-    ],
+    ['an unknown scope', `root ${ONE}`, /^t: line 1 does not begin with a scope/],
+    ['a scope alone', 'admin', /^t: line 1 has no token after the scope/],
+    ['a short token', `admin ${ONE.slice(1)}`, /^t: line 1 has no token after the scope, expected 32 to 256/],
     ['a long token', `admin ${'l'.repeat(257)}`, /^t: line 1/],
     ['a token that no header can carry', `admin ${ONE}é`, /^t: line 1/],
     ['more than a token', `admin ${ONE} ${TWO}`, /^t: line 1/],
@@ -88,7 +84,10 @@ describe('the file of access tokens', () => {
     expect(parseClientToken('t', `${ONE}\n`)).to.equal(ONE);
     expect(parseClientToken('t', `client-write ${ONE}\nclient-read ${TWO}\n`)).to.equal(ONE);
     expect(parseClientToken('t', `client-write ${ONE}\nadmin ${TWO}\n`)).to.equal(TWO);
-    expect(() => parseClientToken('t', 'secret')).to.throw(ShiplogError, /^t: line 1 begins with no scope/);
+    expect(() => parseClientToken('t', 'secret')).to.throw(
+      ShiplogError,
+      /^t: line 1 does not begin with a scope/,
+    );
   });
 
   describe('while a node runs', () => {
