@@ -27,6 +27,12 @@ export interface Writes {
   execute(write: WriteRequest): void;
 
   /**
+   * Returns whether idempotency keys may be stored under ordered ids (see http/request/request-ids.ts). This
+   * is false while a member runs a release that could not find those ids after its promotion.
+   */
+  mayOrderRequestIds(): boolean;
+
+  /**
    * Deletes the existing keys in the range. Keys that are written during the deletion are kept.
    *
    * It deletes in key order, in batches, and yields the progress after each batch. If the caller stops
@@ -64,7 +70,7 @@ export interface WriteRouting {
 export type WriteRequest = PlainSet | SingleWrite | Batch;
 
 /**
- * A write of one value, without a condition or an idempotency key. This common case has its own type for
+ * A write of one value, without a condition. This common case has its own type for
  * speed: the object goes into the commit queue as it is, without being converted.
  */
 export interface PlainSet extends PlainSetCommit {

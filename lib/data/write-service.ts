@@ -11,6 +11,7 @@
 import { ShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type AckLevel, type ReachedAck, strongerAck } from '../protocol/ack-level.ts';
+import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
 import { type ByteRange, textOf } from '../protocol/operation-codec.ts';
@@ -64,6 +65,8 @@ export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'> {
    * @throws ShiplogError `outdated-member` if a member is too old.
    */
   readonly requireSupport: (kind: 'expiry' | 'answers') => void;
+  /** Returns whether every member is new enough for this kind of log record. */
+  readonly isSupported: (kind: 'orderedIds') => boolean;
 }
 
 export interface WriteTarget {
@@ -100,6 +103,10 @@ export class WriteService implements Writes {
     }
   }
 
+  mayOrderRequestIds(): boolean {
+    return this.#host.isSupported('orderedIds');
+  }
+
   #executePlainSet(write: PlainSet): void {
     const host = this.#host;
     const target = host.target();
@@ -109,6 +116,7 @@ export class WriteService implements Writes {
     }
     try {
       if (write.ttlMs !== undefined) host.requireSupport('expiry');
+      if (write.request !== undefined) host.requireSupport('answers');
       if (level !== 'local') host.ackPolicy.admit(write.durability.ack, host.settings());
     } catch (error) {
       return write.listener.onFailed(error);
@@ -292,7 +300,7 @@ export class WriteService implements Writes {
  * Converts a `PlainSet`, the speed-optimized form of a simple put, into the general form of a write. This is
  * needed where the optimized code does not apply: at `ack=memory`, or on a node that is not the primary.
  */
-function singleWriteOf({ key, value, ttlMs, durability, listener }: PlainSet): SingleWrite {
+function singleWriteOf({ key, value, ttlMs, request, durability, listener }: PlainSet): SingleWrite {
   const text = { key: textOf(key), value: textOf(value) };
   return {
     kind: 'single',
@@ -300,6 +308,7 @@ function singleWriteOf({ key, value, ttlMs, durability, listener }: PlainSet): S
       ttlMs === undefined ? { kind: 'put', ...text } : { kind: 'timed-put', ...text, expiry: { ttlMs } },
     condition: {},
     durability,
+    request,
     onResult: (result) => listener.onResult(result),
     onFailed: (error) => listener.onFailed(error),
   };
@@ -317,6 +326,7 @@ class ReplicatedSet implements PlainSetCommit, SyncListener, AcknowledgementWait
   readonly key: ByteRange;
   readonly value: ByteRange;
   readonly ttlMs: number | undefined;
+  readonly request: PlainSet['request'];
   readonly listener: SyncListener = this;
   lsn = 0;
   deadlineMs = 0;
@@ -324,26 +334,34 @@ class ReplicatedSet implements PlainSetCommit, SyncListener, AcknowledgementWait
   readonly #level: ReplicaLevel;
   readonly #timeoutMs: number;
   readonly #client: PlainSetListener;
+  #isReplayed: true | undefined;
 
-  constructor(host: WriteHost, level: ReplicaLevel, { key, value, ttlMs, durability, listener }: PlainSet) {
+  constructor(
+    host: WriteHost,
+    level: ReplicaLevel,
+    { key, value, ttlMs, request, durability, listener }: PlainSet,
+  ) {
     this.key = key;
     this.value = value;
     this.ttlMs = ttlMs;
+    this.request = request;
     this.#host = host;
     this.#level = level;
     this.#timeoutMs = durability.timeoutMs ?? LIMITS.ackTimeoutMs;
     this.#client = listener;
   }
 
-  onSynced(lsn: number): void {
+  onSynced(lsn: number, _history: EpochHistory, isReplayed?: true): void {
     this.lsn = lsn;
+    this.#isReplayed = isReplayed;
     this.deadlineMs = this.#host.clock.monotonicMs() + this.#timeoutMs;
     this.#host.ackPolicy.add(this.#level, this);
   }
 
   onReached(replicas: number): void {
     const { history } = this.#host.engine()!;
-    this.#client.onResult({ outcome: 'written', position: history.positionOf(this.lsn), ack: replicas });
+    const result = { outcome: 'written', position: history.positionOf(this.lsn), ack: replicas } as const;
+    this.#client.onResult(this.#isReplayed ? { ...result, isReplayed: true } : result);
   }
 
   onLate(): void {

@@ -55,6 +55,7 @@ export function dataHostOf(parts: DataHostParts): DataHost {
     target: () => generation.current,
     ackPolicy: acknowledgements,
     requireSupport: (kind) => generation.downstream?.knownWrites.admit(kind),
+    isSupported: (kind) => generation.downstream?.knownWrites.isKnownToAll(kind) === true,
 
     members: () => members.all,
     upstreamUrl: () => upstreamAddress.url,

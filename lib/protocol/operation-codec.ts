@@ -29,7 +29,7 @@ const KIND_ANSWER = 3;
 const KIND_EPOCH_BEGIN = 16;
 const KIND_EPOCH_END = 17;
 
-const REQUEST_ID_BYTES = 16;
+export const REQUEST_ID_BYTES = 16;
 export const FINGERPRINT_BYTES = 8;
 
 const FLAG_EXPIRY = 1;
@@ -259,7 +259,7 @@ export function copyBytes({ bytes, start, end }: ByteRange, target: Buffer, offs
 }
 
 /** Writes text as UTF-8, and returns the number of bytes written. */
-function writeText(text: string, target: Buffer, offset: number): number {
+export function writeText(text: string, target: Buffer, offset: number): number {
   if (text.length > SHORT_TEXT_MAX) return target.write(text, offset);
   for (let index = 0; index < text.length; index += 1) {
     const code = text.charCodeAt(index);

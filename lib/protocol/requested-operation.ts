@@ -34,18 +34,12 @@ export type DerivedOperation = Increment | TimedPut | Touch;
 export type RequestedOperation = DataOperation | DerivedOperation;
 
 /**
- * A request that may have two ids.
- *
- * A request's id is derived from the text of its idempotency key. A client may send the same key bare (abc)
- * or quoted ("abc"), and each spelling gives a different id. To recognize a retry, the node looks up both
- * ids.
+ * A request with an idempotency key. The key can be turned into an id in several ways (see
+ * http/request/request-ids.ts), so a node looks up every one of those ids to recognize a retry.
  */
 export interface AliasedRequest extends IdempotentRequest {
-  /**
-   * A second id under which to look for an earlier attempt of this request. It is derived from the
-   * idempotency key with its quotes added or removed. It is never stored.
-   */
-  readonly aliasId?: string | undefined;
+  /** The ids other than `requestId` under which an earlier attempt of this request may be stored. */
+  readonly aliasIds?: readonly string[] | undefined;
 }
 
 export function isDerived(operation: RequestedOperation): operation is DerivedOperation {

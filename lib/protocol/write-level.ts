@@ -4,7 +4,7 @@
  * Each kind has a write level, which works like a version number. A node at level 3 supports every kind up to
  * level 3. Each node tells its peers its level.
  *
- * Write levels also serve as the format versions of the SQLite table (storage/sqlite/schema).
+ * Levels 1 to 3 also serve as the format versions of the SQLite table (storage/sqlite/schema).
  */
 export const WRITE_KINDS = {
   /**
@@ -14,6 +14,11 @@ export const WRITE_KINDS = {
   expiry: { level: 2, what: 'keys that expire' },
   /** Log records that store a request's outcome, so that a retry gets the same response. */
   answers: { level: 3, what: 'idempotency keys' },
+  /**
+   * Idempotency keys stored under ordered ids (see http/request/request-ids.ts). An older release can store
+   * such a record, so the table's format stays the same. But as the primary, it would not find the record.
+   */
+  orderedIds: { level: 4, what: 'ordered request ids' },
 } as const satisfies Readonly<Record<string, { readonly level: number; readonly what: string }>>;
 
 export type WriteKind = keyof typeof WRITE_KINDS;

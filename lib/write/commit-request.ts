@@ -7,7 +7,7 @@ import type { AliasedRequest, RequestedOperation } from '../protocol/requested-o
 export type CommitRequest = PlainSetCommit | SingleCommit | BatchCommit | PlainBatchCommit | DeletesCommit;
 
 /**
- * A request to write one key, without a condition or an idempotency key.
+ * A request to write one key, without a condition.
  *
  * Most writes are of this kind, so the type is designed to need few allocations. The key and the value are
  * UTF-8 bytes, not strings. The caller may reuse those bytes as soon as `GroupCommit.execute` returns.
@@ -18,6 +18,8 @@ export interface PlainSetCommit {
   readonly value: ByteRange;
   /** How long the key lives before it expires. If undefined, the key never expires. */
   readonly ttlMs: number | undefined;
+  /** Identifies the request if it has an idempotency key, so that a retry is not written again. */
+  readonly request?: AliasedRequest | undefined;
   readonly listener: SyncListener;
 }
 
@@ -25,8 +27,9 @@ export interface SyncListener {
   /**
    * Called when the write is on this node's disk and visible to reads.
    * @param history the list of the log's epochs, for finding out which epoch `lsn` belongs to.
+   * @param isReplayed true if the request is a retry, and `lsn` belongs to its first attempt.
    */
-  onSynced(lsn: number, history: EpochHistory): void;
+  onSynced(lsn: number, history: EpochHistory, isReplayed?: true): void;
   /**
    * Called if the write fails, for example because the queue or the disk is full. With the error code
    * `outcome-unknown`, the write may have been stored anyway.

@@ -44,6 +44,7 @@ import {
   type SharedWrites,
   BatchFrame,
   QueuedDeletes,
+  QueuedIdempotentPut,
   LoneIdempotencyRecord,
   QueuedPutBatch,
   QueuedPuts,
@@ -51,7 +52,7 @@ import {
   SharedFrame,
   encodeRequested,
 } from './queued-writes.ts';
-import { replayedBatch, replayedWrite } from './idempotent-replay.ts';
+import { replayedBatch, replayedPutLsn, replayedWrite } from './idempotent-replay.ts';
 
 export interface GroupCommitOptions {
   readonly committer: Committer;
@@ -234,8 +235,14 @@ export class GroupCommit {
    * Queues an unconditional put of one key. To save allocations, consecutive puts of this kind share one
    * queue entry until that entry is full.
    */
-  #queuePlainSet({ key, value, ttlMs, listener }: PlainSetCommit): void {
+  #queuePlainSet(write: PlainSetCommit): void {
+    const { key, value, ttlMs, request, listener } = write;
     const expiresAtMs = ttlMs === undefined ? undefined : this.#options.table.nowMs() + ttlMs;
+    if (request !== undefined) {
+      return this.#queueEncoded(
+        new QueuedIdempotentPut(write, request, expiresAtMs, this.#options.committer),
+      );
+    }
     const bytes = encodedPutSize(key, value, expiresAtMs);
     this.#admit(bytes, 1);
     let puts = this.#queue.at(-1);
@@ -275,7 +282,7 @@ export class GroupCommit {
     });
   }
 
-  #queueEncoded(entry: QueuedBatch | QueuedPutBatch | QueuedDeletes): void {
+  #queueEncoded(entry: QueuedIdempotentPut | QueuedBatch | QueuedPutBatch | QueuedDeletes): void {
     this.#admit(entry.payload.length, entry.operationCount);
     this.#enqueue(entry);
   }
@@ -420,6 +427,7 @@ export class GroupCommit {
         case 'puts':
           group.earlier.note(entry);
           return entry;
+        case 'idempotent-put':
         case 'put-batch':
           if (entry.request !== undefined) group.requestIds.add(entry.request.requestId);
           group.earlier.note(entry);
@@ -450,15 +458,14 @@ export class GroupCommit {
    * stored outcome, and some refusals store none.
    * @returns false if no outcome is stored. The caller must then execute the request.
    */
-  #replay(entry: QueuedWrite | QueuedBatch | QueuedPutBatch, request: AliasedRequest): boolean {
+  #replay(entry: Exclude<QueueEntry, QueuedPuts | QueuedDeletes>, request: AliasedRequest): boolean {
     try {
       const { table } = this.#options;
-      const { requestId, aliasId } = request;
-      const first =
-        table.idempotencyRecordOf(requestId) ??
-        (aliasId === undefined ? undefined : table.idempotencyRecordOf(aliasId));
+      let first = table.idempotencyRecordOf(request.requestId);
+      for (const aliasId of request.aliasIds ?? []) first ??= table.idempotencyRecordOf(aliasId);
       if (first === undefined) return false;
-      if (entry.kind === 'write') entry.resolve(replayedWrite(request, first));
+      if (entry.kind === 'idempotent-put') entry.onReplayed(replayedPutLsn(request, first));
+      else if (entry.kind === 'write') entry.resolve(replayedWrite(request, first));
       else entry.resolve(replayedBatch(request, first));
     } catch (error) {
       entry.reject(error);
@@ -709,7 +716,7 @@ export class GroupCommit {
 
 function onlyDeletes(entry: QueueEntry): boolean {
   if (entry.kind === 'deletes') return true;
-  if (entry.kind === 'puts' || entry.kind === 'put-batch') return false;
+  if (entry.kind === 'puts' || entry.kind === 'idempotent-put' || entry.kind === 'put-batch') return false;
   return entry.kind === 'write'
     ? entry.operation.kind === 'delete'
     : entry.operations.every(({ operation }) => operation.kind === 'delete');
@@ -753,10 +760,7 @@ function unknownOutcome(cause: unknown): ShiplogError {
   });
 }
 
-/**
- * Returns whether the set contains the id of the request's idempotency key. A client may send the same key
- * bare (abc) or in quotes ("abc"). Each form has its own id, so both ids are looked up.
- */
-function isAmong(requestIds: ReadonlySet<string>, { requestId, aliasId }: AliasedRequest): boolean {
-  return requestIds.has(requestId) || (aliasId !== undefined && requestIds.has(aliasId));
+/** Returns whether the set contains any of the ids that the request's idempotency key can have. */
+function isAmong(requestIds: ReadonlySet<string>, { requestId, aliasIds = [] }: AliasedRequest): boolean {
+  return requestIds.has(requestId) || aliasIds.some((aliasId) => requestIds.has(aliasId));
 }

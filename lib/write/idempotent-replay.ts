@@ -1,5 +1,5 @@
 /** Rebuilds the outcome of a request from its idempotency record, for a retry. These functions are pure. */
-import { expectedError } from '../base/errors.ts';
+import { assert, expectedError } from '../base/errors.ts';
 import { type IdempotencyRecord, type IdempotentRequest, outcomeOf } from '../protocol/idempotency-record.ts';
 import type { BatchOutcome, CommitOutcome } from './commit-request.ts';
 
@@ -14,6 +14,16 @@ export function replayedWrite(request: IdempotentRequest, first: IdempotencyReco
   if (absent === true) return { outcome: 'absent', ...replay };
   if (failed !== undefined) return { outcome: 'precondition-failed', currentLsn: failed, ...replay };
   return { outcome: 'written', lsn: first.lsn - 1, ...(count !== undefined && { count }), isReplayed: true };
+}
+
+/**
+ * Returns the LSN at which the first attempt of an unconditional put wrote its key.
+ * @throws ShiplogError `idempotency-key-reused` if the record belongs to a different request.
+ */
+export function replayedPutLsn(request: IdempotentRequest, first: IdempotencyRecord): number {
+  const replayed = replayedWrite(request, first);
+  assert(replayed.outcome === 'written', 'a put without a condition is written');
+  return replayed.lsn;
 }
 
 /**

@@ -15,7 +15,14 @@ import {
   type Operation,
   type PutOperation,
 } from '../protocol/operation.ts';
-import { type ByteRange, encodeOperations, encodedSize, encodePut } from '../protocol/operation-codec.ts';
+import {
+  type ByteRange,
+  encodeOperation,
+  encodeOperations,
+  encodedPutSize,
+  encodedSize,
+  encodePut,
+} from '../protocol/operation-codec.ts';
 import type { SpareMemory } from '../base/spare-memory.ts';
 import { type RequestedOperation, isDerived, sizePlaceholderOf } from '../protocol/requested-operation.ts';
 import { type DecidedOperations, writtenOutcome } from './batch-decision.ts';
@@ -27,6 +34,7 @@ import type {
   DeletesCommit,
   Deletion,
   PlainBatchCommit,
+  PlainSetCommit,
   SingleCommit,
   SyncListener,
 } from './commit-request.ts';
@@ -237,6 +245,48 @@ export class QueuedPuts implements SharedWrites {
 const PUTS_BYTES_INITIAL = 4 * KIB;
 
 /**
+ * An unconditional write of one key that has an idempotency key. The put and its idempotency record are
+ * encoded straight from the request's bytes. Each such write has a queue entry of its own, because the write
+ * may turn out to be a retry, which must be left out of the log.
+ */
+export class QueuedIdempotentPut implements SharedWrites {
+  readonly kind = 'idempotent-put';
+  readonly operationCount = 2;
+  readonly payload: Buffer;
+  readonly request: IdempotentRequest;
+  readonly #committer: Committer;
+  readonly #listener: SyncListener;
+
+  constructor(
+    { key, value, listener }: PlainSetCommit,
+    request: IdempotentRequest,
+    expiresAtMs: number | undefined,
+    committer: Committer,
+  ) {
+    const record = idempotencyOperationOf(request, {});
+    this.payload = Buffer.allocUnsafe(encodedPutSize(key, value, expiresAtMs) + encodedSize(record));
+    const putEnd = encodePut(key, value, expiresAtMs, this.payload, 0);
+    encodeOperation(record, this.payload, putEnd);
+    this.request = request;
+    this.#committer = committer;
+    this.#listener = listener;
+  }
+
+  onWritten(lsn: number): void {
+    this.#listener.onSynced(lsn, this.#committer.history);
+  }
+
+  /** Reports that an earlier attempt of the same request wrote the key at `lsn`. */
+  onReplayed(lsn: number): void {
+    this.#listener.onSynced(lsn, this.#committer.history, true);
+  }
+
+  reject(error: unknown): void {
+    this.#listener.onFailed(error);
+  }
+}
+
+/**
  * Deletes a list of keys, for expiry or a range delete. A key is skipped if it was written after the caller
  * listed it.
  */
@@ -287,7 +337,8 @@ export class QueuedDeletes implements SharedWrites {
   }
 }
 
-export type QueueEntry = QueuedPuts | QueuedWrite | QueuedBatch | QueuedPutBatch | QueuedDeletes;
+export type QueueEntry =
+  QueuedPuts | QueuedIdempotentPut | QueuedWrite | QueuedBatch | QueuedPutBatch | QueuedDeletes;
 
 export interface QueuedBatch extends Encoded {
   readonly kind: 'batch';

@@ -133,10 +133,14 @@ export class FakeNode implements NodeApi {
     }
   }
 
+  mayOrderRequestIds(): boolean {
+    return true;
+  }
+
   /** By which deadlines are worked out. */
   nowMs = 1_700_000_000_000;
 
-  put({ key, value, listener, durability, ttlMs }: PlainSet): void {
+  put({ key, value, listener, durability, ttlMs, request }: PlainSet): void {
     const content = { key: textOf(key), value: textOf(value) };
     this.write(
       ttlMs === undefined
@@ -144,6 +148,7 @@ export class FakeNode implements NodeApi {
         : { kind: 'timed-put', ...content, expiry: { ttlMs } },
       {},
       durability,
+      request,
     ).then(
       (result) => listener.onResult(result),
       (error: unknown) => listener.onFailed(error),

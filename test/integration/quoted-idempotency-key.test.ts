@@ -1,7 +1,4 @@
-import { hash } from 'node:crypto';
 import { expect } from 'chai';
-import type { DataRequest } from '../../lib/http/data/data-request.ts';
-import { idempotentRequestOf } from '../../lib/http/request/idempotency-key.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
 
 describe('an idempotency key in quotes', () => {
@@ -43,10 +40,5 @@ describe('an idempotency key in quotes', () => {
     const counts = [];
     for (const key of ['"f"', '"\\"f\\""', '"f', '""']) counts.push(await increment(primary, 'odd', key));
     expect(counts).to.deep.equal(['1', '2', '3', '4']);
-  });
-
-  it('is stored as it was sent, where a node of 0.10.2 stores and finds it', () => {
-    const request = { head: { method: 'POST', terms: '' }, idempotencyKey: '"a"' } as DataRequest;
-    expect(idempotentRequestOf(request, '')?.requestId).to.equal(hash('sha256', '"a"').slice(0, 32));
   });
 });

@@ -75,6 +75,12 @@ export class KnownWrites {
     this.#admittedLevel = level;
   }
 
+  /** Returns whether every member and follower supports this kind of write. Unlike `admit`, it refuses nothing. */
+  isKnownToAll(kind: WriteKind): boolean {
+    const { level } = WRITE_KINDS[kind];
+    return this.#options.readers().every(({ writeLevel = FIRST_WRITE_LEVEL }) => writeLevel >= level);
+  }
+
   /**
    * Refuses a follower whose release is too old to decode everything in the log.
    * @param writeLevel the newest version of the operation format that the follower can decode.

@@ -25,7 +25,7 @@ import {
 import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
 import { plainSetsIn } from '../request/plain-sets.ts';
-import { checkIdempotencyKey, idempotentRequestOf } from '../request/idempotency-key.ts';
+import { checkIdempotencyKey } from '../request/idempotency-key.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
 import { type ParsedWrite, WriteCall } from './write-call.ts';
@@ -52,10 +52,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     kind: 'batch',
     writes,
     durability: request.head.writing.durability,
-    request:
-      request.idempotencyKey === undefined
-        ? undefined
-        : idempotentRequestOf(request, body!.bytes.subarray(body!.start, body!.end)),
+    request: call.idempotentRequestOf([body!]),
     onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),
     onFailed: (error) => call.onFailed(error),
   });

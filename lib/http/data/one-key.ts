@@ -1,5 +1,6 @@
 /** Holds the validation and the responses shared by the `set`, `del`, `incr` and `touch` requests. */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { WriteResult } from '../../data/write-api.ts';
 import {
@@ -12,7 +13,7 @@ import {
   writtenAnswer,
 } from '../answer/data-answer.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
-import { checkIdempotencyKey, idempotentRequestOf } from '../request/idempotency-key.ts';
+import { type RequestContent, checkIdempotencyKey } from '../request/idempotency-key.ts';
 import type { RequestHead } from '../request/request-head.ts';
 import type { DataRequest } from './data-request.ts';
 import type { ParsedWrite, WriteCall } from './write-call.ts';
@@ -72,20 +73,31 @@ function unexpectedBody(hint: string): ShiplogError {
  * the request.
  */
 export function singleWrite(call: WriteCall, operation: RequestedOperation): ParsedWrite {
-  const { request } = call;
-  const { head } = request;
+  const { head } = call.request;
   return () => {
-    const content = `${operation.kind} ${operation.key}\0${'value' in operation ? operation.value : ''}`;
+    const content = contentOf(operation.kind, operation.key, 'value' in operation ? operation.value : '');
     return {
       kind: 'single',
       operation,
       condition: head.writeCondition,
       durability: head.writing.durability,
-      request: idempotentRequestOf(request, content),
+      request: call.idempotentRequestOf(content),
       onResult: (result) => call.respond(withReplay(answerTo(result, operation, call), result)),
       onFailed: (error) => call.onFailed(error),
     };
   };
+}
+
+/**
+ * Describes what a request writes to one key, for the hash that tells a retry from a different request. The
+ * log stores that hash, so this layout must never change.
+ */
+export function contentOf(
+  kind: RequestedOperation['kind'],
+  key: string | ByteRange,
+  value: string | ByteRange,
+): RequestContent {
+  return [kind, ' ', key, '\0', value];
 }
 
 function answerTo(result: WriteResult, operation: RequestedOperation, call: WriteCall): DataAnswer {

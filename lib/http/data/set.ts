@@ -1,9 +1,11 @@
 /** `POST /set/KEY` stores the body as the key's value. */
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
+import type { AliasedRequest } from '../../protocol/requested-operation.ts';
+import type { PlainSet } from '../../data/write-api.ts';
 import type { RequestHead } from '../request/request-head.ts';
 import { VALUE_BOUNDS, valueBytesOf } from '../request/value.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
-import { singleWrite } from './one-key.ts';
+import { contentOf, singleWrite } from './one-key.ts';
 import { type ParsedWrite, WriteCall } from './write-call.ts';
 
 export function set(request: DataRequest, calls: CallContext): void {
@@ -11,16 +13,11 @@ export function set(request: DataRequest, calls: CallContext): void {
 }
 
 /**
- * Returns whether a `/set` request is "plain": it has no condition, idempotency key, `ttl=keep` or `min`.
- * Most are plain. A connection may have several plain requests in flight, and they are committed in order.
+ * Returns whether a `/set` request is "plain": it has no condition, `ttl=keep` or `min`. Most are plain. A
+ * connection may have several plain requests in flight, and they are committed in order.
  */
 export function isPlainSet(head: RequestHead): boolean {
-  return (
-    !head.isConditional &&
-    head.idempotencyKey === undefined &&
-    head.expiry !== 'keep' &&
-    head.writing.min === undefined
-  );
+  return !head.isConditional && head.expiry !== 'keep' && head.writing.min === undefined;
 }
 
 function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
@@ -30,13 +27,11 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   // A plain `/set` request (see `isPlainSet`) goes to the log as bytes. Its key and value are not decoded
   // into strings.
   if (expiry !== 'keep' && isPlainSet(head)) {
-    return {
-      kind: 'plain-set',
-      key,
-      value,
-      ttlMs: expiry?.ttlMs,
-      durability: head.writing.durability,
-      listener: call,
+    const ttlMs = expiry?.ttlMs;
+    if (call.request.idempotencyKey === undefined) return plainSetOf(call, value, ttlMs, undefined);
+    return () => {
+      const kind = ttlMs === undefined ? 'put' : 'timed-put';
+      return plainSetOf(call, value, ttlMs, call.idempotentRequestOf(contentOf(kind, key, value)));
     };
   }
   return singleWrite(
@@ -45,4 +40,22 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
       ? { kind: 'put', key: textOf(key), value: textOf(value) }
       : { kind: 'timed-put', key: textOf(key), value: textOf(value), expiry },
   );
+}
+
+function plainSetOf(
+  call: WriteCall,
+  value: ByteRange,
+  ttlMs: number | undefined,
+  request: AliasedRequest | undefined,
+): PlainSet {
+  const { head, key } = call.request;
+  return {
+    kind: 'plain-set',
+    key,
+    value,
+    ttlMs,
+    request,
+    durability: head.writing.durability,
+    listener: call,
+  };
 }

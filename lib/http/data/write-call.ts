@@ -7,14 +7,16 @@ import { assert } from '../../base/errors.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
+import type { AliasedRequest } from '../../protocol/requested-operation.ts';
 import type {
   ForwardListener,
   ForwardedResponse,
   WriteRoute,
 } from '../../cluster/forwarding/forwarded-write.ts';
 import type { PlainSet, PlainSetListener, WriteRequest, WriteResult } from '../../data/write-api.ts';
-import { type DataAnswer, putAnswer, writtenAnswer } from '../answer/data-answer.ts';
+import { type DataAnswer, putAnswer, withReplay, writtenAnswer } from '../answer/data-answer.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
+import { type RequestContent, idempotentRequestOf } from '../request/idempotency-key.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { forwardedWriteOf, relayedAnswer } from './forwarded-write.ts';
 import { untilShown } from './until-shown.ts';
@@ -29,7 +31,7 @@ export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => Parse
 
 /**
  * A parsed write, in one of two forms:
- * - A `/set` without a condition or similar options is just its key and value, as bytes.
+ * - A `/set` without a condition or an idempotency key is just its key and value, as bytes.
  * - Any other write is a function that builds the `WriteRequest`, which may involve hashing the HTTP request.
  *   A replica that only forwards the write never calls the function, and so saves that work.
  */
@@ -108,6 +110,14 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     this.#calls.node.writes.execute(typeof parsed === 'function' ? parsed() : parsed);
   }
 
+  /** Returns what identifies this write across retries, or undefined if it has no idempotency key. */
+  idempotentRequestOf(content: RequestContent): AliasedRequest | undefined {
+    const { idempotencyKey, head } = this.request;
+    if (idempotencyKey === undefined) return undefined;
+    const form = this.#calls.node.writes.mayOrderRequestIds() ? 'ordered' : 'hashed';
+    return idempotentRequestOf(idempotencyKey, head, content, form);
+  }
+
   visiblePosition(): Position {
     return this.#calls.node.reads.visiblePosition();
   }
@@ -120,13 +130,15 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     this.#calls.fail(this.request, error);
   }
 
-  onSynced(lsn: number, history: EpochHistory): void {
-    this.onPut(history.positionOf(lsn));
+  onSynced(lsn: number, history: EpochHistory, isReplayed?: true): void {
+    const position = history.positionOf(lsn);
+    if (isReplayed) this.onResult({ outcome: 'written', position, ack: 'local', isReplayed });
+    else this.onPut(position);
   }
 
   onResult(result: WriteResult): void {
     assert(result.outcome === 'written', 'a put without a condition is written');
-    this.respond(writtenAnswer(result, true, this.visiblePosition()));
+    this.respond(withReplay(writtenAnswer(result, true, this.visiblePosition()), result));
   }
 
   onPut(position: Position): void {

@@ -1,38 +1,40 @@
 /**
  * Handles the `Idempotency-Key` header, which lets a client retry a write without executing it twice.
  *
- * A client may send the header's value bare (abc) or quoted ("abc", as in RFC 8941), and both mean the same.
- * Three hashes are computed for such a request:
- *
- * - The request id is a hash of the value exactly as sent. The log stores it, so that a retry is recognized.
- *   The value is not normalized first, because the ids that releases up to 0.10.2 stored must still match.
- * - The alias is a hash of the value with its quotes added or removed. It lets a retry use either form.
+ * The log stores two things about such a request:
+ * - The request id identifies the header's value, so that a retry is recognized (see request-ids.ts).
  * - The fingerprint is a hash of everything that determines what is written. It detects a different request
- *   that reuses the value. It leaves out the requested durability (`ack`), which a retry may change.
+ *   that reuses the header's value. It leaves out the requested durability (`ack`), which a retry may change.
  */
-import { createHash, hash } from 'node:crypto';
 import { ShiplogError } from '../../base/errors.ts';
 import type { AliasedRequest } from '../../protocol/requested-operation.ts';
+import { QUOTED_KEY, type RequestIdForm, requestIdsOf } from './request-ids.ts';
+import { type HashedPart, sha256Of } from './sha256-of-parts.ts';
 
 export const IDEMPOTENCY_HEADER = 'idempotency-key';
 export const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 const BARE_KEY = /^[\x21-\x7e]{1,255}$/;
-const QUOTED_KEY = /^"(?:[\x20\x21\x23-\x5b\x5d-\x7e]|\\["\\]){1,255}"$/;
-/** The lengths of the request id and of the fingerprint, in hex digits. */
-const ID_LENGTH = 32;
+/** The length of the fingerprint, in hex digits. */
 const FINGERPRINT_LENGTH = 16;
 
-/** The parts of a request that identify it across retries. */
-interface KeyedRequest {
-  readonly idempotencyKey: string | undefined;
-  readonly head: { readonly method: string; readonly terms: string };
+/** The keys and values that a request writes, in the order in which they are hashed. */
+export type RequestContent = readonly HashedPart[];
+
+/** The parts of a request's head that determine what the request writes. */
+interface FingerprintedHead {
+  readonly method: string;
+  readonly terms: string;
 }
 
 /**
  * Checks that the `Idempotency-Key` header, if there is one, has a valid length and characters.
  * @throws ShiplogError `bad-request`.
  */
-export function checkIdempotencyKey({ idempotencyKey: key }: Pick<KeyedRequest, 'idempotencyKey'>): void {
+export function checkIdempotencyKey({
+  idempotencyKey: key,
+}: {
+  readonly idempotencyKey: string | undefined;
+}): void {
   if (key === undefined || BARE_KEY.test(key) || QUOTED_KEY.test(key)) return;
   throw new ShiplogError(
     'bad-request',
@@ -41,40 +43,14 @@ export function checkIdempotencyKey({ idempotencyKey: key }: Pick<KeyedRequest, 
   );
 }
 
-/**
- * Returns the request's id and fingerprint, or undefined if it has no idempotency key.
- * @param content the keys and values that the request writes.
- */
+/** Returns the ids and the fingerprint of a request that has an idempotency key. */
 export function idempotentRequestOf(
-  { head, idempotencyKey }: KeyedRequest,
-  content: string | Buffer,
-): AliasedRequest | undefined {
-  if (idempotencyKey === undefined) return undefined;
-  const terms = `["${head.method}",${head.terms}]`;
-  const fingerprint =
-    typeof content === 'string'
-      ? hash('sha256', terms + content)
-      : createHash('sha256').update(terms).update(content).digest('hex');
-  const alias = otherSpellingOf(idempotencyKey);
-  return {
-    requestId: idOf(idempotencyKey),
-    aliasId: alias === undefined ? undefined : idOf(alias),
-    fingerprint: fingerprint.slice(0, FINGERPRINT_LENGTH),
-  };
-}
-
-/**
- * Turns the idempotency key abc into "abc" with quotes, or the reverse. The header's quoting rules (RFC 8941)
- * match JSON's for printable ASCII, so `JSON.stringify` and `JSON.parse` can do the work.
- */
-function otherSpellingOf(key: string): string | undefined {
-  if (!QUOTED_KEY.test(key)) return JSON.stringify(key);
-  const bare = JSON.parse(key) as string;
-  // If the key is still in quotes after one pair was removed, it has no bare spelling. A header with that
-  // text would be unquoted again, and so would name a different key.
-  return QUOTED_KEY.test(bare) ? undefined : bare;
-}
-
-function idOf(spelling: string): string {
-  return hash('sha256', spelling).slice(0, ID_LENGTH);
+  idempotencyKey: string,
+  head: FingerprintedHead,
+  content: RequestContent,
+  form: RequestIdForm,
+): AliasedRequest {
+  const { requestId, aliasIds } = requestIdsOf(idempotencyKey, form);
+  const fingerprint = sha256Of(['["', head.method, '",', head.terms, ']', ...content]);
+  return { requestId, aliasIds, fingerprint: fingerprint.slice(0, FINGERPRINT_LENGTH) };
 }

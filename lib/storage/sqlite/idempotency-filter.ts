@@ -1,13 +1,12 @@
 /**
  * A bitmap of the request ids that may have an idempotency record. If an id's bit is 0, the id has no record,
  * and no query is needed. That is the usual case, since nearly every request is new.
- *
- * An id is already a hash, so its first three bytes serve as the index of its bit.
  */
 import type { Database, Statement } from 'better-sqlite3';
+import { REQUEST_ID_BYTES } from '../../protocol/operation-codec.ts';
+import { RequestIdBitmap } from '../table/request-id-bitmap.ts';
 
-const ID_BYTES = 3;
-const BITS = 2 ** (8 * ID_BYTES);
+const BITS = 2 ** 24;
 /** The filter loads at most this many request ids in one query, which then takes only a few milliseconds. */
 const ROWS_PER_READ = 8_192;
 /**
@@ -18,7 +17,7 @@ const NEW_IDS_MAX = BITS / 8;
 
 export class IdempotencyFilter {
   readonly #select: Statement<[number], readonly [lastLsn: number | null, ids: string | null]>;
-  readonly #bits = new Uint8Array(BITS / 8);
+  readonly #bitmap = new RequestIdBitmap(BITS / 8);
   #throughLsn = 0;
   /** The number of request ids added to the bitmap since it was built. Undefined while it is being built. */
   #newCount: number | undefined;
@@ -28,7 +27,7 @@ export class IdempotencyFilter {
     const next = `SELECT lsn, request_id FROM answers WHERE lsn > ? ORDER BY lsn LIMIT ${ROWS_PER_READ}`;
     this.#select = database
       .prepare<[number], [number | null, string | null]>(
-        `SELECT max(lsn), group_concat(hex(substr(request_id, 1, ${ID_BYTES})), '') FROM (${next})`,
+        `SELECT max(lsn), group_concat(hex(request_id), '') FROM (${next})`,
       )
       .raw();
   }
@@ -48,16 +47,13 @@ export class IdempotencyFilter {
   catchUp(): void {
     if (this.#isWhole) return;
     if ((this.#newCount ?? 0) > NEW_IDS_MAX) {
-      this.#bits.fill(0);
+      this.#bitmap.clear();
       [this.#throughLsn, this.#newCount] = [0, undefined];
     }
     const [lastLsn, hex] = this.#select.get(this.#throughLsn)!;
     const ids = Buffer.from(hex ?? '', 'hex');
-    for (let at = 0; at < ids.length; at += ID_BYTES) {
-      const bit = ids.readUIntBE(at, ID_BYTES);
-      this.#bits[bit >> 3]! |= 1 << (bit & 7);
-    }
-    const count = ids.length / ID_BYTES;
+    for (let at = 0; at < ids.length; at += REQUEST_ID_BYTES) this.#bitmap.add(ids, at);
+    const count = ids.length / REQUEST_ID_BYTES;
     this.#throughLsn = lastLsn ?? this.#throughLsn;
     this.#isWhole = count < ROWS_PER_READ;
     if (this.#isWhole || this.#newCount !== undefined) this.#newCount = (this.#newCount ?? 0) + count;
@@ -68,7 +64,6 @@ export class IdempotencyFilter {
    * result is always true until the filter has loaded all stored ids.
    */
   mayHave(requestId: Buffer): boolean {
-    const bit = requestId.readUIntBE(0, ID_BYTES);
-    return !this.#isWhole || (this.#bits[bit >> 3]! & (1 << (bit & 7))) !== 0;
+    return !this.#isWhole || this.#bitmap.mayHave(requestId);
   }
 }

@@ -16,7 +16,9 @@ import { KIB } from '../../base/limits.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import { OperationCursor, decodeIdempotencyRecord } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
+import { BUFFER_BYTES } from './apply-plan.ts';
 import { hashOfKey, isSameKey } from './key-hash.ts';
+import { RequestIdBitmap } from './request-id-bitmap.ts';
 
 const SLOT_WORDS = 3;
 const HASH = 0;
@@ -24,6 +26,8 @@ const REFERENCE = 1;
 const LSN = 2;
 const SLOTS_AT_FIRST = 1024;
 const BYTES_AT_FIRST = 64 * KIB;
+/** A buffer doubles only up to this size, which holds `BUFFER_BYTES` and the batch that goes beyond them. */
+const FULL_BYTES = BUFFER_BYTES + 512 * KIB;
 /**
  * The size of the bitmap of pending request ids. The bitmap lets a lookup reject most unknown ids without
  * reading the hash index. The bitmap is faster than the index, because it fits into the processor's cache.
@@ -45,7 +49,7 @@ export class PendingRows {
    * A Bloom-style filter of the request ids that have an idempotency record in this buffer. It is allocated
    * when the first such record is added.
    */
-  #idBitmap: Uint8Array | undefined;
+  #idBitmap: RequestIdBitmap | undefined;
   #batches: PendingBatch[] = [];
   /** How many of `#batches` the store has applied. */
   #appliedCount = 0;
@@ -108,11 +112,8 @@ export class PendingRows {
       const hash = hashOfKey(this.#bytes, operation.keyStart, operation.valueStart);
       this.#setSlot(hash, operation, lsn);
       if (operation.isIdempotencyRecord) {
-        this.#idBitmap ??= new Uint8Array(ID_BITMAP_BYTES);
-        this.#idBitmap[idByteOf(this.#bytes, operation.keyStart)]! |= idBitOf(
-          this.#bytes,
-          operation.keyStart,
-        );
+        this.#idBitmap ??= new RequestIdBitmap(ID_BITMAP_BYTES);
+        this.#idBitmap.add(this.#bytes, operation.keyStart);
       }
       onOperation(this.#bytes, operation, hash, lsn);
     }
@@ -145,7 +146,7 @@ export class PendingRows {
    * @param requestId 16 bytes.
    */
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {
-    if (((this.#idBitmap?.[idByteOf(requestId, 0)] ?? 0) & idBitOf(requestId, 0)) === 0) return undefined;
+    if (this.#idBitmap?.mayHave(requestId) !== true) return undefined;
     const slot = this.#slotOf(
       requestId,
       0,
@@ -162,7 +163,7 @@ export class PendingRows {
   clear(): void {
     this.#length = 0;
     this.#slots.fill(0);
-    this.#idBitmap?.fill(0);
+    this.#idBitmap?.clear();
     this.#usedSlots = 0;
     this.#batches = [];
     this.#appliedCount = 0;
@@ -176,7 +177,7 @@ export class PendingRows {
   #allocate(bytes: number): void {
     const needed = this.#length + bytes;
     if (needed <= this.#bytes.length) return;
-    const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.#bytes.length));
+    const larger = Buffer.allocUnsafeSlow(Math.max(needed, Math.min(2 * this.#bytes.length, FULL_BYTES)));
     this.#bytes.copy(larger, 0, 0, this.#length);
     this.#bytes = larger;
     this.#found.reset(larger);
@@ -240,16 +241,4 @@ export class PendingRows {
       for (let word = 0; word < SLOT_WORDS; word += 1) slots[slot + word] = before[from + word]!;
     }
   }
-}
-
-/**
- * Returns the index of the byte in `#idBitmap` that holds a request id's bit. A request id is already a hash,
- * so its first two bytes need no further hashing.
- */
-function idByteOf(bytes: Buffer, idStart: number): number {
-  return ((bytes[idStart]! << 8) | bytes[idStart + 1]!) & (ID_BITMAP_BYTES - 1);
-}
-
-function idBitOf(bytes: Buffer, idStart: number): number {
-  return 1 << (bytes[idStart + 2]! & 7);
 }

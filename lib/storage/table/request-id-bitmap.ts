@@ -1,0 +1,59 @@
+import { REQUEST_ID_BYTES } from '../../protocol/operation-codec.ts';
+
+/**
+ * A compact set of request ids, like a Bloom filter with one hash. The bitmap never misses an id that was
+ * added, but it may also report other ids.
+ */
+export class RequestIdBitmap {
+  readonly #bits: Uint8Array;
+  /**
+   * False while the bitmap has only ids that end in a count. A lookup of any other id can then skip the
+   * bitmap, whose bits are rarely in the processor's cache.
+   */
+  #hasRandomIds = false;
+
+  /** @param sizeBytes a power of two, at most 2 MiB. */
+  constructor(sizeBytes: number) {
+    this.#bits = new Uint8Array(sizeBytes);
+  }
+
+  /** Adds the request id that starts at `bytes[start]`. */
+  add(bytes: Buffer, start: number): void {
+    const hash = shortHashOfId(bytes, start);
+    this.#bits[this.#byteOf(hash)]! |= 1 << (hash & 7);
+    this.#hasRandomIds ||= !endsInCount(bytes, start);
+  }
+
+  /** Returns false if the id was certainly never added. */
+  mayHave(requestId: Buffer): boolean {
+    if (!this.#hasRandomIds && !endsInCount(requestId, 0)) return false;
+    const hash = shortHashOfId(requestId, 0);
+    return (this.#bits[this.#byteOf(hash)]! & (1 << (hash & 7))) !== 0;
+  }
+
+  clear(): void {
+    this.#bits.fill(0);
+    this.#hasRandomIds = false;
+  }
+
+  #byteOf(hash: number): number {
+    return (hash >> 3) & (this.#bits.length - 1);
+  }
+}
+
+/**
+ * Reduces a request id to 24 bits. An id begins with a hash, but the ids of one client may differ only in the
+ * number at their end. So the result combines the first three bytes with the last three.
+ */
+function shortHashOfId(bytes: Buffer, start: number): number {
+  return threeBytesAt(bytes, start) ^ threeBytesAt(bytes, start + REQUEST_ID_BYTES - 3);
+}
+
+/** Returns whether the last six bytes of a request id are a number below 2³², as those of a hash rarely are. */
+function endsInCount(bytes: Buffer, start: number): boolean {
+  return bytes[start + REQUEST_ID_BYTES - 6] === 0 && bytes[start + REQUEST_ID_BYTES - 5] === 0;
+}
+
+function threeBytesAt(bytes: Buffer, start: number): number {
+  return (bytes[start]! << 16) | (bytes[start + 1]! << 8) | bytes[start + 2]!;
+}
