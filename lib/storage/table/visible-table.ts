@@ -86,7 +86,7 @@ export class VisibleTable implements Backlog {
    * buffer.
    */
   readonly #pending: PendingRows[] = [new PendingRows()];
-  /** The cleared buffers of the last transaction, which are kept for reuse. */
+  /** Buffers whose operations have been applied. They are empty, and are kept for reuse. */
   #spareBuffers: PendingRows[] = [];
   readonly #transactionTimer: StepTimer;
   #appliedBytesPerMs = 0;
@@ -549,7 +549,10 @@ export class VisibleTable implements Backlog {
       rows.clear();
       spareBuffers.push(rows);
     }
-    this.#spareBuffers = spareBuffers;
+    // Keep the earlier spare buffers too while writes keep coming. Allocating them again would trigger a full
+    // garbage collection about once a second.
+    const isUnderLoad = this.#unappliedBytes >= MEASURED_BYTES_MIN;
+    this.#spareBuffers = isUnderLoad ? [...this.#spareBuffers, ...spareBuffers] : spareBuffers;
     this.#plan = planApplying(this.#options.store.sizeBytes(), this.#appliedBytesPerMs);
   }
 
