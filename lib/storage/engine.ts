@@ -129,6 +129,7 @@ export class Engine implements HotReads {
       metrics,
       checkpointedLsn: wal.checkpointedLsn,
       uncheckpointedBytes: () => wal.bytesAfter(wal.checkpointedLsn),
+      isUnderLoad: () => this.table.isUnderLoad,
       freeBytes: this.#freeBytes,
       operations: checkpointOperations,
       intervalMs: checkpointIntervalMs,

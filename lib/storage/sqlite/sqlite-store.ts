@@ -296,13 +296,13 @@ export class SqliteStore implements Store {
     return check;
   }
 
-  checkpoint(): Promise<{ readonly lsn: number; readonly chain: number } | undefined> {
-    return this.#earlyFlush.during(this.#checkpoint()).catch((error: unknown) => {
+  checkpoint(isUnderLoad = (): boolean => false): Promise<LogPoint | undefined> {
+    return this.#earlyFlush.during(this.#checkpoint(isUnderLoad)).catch((error: unknown) => {
       throw storeError(error, `can't checkpoint ${this.#path}`);
     });
   }
 
-  async #checkpoint(): Promise<{ readonly lsn: number; readonly chain: number } | undefined> {
+  async #checkpoint(isUnderLoad: () => boolean): Promise<LogPoint | undefined> {
     while (this.#exchange !== undefined) await this.#exchange;
     this.#isCheckpointing = true;
     try {
@@ -323,7 +323,7 @@ export class SqliteStore implements Store {
       if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
       // SQLite's WAL is large or writes have paused, so empty the WAL. That blocks SQLite's writer only
       // briefly, because the checkpoint above has already copied almost all pages to the database file.
-      return (await this.#emptyWal(walBytes)) ?? point;
+      return (await this.#emptyWal(walBytes, isUnderLoad)) ?? point;
     } finally {
       this.#isCheckpointing = false;
     }
@@ -336,10 +336,11 @@ export class SqliteStore implements Store {
    * Under load, the WAL file usually keeps its size. Truncating and regrowing it would keep the file system
    * busy, which delays the syncs that clients' writes wait for.
    */
-  async #emptyWal(walBytes: number): Promise<LogPoint | undefined> {
-    if (this.#isApplying && walBytes < WAL_REUSED_BYTES_MAX) {
+  async #emptyWal(walBytes: number, isUnderLoad: () => boolean): Promise<LogPoint | undefined> {
+    const willGrowAgain = (): boolean => this.#isApplying || isUnderLoad();
+    if (willGrowAgain() && walBytes < WAL_REUSED_BYTES_MAX) {
       const point = await this.#writer.call('emptyWal', { keepsSize: true });
-      if (this.#isApplying || point === undefined) return point;
+      if (willGrowAgain() || point === undefined) return point;
     }
     return this.#writer.call('emptyWal', { keepsSize: this.#freeBytes < WAL_KEPT_BELOW_BYTES });
   }

@@ -23,6 +23,8 @@ export interface CheckpointerOptions {
   readonly checkpointedLsn: number;
   /** Bytes of log that no checkpoint has covered yet. */
   readonly uncheckpointedBytes: () => number;
+  /** Returns whether many writes are waiting for the store's next transaction. Default: false. */
+  readonly isUnderLoad?: () => boolean;
   /** Returns the free disk space. */
   readonly freeBytes: () => Promise<number>;
   /**
@@ -155,7 +157,7 @@ export class Checkpointer implements Backlog {
   async #checkpoint(): Promise<LogPoint | undefined> {
     const { store, uncheckpointedBytes, freeBytes } = this.#options;
     try {
-      const point = await store.checkpoint();
+      const point = await store.checkpoint(this.#options.isUnderLoad);
       this.#diskFullWarning.end();
       // If a long-running read has blocked the checkpoint, raise the log's size limit so that writes can
       // continue. Keep the normal limit if disk space is low, because the reader may be copying the table and

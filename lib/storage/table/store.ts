@@ -172,10 +172,12 @@ export interface Store {
 
   /**
    * Makes the applied transactions durable in the database file. It may run concurrently with `apply`.
+   * @param isUnderLoad returns whether another large transaction will follow soon. The store then keeps its
+   * temporary disk space for that transaction.
    * @returns the log position through which the table is durable, or undefined if a reader blocked the
    * checkpoint.
    */
-  checkpoint(): Promise<LogPoint | undefined>;
+  checkpoint(isUnderLoad?: () => boolean): Promise<LogPoint | undefined>;
 
   /**
    * Writes a consistent copy of the table to `path`, which must not exist. The copy includes at least

@@ -148,6 +148,11 @@ export class VisibleTable implements Backlog {
     return this.#unappliedBytes;
   }
 
+  /** True if enough writes are waiting for the store to make its next transaction a large one. */
+  get isUnderLoad(): boolean {
+    return this.#unappliedBytes >= MEASURED_BYTES_MIN;
+  }
+
   get headroomBytes(): number {
     return this.#plan.backlogTargetBytes - this.#unappliedBytes;
   }
@@ -551,8 +556,7 @@ export class VisibleTable implements Backlog {
     }
     // Keep the earlier spare buffers too while writes keep coming. Allocating them again would trigger a full
     // garbage collection about once a second.
-    const isUnderLoad = this.#unappliedBytes >= MEASURED_BYTES_MIN;
-    this.#spareBuffers = isUnderLoad ? [...this.#spareBuffers, ...spareBuffers] : spareBuffers;
+    this.#spareBuffers = this.isUnderLoad ? [...this.#spareBuffers, ...spareBuffers] : spareBuffers;
     this.#plan = planApplying(this.#options.store.sizeBytes(), this.#appliedBytesPerMs);
   }
 

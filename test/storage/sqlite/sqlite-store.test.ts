@@ -295,6 +295,18 @@ describe('SqliteStore', () => {
     expect(statSync(`${path}-wal`).size).to.be.lessThan(3 * WAL_BYTES_MAX);
   });
 
+  it('keeps the size of the WAL file between two transactions under load, and truncates it afterwards', async () => {
+    createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
+    const store = await openStore();
+    await store.checkpoint();
+    await store.apply([log.beginEpoch(1), log.write(put('a', 'x'.repeat(100_000)))]);
+    await store.checkpoint(() => true);
+    expect(statSync(`${path}-wal`).size).to.be.above(100_000);
+    await store.apply([log.write(put('b', '2'))]);
+    await store.checkpoint(() => false);
+    expect(statSync(`${path}-wal`).size).to.equal(0);
+  });
+
   it('finds after a crash of the process what was applied, and says where it ends', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const store = await openStore();
