@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { requestIdsOf } from '../../lib/http/request/request-ids.ts';
 
 const sha256 = (text: string): string => hash('sha256', text).slice(0, 32);

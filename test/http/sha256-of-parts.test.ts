@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type HashedPart, sha256Of } from '../../lib/http/request/sha256-of-parts.ts';
 
 function partOf(text: string, isBytes: boolean): HashedPart {
