@@ -57,8 +57,9 @@ describe('a set with an idempotency key that ends in a count', () => {
   });
 
   it('is recognized by both releases while the cluster has a member of an earlier one', async function () {
-    if (!isInHistory(EARLIER))
+    if (!isInHistory(EARLIER)) {
       skipNaming(this, `needs commit ${EARLIER.commit}, which a shallow clone lacks`);
+    }
     const old = await cluster.start('old', {}, checkOut(EARLIER, join(cluster.directory, 'earlier')));
     const fresh = await cluster.start('new', { follow: old.url });
     await eventually(async () => (await set(old, 'ready?ack=1', 'ready')).startsWith('200'));
