@@ -124,6 +124,7 @@ export class SqliteStore implements Store {
   readonly writeLevel: number;
   #givesSpaceBack: boolean;
   #freeBytes: number;
+  #lastWrittenBytes = 0;
   readonly #writer: StoreThread;
   /** The worker threads that start on first use and then keep running, by name. */
   readonly #lasting = new Map<LastingThread, Promise<StoreThread>>();
@@ -260,10 +261,13 @@ export class SqliteStore implements Store {
     const { request, next } = joined(this.#applied, batches, (bytes) => this.#sharedBytes(bytes));
     this.#isApplying = true;
     try {
-      const { digest, freeBytes } = await this.#earlyFlush.during(this.#writer.call('apply', request));
+      const { digest, freeBytes, writtenBytes } = await this.#earlyFlush.during(
+        this.#writer.call('apply', request),
+      );
       this.#reader.noteApplied();
       this.#applied = next;
       this.#freeBytes = freeBytes;
+      this.#lastWrittenBytes = writtenBytes;
       this.#rollingDigest = digest === null ? undefined : { lsn: next.lsn, digest };
     } catch (error) {
       throw storeError(error, `can't write to ${this.#path}`);
@@ -364,6 +368,10 @@ export class SqliteStore implements Store {
     } catch (error) {
       throw storeError(error, `can't read from ${this.#path}`);
     }
+  }
+
+  get lastWrittenBytes(): number {
+    return this.#lastWrittenBytes;
   }
 
   get freeBytes(): number {

@@ -39,6 +39,7 @@ import {
   type StoreThreadData,
 } from './store-calls.ts';
 import { TableVacuum } from './table-vacuum.ts';
+import { measureWalGrowth } from './wal-growth.ts';
 
 /**
  * A worker sends at most this many rows to the main thread in one message. It sends fewer once their keys and
@@ -133,9 +134,12 @@ class SqliteWorker {
   }
 
   #apply(request: ApplyRequest): ApplyResult {
-    const digest = this.#writerOrThrow().apply(request);
+    const database = this.#databaseOrThrow();
+    const { result: digest, writtenBytes } = measureWalGrowth(database, () =>
+      this.#writerOrThrow().apply(request),
+    );
     this.#vacuum?.apply(request);
-    return { digest, freeBytes: freeBytesAfterCheckpoint(this.#databaseOrThrow()) };
+    return { digest, writtenBytes, freeBytes: freeBytesAfterCheckpoint(database) };
   }
 
   #stepVacuum(): boolean {

@@ -132,6 +132,8 @@ export interface EmptyWalRequest {
 }
 
 export interface ApplyResult {
+  /** The number of bytes that the transaction added to SQLite's WAL. */
+  readonly writtenBytes: number;
   /** The checksum of all rows after the transaction. Null until the first full table scan has finished. */
   readonly digest: string | null;
   /** The disk space that will be free after the next checkpoint. */

@@ -6,9 +6,21 @@
  * write a whole page for each key. In a large transaction, several keys share a page.
  *
  * A transaction must not take too long, though. Listing keys, deleting expired keys and shutting down all
- * have to wait for it.
+ * have to wait for it. Nor must a transaction write too much: at its commit, SQLite may write all of its pages
+ * again in one burst, and the syncs that clients wait for queue behind that burst.
  */
 import { LIMITS, MIB } from '../../base/limits.ts';
+
+/** The cost of a recent SQLite transaction. */
+export interface ApplyCost {
+  /** The bytes of logged operations that SQLite applied per millisecond. */
+  readonly bytesPerMs: number;
+  /** The bytes that SQLite wrote to its WAL for each byte of logged operations. */
+  readonly amplification: number;
+}
+
+/** Until a transaction has been measured, the plan assumes the highest cost, and keeps transactions small. */
+export const UNKNOWN_COST: ApplyCost = { bytesPerMs: 0, amplification: Infinity };
 
 export interface ApplyPlan {
   /**
@@ -19,6 +31,8 @@ export interface ApplyPlan {
   readonly gatherFactor: 1 | 2 | 4;
   /** One SQLite transaction applies at most this many buffers of operations (see `BUFFER_BYTES`). */
   readonly buffersMax: number;
+  /** One SQLite transaction ends as soon as it has this many bytes of operations, even within a buffer. */
+  readonly transactionBytesMax: number;
   /**
    * The target size of the backlog: the logged operations that SQLite has not applied yet. Writes are slowed
    * down to keep the backlog below this size.
@@ -33,6 +47,15 @@ export const BUFFER_BYTES = 8 * MIB;
 
 const TRANSACTION_BUFFERS_MAX = 8;
 const TRANSACTION_MS_MAX = 6_000;
+/** A transaction should write at most this much to SQLite's WAL. A cloud disk takes about 0.2 s for that. */
+const TRANSACTION_WRITTEN_BYTES_MAX = 160 * MIB;
+/**
+ * Above this `amplification`, hardly any two keys of a transaction share a page. A large transaction then
+ * saves nothing, so it is cut down to `SCATTERED_WRITTEN_BYTES_MAX` of page writes.
+ */
+const SCATTERED_AMPLIFICATION = 10;
+const SCATTERED_WRITTEN_BYTES_MAX = 48 * MIB;
+const TRANSACTION_BYTES_MIN = 2 * MIB;
 const TARGET_BYTES_MIN = 32 * MIB;
 /**
  * Under constant heavy load, writes are slowed down so that about this many transactions' worth of operations
@@ -41,18 +64,22 @@ const TARGET_BYTES_MIN = 32 * MIB;
 const TRANSACTIONS_PER_TARGET = 2.5;
 const MARGIN_BYTES = LIMITS.unappliedBytesMax - 4 * TARGET_BYTES_MIN;
 
-/**
- * Chooses the transaction size and the backlog limits for a table of `tableBytes`.
- * @param bytesPerMs the store's speed, measured during its last large transaction.
- */
-export function planApplying(tableBytes: number, bytesPerMs: number): ApplyPlan {
+/** Chooses the transaction size and the backlog limits for a table of `tableBytes`. */
+export function planApplying(tableBytes: number, { bytesPerMs, amplification }: ApplyCost): ApplyPlan {
   const sizeFactor = factorOf(tableBytes / (48 * MIB));
-  const transactionBytes = bytesPerMs * TRANSACTION_MS_MAX;
+  const transactionBytes = Math.min(
+    bytesPerMs * TRANSACTION_MS_MAX,
+    TRANSACTION_WRITTEN_BYTES_MAX / amplification,
+  );
   const buffersMax = clamp(Math.round(transactionBytes / BUFFER_BYTES), 1, TRANSACTION_BUFFERS_MAX);
   const targetBytesMax = sizeFactor * TARGET_BYTES_MIN;
+  const isScattered = sizeFactor > 1 && amplification > SCATTERED_AMPLIFICATION;
   return {
     gatherFactor: factorOf(Math.min(sizeFactor, buffersMax)),
     buffersMax,
+    transactionBytesMax: isScattered
+      ? Math.max(SCATTERED_WRITTEN_BYTES_MAX / amplification, TRANSACTION_BYTES_MIN)
+      : Infinity,
     backlogTargetBytes: clamp(TRANSACTIONS_PER_TARGET * transactionBytes, TARGET_BYTES_MIN, targetBytesMax),
     // This limit must not depend on SQLite's measured speed. Otherwise one slow transaction could lower the
     // limit below the current backlog, and all writes would stall.

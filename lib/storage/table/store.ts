@@ -161,6 +161,9 @@ export interface Store {
    */
   apply(batches: readonly Batch[]): Promise<void>;
 
+  /** The number of bytes that the last transaction wrote to the disk, if the store can tell. */
+  readonly lastWrittenBytes?: number;
+
   /**
    * Reads the next few thousand rows of a full table scan. One call delays `apply` by a few milliseconds at
    * most. The call that reaches the end of the table compares the checksum of the scanned rows with

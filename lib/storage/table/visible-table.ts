@@ -19,7 +19,7 @@ import { Watermark } from '../../base/async/watermark.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
-import { BUFFER_BYTES, planApplying } from './apply-plan.ts';
+import { BUFFER_BYTES, UNKNOWN_COST, planApplying } from './apply-plan.ts';
 import type { ClusterTime } from './cluster-time.ts';
 import { hashOfKey } from './key-hash.ts';
 import { PendingRows } from './pending-rows.ts';
@@ -89,8 +89,8 @@ export class VisibleTable implements Backlog {
   /** Buffers whose operations have been applied. They are empty, and are kept for reuse. */
   #spareBuffers: PendingRows[] = [];
   readonly #transactionTimer: StepTimer;
-  #appliedBytesPerMs = 0;
-  #plan = planApplying(0, 0);
+  #cost = UNKNOWN_COST;
+  #plan = planApplying(0, UNKNOWN_COST);
   /**
    * The maximum number of buffers that the next SQLite transaction may apply, or 0 for no such limit. The
    * limit makes all nodes end a transaction at the same LSN, where they can compare their tables (see
@@ -546,7 +546,7 @@ export class VisibleTable implements Backlog {
   #release(batches: readonly Batch[]): void {
     const bytes = batches.reduce((sum, { payload }) => sum + payload.length, 0);
     this.#unappliedBytes -= bytes;
-    if (bytes >= MEASURED_BYTES_MIN) this.#appliedBytesPerMs = bytes / this.#transactionTimer.estimateMs;
+    this.#measureCost(bytes);
     const spareBuffers = [];
     while (this.#pending.length > 1 && this.#pending[0]!.noteApplied(batches.at(-1)!.lastLsn)) {
       const rows = this.#pending.shift()!;
@@ -557,7 +557,20 @@ export class VisibleTable implements Backlog {
     // Keep the earlier spare buffers too while writes keep coming. Allocating them again would trigger a full
     // garbage collection about once a second.
     this.#spareBuffers = this.isUnderLoad ? [...this.#spareBuffers, ...spareBuffers] : spareBuffers;
-    this.#plan = planApplying(this.#options.store.sizeBytes(), this.#appliedBytesPerMs);
+    this.#plan = planApplying(this.#options.store.sizeBytes(), this.#cost);
+  }
+
+  /** Records the cost of the transaction that has just applied `bytes` of operations. */
+  #measureCost(bytes: number): void {
+    if (this.#unappliedBytes === 0) {
+      // The writes have paused. The next writes may be of another kind, and cost far more.
+      this.#cost = UNKNOWN_COST;
+    } else if (bytes >= MEASURED_BYTES_MIN) {
+      this.#cost = {
+        bytesPerMs: bytes / this.#transactionTimer.estimateMs,
+        amplification: (this.#options.store.lastWrittenBytes ?? 0) / bytes,
+      };
+    }
   }
 
   /**
@@ -575,7 +588,8 @@ export class VisibleTable implements Backlog {
         // If the last attempt failed on a full disk, apply only the oldest buffer of operations. A smaller
         // transaction may fit into the remaining space.
         const taken = isRetry ? buffers.slice(0, 1) : buffers;
-        const batches = this.#upToDigest(taken.flatMap((rows) => rows.unapplied));
+        const unapplied = taken.flatMap((rows) => rows.unapplied);
+        const batches = this.#upToDigest(firstBatches(unapplied, this.#plan.transactionBytesMax));
         const startedMs = clock.monotonicMs();
         this.#transactionTimer.start();
         await store.apply(batches);
@@ -618,6 +632,16 @@ export class VisibleTable implements Backlog {
     // here: the callers that requested the checksum receive it, and writes must go on.
     await begun.catch(() => {});
   }
+}
+
+/** Returns the batches up to and including the one that brings their total size to `bytes`. */
+function firstBatches(batches: readonly Batch[], bytes: number): readonly Batch[] {
+  let totalBytes = 0;
+  for (const [index, { payload }] of batches.entries()) {
+    totalBytes += payload.length;
+    if (totalBytes >= bytes) return batches.slice(0, index + 1);
+  }
+  return batches;
 }
 
 function isFull(rows: PendingRows): boolean {

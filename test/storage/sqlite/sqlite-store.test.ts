@@ -295,6 +295,17 @@ describe('SqliteStore', () => {
     expect(statSync(`${path}-wal`).size).to.be.lessThan(3 * WAL_BYTES_MAX);
   });
 
+  it('reports what each transaction wrote, also after the WAL has restarted', async () => {
+    createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
+    const store = await openStore();
+    await store.apply([log.beginEpoch(1)]);
+    for (const [key, bytes] of Object.entries({ a: 400_000, b: 200_000, c: 900_000 })) {
+      if (key === 'c') await store.checkpoint(() => true);
+      await store.apply([log.write(put(key, 'x'.repeat(bytes)))]);
+      expect(store.lastWrittenBytes, key).to.be.within(bytes, bytes + 50_000);
+    }
+  });
+
   it('keeps the size of the WAL file between two transactions under load, and truncates it afterwards', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const store = await openStore();

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { LIMITS, MIB } from '../../../lib/base/limits.ts';
-import { planApplying } from '../../../lib/storage/table/apply-plan.ts';
+import { UNKNOWN_COST, planApplying } from '../../../lib/storage/table/apply-plan.ts';
 
-const FAST = (20 * MIB) / 1_000;
-const SLOW = MIB / 1_000;
+const FAST = { bytesPerMs: (20 * MIB) / 1_000, amplification: 2 };
+const SLOW = { bytesPerMs: MIB / 1_000, amplification: 2 };
 
 describe('the plan for applying', () => {
   it('keeps the backlog of a small table short, however fast the store is', () => {
@@ -14,15 +14,29 @@ describe('the plan for applying', () => {
     expect(planApplying(100_000 * MIB, FAST)).to.deep.equal({
       gatherFactor: 4,
       buffersMax: 8,
+      transactionBytesMax: Infinity,
       backlogTargetBytes: 128 * MIB,
       backlogBytesMax: LIMITS.unappliedBytesMax,
     });
+  });
+
+  it('shortens transactions that write many pages, or whose cost is not known yet', () => {
+    expect(planApplying(100_000 * MIB, { ...FAST, amplification: 10 })).to.include({ buffersMax: 2 });
+    expect(planApplying(100_000 * MIB, UNKNOWN_COST)).to.include({ gatherFactor: 1, buffersMax: 1 });
+  });
+
+  it('cuts a transaction within a buffer if the keys of a large table share no pages', () => {
+    const scattered = { ...FAST, amplification: 16 };
+    expect(planApplying(100_000 * MIB, scattered)).to.include({ transactionBytesMax: 3 * MIB });
+    expect(planApplying(100_000 * MIB, UNKNOWN_COST)).to.include({ transactionBytesMax: 2 * MIB });
+    expect(planApplying(10 * MIB, scattered)).to.include({ transactionBytesMax: Infinity });
   });
 
   it('shortens the transactions of a slow store, but keeps the limit at which commits would stall', () => {
     expect(planApplying(100_000 * MIB, SLOW)).to.deep.equal({
       gatherFactor: 1,
       buffersMax: 1,
+      transactionBytesMax: Infinity,
       backlogTargetBytes: 32 * MIB,
       backlogBytesMax: LIMITS.unappliedBytesMax,
     });

@@ -1,13 +1,16 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
+import { restore, stub } from 'sinon';
 import { DiskFullError, ShiplogError } from '../../../lib/base/errors.ts';
 import { LIMITS, MIB } from '../../../lib/base/limits.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { row } from '../../support/log-writer.ts';
-import { digestOf } from '../../support/memory-store.ts';
+import { MemoryStore, digestOf } from '../../support/memory-store.ts';
 import { CommitUnderTest, Gate, watch } from '../../write/commit-under-test.ts';
 
 describe('VisibleTable', () => {
+  afterEach(() => restore());
+
   it('shows from memory what the store has not applied, deletes too', async () => {
     const applies = new Gate();
     const test = await CommitUnderTest.create();
@@ -74,6 +77,21 @@ describe('VisibleTable', () => {
       expect(test.table.unappliedBytes).to.equal(0);
       expect(test.gate.store.get('d')?.value === value).to.equal(true);
     }
+  });
+
+  it('applies a buffer in several transactions if each key of a large table costs a page', async () => {
+    const test = await CommitUnderTest.create();
+    stub(MemoryStore.prototype, 'sizeBytes').returns(1_000 * MIB);
+    Object.assign(test.gate.store, { lastWrittenBytes: 1_000 * MIB });
+    const applies = new Gate();
+    test.gate.beforeApply = () => applies.pass();
+    const keys = ['first', 'a', 'b', 'c', 'd', 'e'];
+    for (const key of keys) await test.clock.until(test.put(key, key.repeat(MIB)));
+    applies.open();
+    await test.clock.until(test.table.appliedThrough(test.table.visible.lsn));
+    expect(test.gate.applies, 'the last LSN of each transaction').to.deep.equal([2, 4, 6, 7]);
+    expect(test.table.unappliedBytes).to.equal(0);
+    for (const key of keys) expect(test.gate.store.get(key)?.value === key.repeat(MIB), key).to.equal(true);
   });
 
   it('tells what has happened to keys since, whether the store has it by now or not', async () => {
