@@ -24,6 +24,8 @@ export interface Backlog {
    * backlog does not slow commits down.
    */
   readonly stepMs: number;
+  /** How many bytes one transaction or checkpoint takes off the backlog, if there is a limit. */
+  readonly stepBytes?: number;
 }
 
 /**
@@ -91,8 +93,10 @@ export class WriteThrottle {
    */
   #settle(): number {
     let msPerByte = 0;
-    for (const { headroomBytes, stepMs } of this.#backlogs) {
-      msPerByte = Math.max(msPerByte, stepMs / Math.max(headroomBytes, HEADROOM_BYTES_MIN));
+    for (const { headroomBytes, stepMs, stepBytes = Infinity } of this.#backlogs) {
+      // A backlog above its target must shrink. So the lowest write rate adds less than one step removes.
+      const headroomBytesMin = Math.min(HEADROOM_BYTES_MIN, stepBytes / 2);
+      msPerByte = Math.max(msPerByte, stepMs / Math.max(headroomBytes, headroomBytesMin));
     }
     const nowMs = this.#clock.monotonicMs();
     const paidBytes = msPerByte === 0 ? this.#debtBytes : (nowMs - this.#settledAtMs) / msPerByte;

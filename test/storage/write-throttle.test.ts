@@ -5,9 +5,9 @@ import { FakeClock } from '../support/fake-clock.ts';
 
 const GROUP_BYTES = 32 * KIB;
 
-function throttleUnderTest(headroomBytes: number, stepMs: number) {
+function throttleUnderTest(headroomBytes: number, stepMs: number, stepBytes = Infinity) {
   const clock = new FakeClock();
-  const backlog = { headroomBytes, stepMs };
+  const backlog = { headroomBytes, stepMs, stepBytes };
   const throttle = new WriteThrottle(clock, [{ headroomBytes: 1024 * MIB, stepMs: 1 }, backlog]);
   /** Commits a group, and returns how long it had to wait. */
   const commit = async (bytes: number): Promise<number> => {
@@ -39,6 +39,13 @@ describe('the write throttle', () => {
     // A rate in proportion to the headroom leaves 1/e of it after one step.
     expect(backlog.headroomBytes / MIB).to.be.closeTo(64 / Math.E, 1);
     expect(longestMs).to.be.below(20);
+  });
+
+  it('admits less than a small step removes, while the backlog is above its target', async () => {
+    const { clock, backlog, commit } = throttleUnderTest(0, 2_000, 2 * MIB);
+    const endMs = clock.monotonicMs() + 2_000;
+    while (clock.monotonicMs() < endMs) await commit(GROUP_BYTES);
+    expect(-backlog.headroomBytes / MIB).to.be.closeTo(1, 0.2);
   });
 
   it('makes an import wait for its last batch, but not a small write behind it', async () => {

@@ -157,6 +157,10 @@ export class VisibleTable implements Backlog {
     return this.#plan.backlogTargetBytes - this.#unappliedBytes;
   }
 
+  get stepBytes(): number {
+    return Math.min(this.#plan.transactionBytesMax, this.#plan.buffersMax * BUFFER_BYTES);
+  }
+
   get stepMs(): number {
     const isApplying = !this.#isStopped && this.#failure === undefined && this.#fullDisk === undefined;
     return isApplying ? this.#transactionTimer.estimateMs : 0;
