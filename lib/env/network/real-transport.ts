@@ -162,7 +162,6 @@ class Exchange {
   readonly #label: string;
   readonly #outgoing: ClientRequest;
   readonly #lent: LentBody | undefined;
-  readonly #incoming = Promise.withResolvers<TransportResponse>();
   #isConnected = false;
   #isRequestComplete = false;
   #isAnswered = false;
@@ -177,7 +176,6 @@ class Exchange {
     this.#label = label;
     this.#outgoing = outgoing;
     this.#lent = lent;
-    this.response = this.#incoming.promise;
 
     outgoing.on('socket', (socket) => {
       // Over TLS, the request leaves only after the server's certificate has been verified.
@@ -187,13 +185,15 @@ class Exchange {
         this.#connected();
       }
     });
-    outgoing.on('response', (message) => this.#incoming.resolve(this.#accept(message)));
-    // This reports errors that occur before the response head arrives. For a later error, `reject` has no
-    // effect, and the caller gets the error when it reads the body.
-    outgoing.on('error', (error) => this.#incoming.reject(this.describe(error)));
-    outgoing.once('close', () => {
-      this.#connectTimer?.cancel();
-      this.#incoming.reject(this.describe(new Error('the connection was closed before the answer')));
+    this.response = new Promise((resolve, reject) => {
+      outgoing.on('response', (message) => resolve(this.#accept(message)));
+      // This reports errors that occur before the response head arrives. For a later error, `reject` has no
+      // effect, and the caller gets the error when it reads the body.
+      outgoing.on('error', (error) => reject(this.describe(error)));
+      outgoing.once('close', () => {
+        this.#connectTimer?.cancel();
+        reject(this.describe(new Error('the connection was closed before the answer')));
+      });
     });
 
     const { signal } = request;

@@ -2,15 +2,17 @@
  * The parts that all TLS clients share: the trusted CAs, the client certificate and readable error messages.
  */
 import { isIP } from 'node:net';
-import { type SecureContext, createSecureContext, getCACertificates } from 'node:tls';
+import tls, { type SecureContext } from 'node:tls';
 import { messageOf } from '../../base/errors.ts';
 import type { TlsCredentials } from './tls-credentials.ts';
 
 /** Creates the TLS context. This is expensive, so share it among all connections with these credentials. */
 export function contextOf({ identity, serverCas }: TlsCredentials): SecureContext {
+  // Node.js 20, on which the client also runs, can't read the system's CAs. Its built-in CAs stand in.
+  const systemCas = tls.getCACertificates?.('system') ?? tls.rootCertificates;
   // Remove duplicates, because the system's list may contain a CA several times.
-  const ca = [...new Set(getCACertificates('system')), ...(serverCas === undefined ? [] : [serverCas])];
-  return createSecureContext({
+  const ca = [...new Set(systemCas), ...(serverCas === undefined ? [] : [serverCas])];
+  return tls.createSecureContext({
     ca,
     ...(identity !== undefined && { cert: identity.certificates, key: identity.key }),
   });
