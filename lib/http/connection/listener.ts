@@ -178,7 +178,8 @@ export class HttpListener {
    */
   async listen(): Promise<{ readonly host: string; readonly port: number }> {
     const { host, port } = this.#options;
-    await once(this.#server.listen({ host, port, backlog: BACKLOG }), 'listening').catch(
+    // Without `exclusive`, the workers of node:cluster would share one port, although each is another node.
+    await once(this.#server.listen({ host, port, backlog: BACKLOG, exclusive: true }), 'listening').catch(
       (error: NodeJS.ErrnoException) => {
         throw listenError(error, host, port);
       },

@@ -14,7 +14,7 @@ interface OwnNode extends Pick<Replica, 'url' | 'failed' | 'close'> {
  * A client with a replica in the same process. It reads single keys directly from that replica, and uses HTTP
  * for all other calls.
  *
- * If the replica is behind a write that this client has already seen, reads use HTTP too.
+ * Reads use HTTP too while the replica lacks a write that this client has already seen.
  */
 export class Replica extends Client implements AsyncDisposable {
   /** The URL at which this replica listens. */

@@ -35,6 +35,9 @@ export class StoreThread {
     this.#worker = new Worker(join(import.meta.dirname, `sqlite-worker${extname(import.meta.filename)}`), {
       name: `store ${name}`,
       workerData: { isAwaited } satisfies StoreThreadData,
+      // The thread does not inherit the flags of a program that embeds the node. A flag such as
+      // --input-type or --import could keep the thread from starting.
+      execArgv: [],
     });
     this.#worker.on('message', (reply: StoreReplyMessage) => this.#settle(reply));
     this.#worker.on('error', (error: unknown) =>
