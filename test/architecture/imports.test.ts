@@ -35,14 +35,14 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'express-session': ['client/adapters'],
   unstorage: ['client/adapters'],
   uplot: ['client/console'],
-  'node:fs': ['env', 'storage/sqlite', 'cli', 'server/process', 'http'],
-  'node:fs/promises': ['env', 'storage/sqlite', 'cli'],
+  'node:fs': ['env', 'storage/sqlite', 'cli', 'server/process', 'http', 'testing'],
+  'node:fs/promises': ['env', 'storage/sqlite', 'cli', 'testing'],
   'node:http': ['env', 'http'],
   'node:https': ['env', 'http'],
   'node:tls': ['env', 'http', 'server/config'],
-  'node:net': ['env', 'http'],
+  'node:net': ['env', 'http', 'testing'],
   'node:worker_threads': ['storage/sqlite'],
-  'node:child_process': ['env', 'cli'],
+  'node:child_process': ['env', 'cli', 'testing'],
   'node:perf_hooks': ['env', 'cli/bench'],
 };
 
@@ -62,17 +62,17 @@ const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readon
   { pattern: /\bprocess\.hrtime\b/, except: ['env'] },
   {
     pattern: /(?<![.\w])set(Timeout|Interval|Immediate)\(/,
-    except: ['env', 'cli', 'client/*', 'client/console'],
+    except: ['env', 'cli', 'client/*', 'client/console', 'testing'],
   },
   { pattern: /\bAbortSignal\.timeout\(/, except: ['client/*', 'client/console'] },
   { pattern: /timers\/promises/, except: [] },
   {
     pattern: /\bMath\.random\(|\brandomBytes\(|\brandomUUID\(|\brandomInt\(|\bgetRandomValues\(/,
-    except: ['env', 'client/*'],
+    except: ['env', 'client/*', 'client/console'],
   },
-  { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli', 'server/process'] },
+  { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli', 'server/process', 'testing'] },
   { pattern: /\b(deflate|inflate|gzip|gunzip|brotliCompress|brotliDecompress)\(/, except: [] },
-  { pattern: /(?<![.\w])fetch\(/, except: ['client/console'] },
+  { pattern: /(?<![.\w])fetch\(/, except: ['client/console', 'testing'] },
 ];
 
 describe('the architecture', () => {
