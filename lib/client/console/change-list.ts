@@ -1,15 +1,18 @@
-import type { Change } from '../index.ts';
+import { type Change, PositionCompacted } from '../index.ts';
 import type { Access } from './access.ts';
-import { byId, element, keyButton, say, visible } from './page.ts';
+import { byId, element, keyButton, say, untilUserReturns, visible } from './page.ts';
+import { StreamPermit } from './stream-permit.ts';
 
 const SHOWN_MAX = 100;
 const PAINT_INTERVAL_MS = 200;
 
-/** Lists the latest changes, newest first. It does not request values, which can be megabytes long. */
+/** Lists the latest changes of keys, newest first, without their values, which can be megabytes long. */
 export class ChangeList {
   readonly #access: Access;
   readonly #open: (key: string) => void;
   readonly #list = byId('ul', 'changes');
+  readonly #note = byId('p', 'changes-note');
+  readonly #permit = new StreamPermit();
   readonly #unpainted: Change[] = [];
   #watching: AbortController | undefined;
 
@@ -20,21 +23,58 @@ export class ChangeList {
 
   async toggle(prefix: string): Promise<void> {
     if (this.#watching !== undefined) return this.#watching.abort();
-    const [button, note] = [byId('button', 'watch'), byId('p', 'changes-note')];
+    const button = byId('button', 'watch');
     const { signal } = (this.#watching = new AbortController());
-    const onPosition = (): void => say(note, `Watching ${prefix === '' ? 'all keys' : visible(prefix)}`);
     button.textContent = 'Stop';
     this.#list.replaceChildren();
     try {
-      for await (const change of this.#access.db.watch({ prefix, values: false, signal, onPosition })) {
-        this.#add(change);
-      }
+      await this.#watch(prefix, signal);
     } catch (error) {
-      if (signal.aborted) say(note, 'Stopped.');
-      else this.#access.report(note, error);
+      if (signal.aborted) say(this.#note, 'Stopped.');
+      else this.#access.report(this.#note, error);
     }
     this.#watching = undefined;
     button.textContent = 'Watch';
+  }
+
+  /** Watches until `stop` aborts. After a pause, the watch continues from the last position that it saw. */
+  async #watch(prefix: string, stop: AbortSignal): Promise<never> {
+    const subject = prefix === '' ? 'all keys' : visible(prefix);
+    let after: string | undefined;
+    let hasGap = false;
+    const onPosition = (position: string): void => {
+      after = position;
+      say(this.#note, `Watching ${subject}${hasGap ? '. Some earlier changes are missing.' : ''}`);
+    };
+    for (;;) {
+      const signal = AbortSignal.any([stop, this.#permit.take()]);
+      try {
+        for await (const change of this.#access.db.watch({
+          prefix,
+          after,
+          values: false,
+          signal,
+          onPosition,
+        })) {
+          this.#add(change);
+          if (change.position !== undefined) onPosition(change.position);
+        }
+      } catch (error) {
+        stop.throwIfAborted();
+        if (signal.aborted) {
+          say(this.#note, 'Paused, to leave connections for other tabs. Click the page to continue.');
+          await untilUserReturns(stop);
+        } else if (error instanceof PositionCompacted && after !== undefined) {
+          // The node has removed the missed changes from its log, so continue with the current ones.
+          after = undefined;
+          hasGap = true;
+        } else {
+          throw error;
+        }
+      } finally {
+        this.#permit.release();
+      }
+    }
   }
 
   #add(change: Change): void {

@@ -23,8 +23,8 @@ export class ClusterView {
     });
     this.#load.add([rateOf('reads', status, this.#last), rateOf('writes', status, this.#last)]);
     this.#lag.add([status === undefined ? null : lagMsOf(status)]);
-    // If this node does not respond, keep showing the last known members, so that the user can follow a link
-    // to another node.
+    // If the node that served the page does not respond, keep showing the last known members. The user can
+    // then follow a link to another node.
     this.#showMembers(
       status === undefined
         ? this.#members.map((member) => ({ ...member, role: 'unknown', lag: '–', tone: '' }))

@@ -6,15 +6,15 @@ const PAGE_ENTRIES = 100;
 /** Shows one page of keys, and groups keys into folders at each `/`. */
 export class KeyList {
   /**
-   * The prefix whose keys are listed. It is not read back from the input element, because that element drops
-   * line breaks, which a key may contain.
+   * The prefix whose keys are listed. The search field can't be the only place that holds the prefix, because
+   * an input element drops line breaks, which a key may contain.
    */
   prefix = '';
   readonly #access: Access;
   readonly #open: (key: string) => void;
   readonly #input = byId('input', 'prefix');
   readonly #list = byId('ul', 'keys');
-  /** The last key of each page before this one. */
+  /** The last key of each page that precedes the page being shown. The Previous button uses them. */
   #pageEnds: readonly string[] = [];
   #next: string | undefined;
   #asking = new AbortController();
@@ -82,8 +82,8 @@ export class KeyList {
   }
 
   /**
-   * Opens a folder or page. That may remove the button that had the focus, so this then focuses the first
-   * entry of the new list.
+   * Opens a folder or a page of keys, and focuses its first entry. The focus would otherwise be lost, because
+   * the new list replaces the button that the user pressed.
    */
   async #enter(prefix: string, pageEnds?: readonly string[]): Promise<void> {
     await this.#goTo(prefix, pageEnds);

@@ -53,10 +53,10 @@ function standingOf({ nodeId, url }: MemberStatus, status: NodeStatus): Lag & Pi
   if (role === 'primary') {
     return { role: 'replica', ...lagOf(followers.find((follower) => follower.nodeId === nodeId)) };
   }
-  // This node is a replica, so it has to infer which member is the primary:
-  // - If this node is not a member, it follows another replica and cannot tell.
-  // - If there is only one other member, that is the primary.
-  // - Otherwise it is the member whose URL this node follows.
+  // A replica's status does not name the primary, so the console infers which member is the primary:
+  // - If the replica is missing from the member list, it follows another replica. The primary is unknown.
+  // - If the list has only one other member, that member is the primary.
+  // - Otherwise the primary is the member whose URL the replica follows.
   const others = members.filter((member) => member.nodeId !== status.nodeId);
   const primary =
     others.length === members.length

@@ -1,6 +1,6 @@
 /**
- * Finds and creates the page's elements. User data only ever becomes text nodes, never HTML; the content
- * security policy enforces that.
+ * Finds and creates the page's elements, and waits for the user. Keys and values only ever become text nodes.
+ * The page's content security policy forbids turning a string into HTML.
  */
 
 export function byId<Tag extends keyof HTMLElementTagNameMap>(
@@ -48,4 +48,18 @@ export function ask(question: string, verb: string): Promise<boolean> {
   return new Promise((resolve) =>
     dialog.addEventListener('close', () => resolve(dialog.returnValue === 'yes'), { once: true }),
   );
+}
+
+/**
+ * Resolves when the user next shows, focuses or clicks this page.
+ * @throws the reason of `stop`, if `stop` aborts first.
+ */
+export async function untilUserReturns(stop: AbortSignal): Promise<void> {
+  const waiting = new AbortController();
+  const signal = AbortSignal.any([stop, waiting.signal]);
+  for (const type of ['visibilitychange', 'focus', 'click']) {
+    addEventListener(type, () => document.hidden || waiting.abort(), { signal, capture: true });
+  }
+  if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve));
+  stop.throwIfAborted();
 }

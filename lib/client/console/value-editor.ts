@@ -88,8 +88,8 @@ export class ValueEditor {
       ifPosition: this.#entry?.position ?? null,
       ttl: 'keep',
     });
-    // Close the form if the response has no position, as happens with `ackDefault: "memory"`. Without the
-    // position, the next save could not check that the key is still unchanged.
+    // Close the form if the response lacks the write's log position, as with `ackDefault: "memory"`. The next
+    // save would need that position to check that nobody else has changed the key.
     if (position === null) this.#form.hidden = true;
     else this.#showFacts(key, { ...this.#entry, key, value, position });
     if (!this.#isChanged) say(this.#note, 'Saved.', 'good');

@@ -1,4 +1,4 @@
-/** The console in Chromium. With SCREENSHOTS=1 it renews the pictures of the manual. */
+/** Tests the web console in Chromium. With SCREENSHOTS=1, the tests also renew the manual's pictures. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import axe from 'axe-core';
@@ -61,6 +61,18 @@ describe('the console', () => {
       .getByRole('button', { name: shownAs, exact: true })
       .click();
     await eventually(async () => (await field('Key').inputValue()) === shownAs);
+  }
+
+  /** Tells the page that its tab is hidden or shown. Without a screen, the browser shows all tabs. */
+  const setHidden = (tab: Page, isHidden: boolean): Promise<void> =>
+    tab.evaluate(`
+      Object.defineProperty(document, 'hidden', { value: ${isHidden}, configurable: true });
+      void document.dispatchEvent(new Event('visibilitychange', { bubbles: true }));
+    `);
+
+  async function watchAll(): Promise<void> {
+    await button('Watch').click();
+    await sees('Watching all keys');
   }
 
   async function expectAccessible(): Promise<void> {
@@ -224,7 +236,7 @@ describe('the console', () => {
       (_, index) => `{"key":"user/${1_000_000 + index}","value":"${index}"}\n`,
     ).join('');
     expect((await large.request('POST', '/import', { body })).body).to.contain('"done"');
-    // A list waits until SQLite has the import, which on a busy machine takes longer than the page waits.
+    // Listing keys waits until SQLite has applied the import. On a busy machine, the page would time out.
     await eventually(async () => {
       const { positions } = await large.status();
       return positions.applied === positions.visible;
@@ -240,6 +252,64 @@ describe('the console', () => {
     await button('user/1987654').click();
     await eventually(async () => (await field('Text').inputValue()) === '987654');
     await large.kill();
+  });
+
+  it('closes the stream of a hidden tab, and later shows each missed change once', async () => {
+    await visit(primary);
+    await watchAll();
+    await db.set('tabs/before', '');
+    await sees(/settabs\/before/);
+    const closed = page.waitForEvent('requestfailed', (request) => request.url().includes('/watch'));
+    await setHidden(page, true);
+    await closed;
+    await db.set('tabs/meanwhile', '');
+    await setHidden(page, false);
+    await sees(/settabs\/meanwhile/);
+    await sees('Watching all keys');
+    expect(await page.locator('#changes button').allTextContents()).to.deep.equal([
+      'tabs/meanwhile',
+      'tabs/before',
+    ]);
+  });
+
+  it('says that changes are missing if the log no longer has them', async () => {
+    await visit(primary);
+    await watchAll();
+    await setHidden(page, true);
+    await sees('Paused');
+    const json = { code: 'position-compacted', detail: 'the log begins later' };
+    await page.route(/\/watch.*after=/, (route) => route.fulfill({ status: 410, json }), { times: 1 });
+    await setHidden(page, false);
+    await sees('Some earlier changes are missing');
+    await db.set('tabs/later', '');
+    await sees(/settabs\/later/);
+  });
+
+  it('leaves connections free when seven visible windows watch', async () => {
+    await db.set('windows/key', 'value');
+    await visit(primary);
+    const first = page;
+    await watchAll();
+    for (let count = 1; count < 7; count += 1) {
+      page = await first.context().newPage();
+      await page.goto(primary.url);
+      await watchAll();
+    }
+    await open('windows/key');
+    await db.set('windows/meanwhile', '');
+    page = first;
+    await sees('Paused');
+    await page.getByRole('heading', { name: 'Changes' }).click();
+    await sees(/setwindows\/meanwhile/);
+  });
+
+  it('stops a watch that is paused', async () => {
+    await visit(primary);
+    await watchAll();
+    await setHidden(page, true);
+    await sees('Paused');
+    await button('Stop').click();
+    await sees('Stopped.');
   });
 
   it('shows the node that is behind', async () => {
