@@ -12,7 +12,7 @@ export interface InstalledClusterOptions {
   readonly flags?: readonly string[];
 }
 
-/** Runs `shiplog cluster` while `use` works with the URLs of its nodes and with what it printed. */
+/** Starts `shiplog cluster`, calls `use` with the nodes' URLs and the command's output, and stops it. */
 export async function withCluster(
   { launcher, cwd, environment, flags = [] }: InstalledClusterOptions,
   use: (primary: string, replica: string, said: string) => Promise<void>,

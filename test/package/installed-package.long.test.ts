@@ -18,7 +18,7 @@ const { version: VERSION } = JSON.parse(readFileSync(join(PROJECT, 'package.json
   readonly version: string;
 };
 const TARBALL = `shiplog-${VERSION}.tgz`;
-/** The first major version that refuses git URLs without --allow-git. */
+/** npm 12 is the first major version that refuses git URLs without --allow-git. */
 const NPM_12 = 'npm@12.2.3';
 
 const COMMANDS = commandsOfManual();
@@ -26,7 +26,7 @@ const PACK = 'npm ci && npm pack';
 const INSTALLS = COMMANDS.filter((command) => command.includes('npm install '));
 const FROM_GIT = INSTALLS.filter((command) => command.includes('git+'));
 const CLONE = COMMANDS.find((command) => command.startsWith('git clone '))!;
-/** These commands run in the checkout that CLONE makes. */
+/** The manual's remaining commands. They run in the checkout that its `git clone` command makes. */
 const IN_CHECKOUT = COMMANDS.filter((command) => ![PACK, CLONE, ...INSTALLS].includes(command));
 
 describe('the install commands of the manual', () => {
@@ -59,7 +59,7 @@ describe('the install commands of the manual', () => {
   for (const command of INSTALLS) {
     it(`installs with: ${command}`, async () => {
       const machine = await newMachine();
-      // The commands for servers are also those of an upgrade, so they find an installed package.
+      // The manual also uses its `--prefix` commands for upgrades, so run them over an installed package.
       if (command.includes('--prefix')) {
         await type(`npm install -g --prefix /opt/shiplog ./${TARBALL}`, machine);
       }
@@ -92,7 +92,7 @@ describe('the install commands of the manual', () => {
       environment['PATH'] = pathBefore;
     });
 
-    // An installation from git takes half a minute, so one stands for all that have the same flag.
+    // Installing from git is slow. So only one such command runs, and the others are checked for the flag.
     it('would accept every git URL', () => {
       for (const command of FROM_GIT) expect(command).to.contain('--allow-git=root');
     });
@@ -104,7 +104,7 @@ describe('the install commands of the manual', () => {
     }
   });
 
-  /** Makes a directory with an empty project and the tarball. It also stands in for /opt and the prefix. */
+  /** Makes a directory with an empty project and the tarball. It also serves as /opt and npm's prefix. */
   async function newMachine(): Promise<string> {
     const machine = await mkdtemp(join(directory, 'machine-'));
     await writeFile(join(machine, 'package.json'), '{"private":true}');
@@ -140,7 +140,7 @@ describe('the install commands of the manual', () => {
   }
 });
 
-/** Finds the commands that call `npm install`, `npm ci` or `npm pack`: behind a prompt, or in backticks. */
+/** Returns the manual's `npm install`, `npm ci` and `npm pack` commands, from code blocks and inline code. */
 function commandsOfManual(): readonly string[] {
   const pages = globSync(['README.md', 'docs/*.md'], { cwd: PROJECT }).toSorted();
   const text = pages.map((page) => readFileSync(join(PROJECT, page), 'utf8')).join('\n');

@@ -1,6 +1,6 @@
 /**
- * The package as users get it: packed, installed in an empty directory by npm, and at work there. No compiler
- * is at hand, and what runs knows nothing of this checkout but the Node.js that it brings.
+ * Tests the package as users get it: npm packs it, and installs it in an empty directory. No C compiler is
+ * available there. The installed package uses nothing from this checkout except its Node.js.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readFile, readdir, rm, symlink, writeFile } from 'node:fs/promises';
@@ -18,9 +18,9 @@ const run = promisify(execFile);
 
 describe('the package', () => {
   let directory: string;
-  /** What git tracks, or would: a clone of this checkout as it is now. */
+  /** The path of a git repository with this checkout's files, uncommitted changes included. */
   let clone: string;
-  /** A project of somebody else's. */
+  /** The directory of a user's project, in which the package is installed. */
   let home: string;
   let environment: NodeJS.ProcessEnv;
 
@@ -93,7 +93,7 @@ describe('the package', () => {
   });
 
   it('is installed from a git URL, too, and keeps the data through that upgrade', async () => {
-    // npm clones it without node_modules, and compiles it there.
+    // npm clones the repository, which has no node_modules, and compiles the package in that clone.
     await npm(home, 'install', '--allow-git=root', `git+file://${clone}`);
     const { packages } = JSON.parse(await readFile(join(home, 'package-lock.json'), 'utf8')) as {
       readonly packages: Readonly<Record<string, { readonly resolved?: string }>>;
@@ -140,7 +140,7 @@ describe('the package', () => {
     expect(stdout).to.equal('');
   }
 
-  /** The examples of docs/client.md are one program. Its output is what stands behind `// →`. */
+  /** Runs the examples of docs/client.md as one program, and expects the output in their `// →` comments. */
   async function runManual(primary: string, replica: string): Promise<void> {
     const page = await readFile(installed('shiplog/docs/client.md'), 'utf8');
     const program = [...page.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code]) => code).join('\n');

@@ -1,4 +1,4 @@
-/** What a user has who installs Shiplog: a git repository of it, npm and Node.js, and no compiler. */
+/** Imitates a user's machine, which has Shiplog's git repository, npm and Node.js, but no C compiler. */
 import { execFile } from 'node:child_process';
 import { copyFile, mkdir, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -8,7 +8,7 @@ const run = promisify(execFile);
 export const PROJECT = resolve(import.meta.dirname, '../..');
 const NO_COMPILER = '#!/bin/sh\necho "there is no compiler here" >&2\nexit 127\n';
 
-/** Makes a git repository of this checkout as it is now, without its tests. */
+/** Makes a git repository of this checkout's files, with uncommitted changes but without the tests. */
 export async function commitProjectTo(repository: string): Promise<void> {
   const listing = ['ls-files', '--cached', '--others', '--exclude-standard', '-z'];
   const files = (await run('git', listing, { cwd: PROJECT })).stdout.split('\0');
@@ -23,8 +23,8 @@ export async function commitProjectTo(repository: string): Promise<void> {
 }
 
 /**
- * Returns variables under which programs find the Node.js of this checkout, but none of its other tools.
- * Stand-ins for the compilers go into `no-compiler` in the directory.
+ * Returns environment variables whose PATH has this checkout's Node.js, but none of its other tools.
+ * The PATH begins with `DIRECTORY/no-compiler`, where this function writes C compilers that always fail.
  */
 export async function userEnvironment(directory: string): Promise<NodeJS.ProcessEnv> {
   const programs = join(directory, 'no-compiler');
