@@ -3,7 +3,7 @@ import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 
 export interface ReadValue {
   readonly value: string;
-  /** Position of the key's last write. */
+  /** The position of the key's last write. */
   readonly position: string;
   /** When the key expires, in ISO 8601. Absent if the key never expires. */
   readonly expires?: string;
@@ -32,7 +32,7 @@ export interface KeysOptions extends KeysRange {
   readonly min?: string | undefined;
 }
 
-/** Body of `GET /keys`. */
+/** The response body of `GET /keys`. */
 export interface KeysDocument {
   readonly position: string;
   readonly keys: readonly {
@@ -51,6 +51,8 @@ export interface WriteOptions {
    * Writes only if the key's last write has this position. With null, writes only if the key does not exist.
    */
   readonly ifPosition?: string | null;
+  /** If true, writes only if the key does not exist. This means the same as `ifPosition: null`. */
+  readonly ifAbsent?: boolean | undefined;
   /** How durable the write must be before the node responds. Default: the node's configured level. */
   readonly ack?: AckLevel | undefined;
 }
@@ -101,8 +103,8 @@ export type BatchOperation = (
   | { readonly del: string }
   | {
       readonly incr: string;
-      readonly by?: number | string | undefined;
-      readonly max?: number | string | undefined;
+      readonly by?: bigint | number | string | undefined;
+      readonly max?: bigint | number | string | undefined;
       readonly ttl?: string | undefined;
       readonly window?: string | undefined;
     }

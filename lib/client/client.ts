@@ -1,9 +1,11 @@
 /**
  * The client that programs use. A call passes through these layers before it reaches `fetch`:
  *
- * 1. `Gatherer` combines the calls of one event loop turn into one request.
+ * 1. `KeyCalls` checks the arguments, and combines the calls of one event loop turn into one request.
  * 2. `Session` tracks the latest log position, so that reads never go back in time.
- * 3. `Nodes` chooses a node, and retries on the others.
+ * 3. `Nodes` limits the requests in flight.
+ * 4. `RetriedRequest` chooses a node, and retries on the others.
+ * 5. `Exchange` sends one attempt. The calls for operators, in `admin/`, use this layer too.
  */
 import type {
   BatchOperation,
@@ -21,20 +23,20 @@ import type {
   WriteOptions,
   Written,
 } from './call-types.ts';
-import * as calls from './calls.ts';
-import { OutcomeUnknown, PreconditionFailed } from './errors.ts';
-import { Gatherer } from './gatherer.ts';
+import { checkKey, checkWriteOptions } from './calls/arguments.ts';
+import * as calls from './calls/calls.ts';
+import { KeyCalls } from './calls/key-calls.ts';
+import { updateInTurn } from './calls/update.ts';
+import { outcomeUnknown } from './errors.ts';
 import { JsonView } from './json-view.ts';
 import { type Lock, type LockOptions, takeLock } from './lock.ts';
 import { Nodes, type NodesOptions } from './nodes.ts';
 import { Session } from './session.ts';
-import { Deadline, sleep } from './time.ts';
 import { type WatchOptions, watch } from './watch.ts';
 
 export type ConnectOptions = NodesOptions;
 
 const PAGE_KEYS = 1_000;
-const UPDATE_PAUSE_MS_MAX = 100;
 
 /** Returns a client for the cluster of these nodes. It opens no connection yet, and needs no closing. */
 export function connect(urls: string | readonly string[], options: ConnectOptions = {}): Client {
@@ -43,11 +45,11 @@ export function connect(urls: string | readonly string[], options: ConnectOption
 
 export class Client {
   protected readonly session: Session;
-  readonly #reads = new Gatherer((keys: readonly string[]) => this.#read(keys, {}));
-  readonly #writes = new Gatherer((operations: readonly BatchOperation[]) => this.#write(operations, {}));
+  readonly #keyCalls: KeyCalls;
 
   constructor(nodes: Nodes) {
     this.session = new Session(nodes);
+    this.#keyCalls = new KeyCalls(this.session);
   }
 
   /** The latest position that this client has written or read. Its reads never show an earlier state. */
@@ -68,21 +70,25 @@ export class Client {
 
   /** Returns the key's value, the position of its last write, and its expiry time. */
   entry(key: string, options?: CallOptions): Promise<ReadValue | undefined> {
-    return mayShare(options) ? this.#reads.add(key, 0) : this.#read([key], options!).then(first);
+    try {
+      return this.#keyCalls.get(key, options);
+    } catch (error) {
+      return rejected(error);
+    }
   }
 
-  /** @throws PreconditionFailed if the key does not match `ifPosition`. */
+  /** @throws PreconditionFailed if `ifPosition` or `ifAbsent` does not hold. */
   set(key: string, value: string, options?: SetOptions & CallOptions): Promise<Written> {
-    const operation =
-      options === undefined
-        ? { set: key, value }
-        : { set: key, value, ttl: options.ttl, expires: options.expires };
-    return this.#change(operation, `${key}${value}`.length, options) as Promise<Written>;
+    try {
+      return this.#keyCalls.set(key, value, options);
+    } catch (error) {
+      return rejected(error);
+    }
   }
 
   /** @returns whether the key existed. */
   async del(key: string, options?: WriteOptions & CallOptions): Promise<boolean> {
-    return (await this.#change({ del: key }, key.length, options)) !== undefined;
+    return (await this.#keyCalls.del(key, options)) !== undefined;
   }
 
   /**
@@ -90,7 +96,7 @@ export class Client {
    * @returns whether the key existed.
    */
   async touch(key: string, ttl: string, options: WriteOptions & CallOptions = {}): Promise<boolean> {
-    return (await this.session.run(calls.touch(key, ttl, options), options)) !== undefined;
+    return (await this.#keyCalls.touch(key, ttl, options)) !== undefined;
   }
 
   /**
@@ -99,14 +105,14 @@ export class Client {
    * @throws LimitReached if the number would exceed `max`.
    */
   async incr(key: string, options: IncrementOptions & CallOptions = {}): Promise<bigint> {
-    return (await this.session.run(calls.incr(key, options), options)).value;
+    return this.#keyCalls.incr(key, options);
   }
 
   /**
    * Applies all operations atomically.
    * @throws PreconditionFailed if the condition of any operation fails.
    */
-  batch(
+  async batch(
     operations: readonly BatchOperation[],
     options: Pick<WriteOptions, 'ack'> & CallOptions = {},
   ): Promise<BatchWritten> {
@@ -115,7 +121,7 @@ export class Client {
 
   /**
    * Replaces the value with the result of `change`, and retries if another client wrote the key in between.
-   * The key keeps its expiry unless `ttl` is given.
+   * The key keeps its expiry unless `ttl` is given. This client's updates of one key run one after another.
    * @returns the new value.
    */
   async update(
@@ -123,26 +129,12 @@ export class Client {
     change: (value: string | undefined) => string | Promise<string>,
     options: Pick<SetOptions, 'ttl' | 'ack'> & CallOptions = {},
   ): Promise<string> {
-    const endMs = performance.now() + this.session.nodes.timeoutMsOf(options);
-    const inTime = (): CallOptions => ({
-      ...options,
-      timeout: `${Math.max(1, Math.ceil(endMs - performance.now()))}ms`,
-    });
-    for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, UPDATE_PAUSE_MS_MAX)) {
-      const found = await this.entry(key, inTime());
-      const value = await change(found?.value);
-      try {
-        await this.set(key, value, {
-          ...inTime(),
-          ttl: options.ttl ?? 'keep',
-          ifPosition: found?.position ?? null,
-        });
-        return value;
-      } catch (error) {
-        if (!(error instanceof PreconditionFailed) || performance.now() + pauseMs > endMs) throw error;
-      }
-      await sleep(Math.random() * pauseMs, options.signal);
-    }
+    checkKey(key);
+    checkWriteOptions(options);
+    const update = { key, change, ttl: options.ttl, ack: options.ack };
+    return this.session.within(options, (deadline) =>
+      updateInTurn(this, this.session.nodes.updateQueue, update, deadline),
+    );
   }
 
   /** Yields keys with their values, in the byte order of the keys. */
@@ -155,11 +147,11 @@ export class Client {
   }
 
   /** Returns one page of `GET /keys`. */
-  page(options: Omit<KeysOptions, 'min'> & CallOptions = {}): Promise<KeysDocument> {
+  async page(options: Omit<KeysOptions, 'min'> & CallOptions = {}): Promise<KeysDocument> {
     return this.session.run(calls.keys(options), options);
   }
 
-  count(options: KeysRange & CallOptions = {}): Promise<number> {
+  async count(options: KeysRange & CallOptions = {}): Promise<number> {
     return this.session.run(calls.count(options), options);
   }
 
@@ -191,10 +183,7 @@ export class Client {
     } catch (error) {
       cause = error;
     }
-    throw new OutcomeUnknown('outcome-unknown', 'the deletion broke off: run it again', {
-      status: 504,
-      cause,
-    });
+    throw outcomeUnknown('the deletion broke off: run it again', cause);
   }
 
   /**
@@ -207,19 +196,20 @@ export class Client {
 
   /**
    * Waits to acquire the key `lock/NAME`, and renews the lock until it is released.
-   * @throws ShiplogError `timeout`.
+   * @throws ShiplogError `timeout`, whose message says why the lock was not acquired.
    */
-  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    const deadline = new Deadline(this.session.nodes.timeoutMsOf(options), options.signal);
-    return takeLock(this, `lock/${name}`, options, deadline.signal).finally(() => deadline.cancel());
+  lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    return takeLock(this.session, `lock/${name}`, options);
   }
 
+  /** Returns a view of the keys under `prefix` that stores its values as JSON. */
   json<Value>(prefix: string): JsonView<Value> {
     return new JsonView(this, prefix);
   }
 
   async *#pages(options: ListOptions, values: boolean): AsyncGenerator<KeysDocument['keys'][number], void> {
-    for (let { after, limit = Infinity } = options; limit > 0;) {
+    let { after, limit = Infinity } = options;
+    while (limit > 0) {
       const { keys, next } = await this.page({
         ...options,
         after,
@@ -232,77 +222,13 @@ export class Client {
       limit -= keys.length;
     }
   }
-
-  async #read(keys: readonly string[], options: CallOptions): Promise<readonly (ReadValue | undefined)[]> {
-    return keys.length === 1 && fitsUrl(keys[0]!)
-      ? [await this.session.run(calls.get(keys[0]!), options)]
-      : this.session.run(calls.getMany(keys), options);
-  }
-
-  #change(
-    operation: BatchOperation,
-    length: number,
-    options: (WriteOptions & CallOptions) | undefined,
-  ): Promise<Written | undefined> {
-    return mayShare(options)
-      ? this.#writes.add(operation, length)
-      : this.#write([{ ...operation, ...calls.batchCondition(options!) }], options!).then(first);
-  }
-
-  /** @returns one result for each operation: undefined for a delete of a missing key. */
-  async #write(
-    operations: readonly BatchOperation[],
-    options: WriteOptions & CallOptions,
-  ): Promise<readonly (Written | undefined)[]> {
-    const only = operations[0]!;
-    if (
-      operations.length === 1 &&
-      'set' in only &&
-      fitsUrl(only.set) &&
-      isText(only.value) &&
-      only.expires === undefined
-    ) {
-      return [
-        await this.session.run(calls.set(only.set, only.value, { ...options, ttl: only.ttl }), options),
-      ];
-    }
-    const { results, ack } = await this.batch(operations, options);
-    return results.map((result) =>
-      result.outcome === 'absent' ? undefined : { position: result.position, ack },
-    );
-  }
-}
-
-/**
- * Returns whether a call may be combined with other calls into one request. A call with its own signal,
- * timeout, ack level or condition may not, because that option would affect the other calls too.
- */
-function mayShare(options: (WriteOptions & CallOptions) | undefined): boolean {
-  return (
-    options === undefined ||
-    (options.signal ?? options.timeout ?? options.ack ?? options.ifPosition) === undefined
-  );
-}
-
-/** Returns whether a key can be sent in a URL path. `fetch` would resolve `.` and `..` as path segments. */
-function fitsUrl(key: string): boolean {
-  return isText(key) && key !== '.' && key !== '..';
-}
-
-/**
- * Returns whether `fetch` can send `text` unchanged in a URL or a text body.
- *
- * `fetch` silently alters non-strings, and strings with lone surrogates. The client sends such invalid input
- * as JSON instead, so that the node sees it unchanged and reports the error.
- */
-function isText(text: unknown): boolean {
-  return typeof text === 'string' && text.isWellFormed();
 }
 
 function valueIn(found: ReadValue | undefined): string | undefined {
   return found?.value;
 }
 
-function first<Result>(results: readonly Result[]): Result {
-  return results[0]!;
+/** Returns a rejected promise. `get` and `set` use this, because `async` would cost each call a promise. */
+async function rejected(error: unknown): Promise<never> {
+  throw error;
 }

@@ -4,11 +4,17 @@
  */
 import { parsePosition } from '../protocol/position.ts';
 import { CodedError } from '../base/coded-error.ts';
-import { chunksOf, textOf } from './body.ts';
 import type { CallOptions } from './call-types.ts';
-import { type Call, type CallRequest, refused } from './calls.ts';
-import { PositionLost, refusalOf } from './errors.ts';
+import { type Call, type CallRequest, resultOf } from './calls/calls.ts';
+import { PositionLost } from './errors.ts';
 import type { Nodes } from './nodes.ts';
+import { jsonLines } from './request/json-lines.ts';
+import { type Deadline, withDeadline } from './time/deadline.ts';
+
+/** With these statuses, a response's position tells which state of the data the call has seen. */
+const STATUSES_WITH_POSITION: ReadonlySet<number> = new Set([200, 404, 412]);
+/** A streamed line may hold the largest value, with each byte escaped as six characters. */
+const LINE_LENGTH_MAX = 128 * 1024 * 1024;
 
 /**
  * Compares two positions of one cluster. The result is negative if `one` is earlier, 0 if they are equal, and
@@ -36,6 +42,10 @@ export class Session {
     this.nodes = nodes;
   }
 
+  /**
+   * Makes later reads show at least `position`.
+   * @throws ShiplogError `bad-request` if the text is not a position.
+   */
   note(position: string | null | undefined): void {
     const known = this.position;
     if (position == null || position === known || comparePositions(position, known ?? position) < 0) return;
@@ -48,58 +58,52 @@ export class Session {
     this.position = position;
   }
 
-  run<Result>(call: Call<Result>, options: CallOptions): Promise<Result> {
-    const former = this.#former;
-    if (!former || call.isWrite) return this.#run(call, options, this.position);
-    return this.#run(call, options, former).then(() => {
-      this.#former = undefined;
-      return this.run(call, options);
-    });
+  /** Runs `work` within the timeout and the signal of a call. */
+  async within<Result>(options: CallOptions, work: (deadline: Deadline) => Promise<Result>): Promise<Result> {
+    return withDeadline(this.nodes.timeoutMsOf(options), options.signal, work);
   }
 
-  #run<Result>(call: Call<Result>, options: CallOptions, min: string | undefined): Promise<Result> {
-    const running = this.nodes.send(call, options, min, async (response, deadline) => {
-      const text = await textOf(response, deadline.signal);
-      deadline.cancel();
-      this.note(response.headers.get('shiplog-position'));
-      return response.ok
-        ? call.read(text, response.headers)
-        : refused(call, refusalOf(response.status, text));
-    });
-    return running.catch(this.#fail);
+  /** Sends a call that has a deadline of its own. */
+  run<Result>(call: Call<Result>, options: CallOptions): Promise<Result> {
+    return this.within(options, (deadline) => this.send(call, deadline));
+  }
+
+  /** Sends a call within an existing deadline. */
+  async send<Result>(call: Call<Result>, deadline: Deadline): Promise<Result> {
+    while (this.#former !== undefined && !call.isWrite) {
+      await this.#send(call, deadline, this.#former);
+      this.#former = undefined;
+    }
+    return this.#send(call, deadline, this.position);
   }
 
   /**
-   * Sends a request and yields the JSON lines of its streamed response. The stream fails if the node sends
-   * nothing for `silentMs` while the caller is waiting.
+   * Sends a request and returns the JSON lines of its streamed response. The timeout in `options` ends when
+   * the response begins. The signal also ends the stream.
+   * @param idleMs the stream fails if the node sends nothing for this long while the caller is waiting.
+   * @param min the earliest position at which the node may begin the response.
    */
-  async lines<Line>(
+  lines<Line>(
     request: CallRequest,
     options: CallOptions,
-    silentMs: number,
+    idleMs: number,
     min?: string,
   ): Promise<AsyncGenerator<Line, void>> {
-    const opening = this.nodes.send(request, options, min, async (response, deadline) => {
-      if (!response.ok) throw refusalOf(response.status, await textOf(response, deadline.signal));
-      const next = chunksOf(response.body!.pipeThrough(new TextDecoderStream()), deadline.signal);
-      return (async function* () {
-        try {
-          for (let rest = ''; ;) {
-            deadline.set(silentMs);
-            const value = await next();
-            deadline.set();
-            if (value === undefined) return;
-            const lines = value.split('\n');
-            lines[0] = rest + lines[0]!;
-            rest = lines.pop()!;
-            for (const line of lines) yield JSON.parse(line) as Line;
-          }
-        } finally {
-          deadline.abort();
-        }
-      })();
-    });
+    const opening = this.within(options, (deadline) =>
+      this.nodes.send(request, deadline, min, async (exchange) => {
+        if (exchange.status !== 200) throw await exchange.refusal();
+        return jsonLines(exchange.chunks(idleMs), LINE_LENGTH_MAX) as AsyncGenerator<Line, void>;
+      }),
+    );
     return opening.catch(this.#fail);
+  }
+
+  #send<Result>(call: Call<Result>, deadline: Deadline, min: string | undefined): Promise<Result> {
+    const sending = this.nodes.send(call, deadline, min, (exchange) => {
+      if (STATUSES_WITH_POSITION.has(exchange.status)) this.note(exchange.headers.get('shiplog-position'));
+      return resultOf(call, exchange);
+    });
+    return sending.catch(this.#fail);
   }
 
   /**

@@ -1,10 +1,10 @@
 /** Follows `GET /watch`, and resumes at another node when the stream ends. */
 import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions, Change } from './call-types.ts';
-import { queryOf } from './calls.ts';
+import { queryOf } from './calls/calls.ts';
 import { refusalOf } from './errors.ts';
 import type { Session } from './session.ts';
-import { sleep } from './time.ts';
+import { sleep } from './time/deadline.ts';
 
 /** Options for a watch. `timeout` limits each search for a node that responds, not the watch itself. */
 export interface WatchOptions extends CallOptions {
@@ -22,8 +22,8 @@ export interface WatchOptions extends CallOptions {
   readonly initial?: boolean | undefined;
   readonly values?: boolean | undefined;
   /**
-   * Is called with the watch's log position: once at the start, and then regularly while no watched key
-   * changes.
+   * The watch calls this function with its log position: once at the start, and then regularly while no
+   * watched key changes.
    *
    * To resume the watch later, save the latest position, whether it came from here or from a change. If the
    * watched keys rarely change, the position of the last change may be too old to resume from.
@@ -47,32 +47,28 @@ const RETRY_MS = 100;
 const FAILURES_MAX = 16;
 
 export async function* watch(session: Session, options: WatchOptions): AsyncGenerator<Change, void> {
-  const { prefix, key, values, signal } = options;
+  const { prefix, key, signal } = options;
   if ((prefix ?? key) && !queryOf({ prefix, key })) throw new CodedError('bad-request', 'no key to watch');
-  for (let { after } = options, failures = 0; ; await sleep(RETRY_MS, signal)) {
-    const target = `/watch${queryOf({ prefix, key, values, after, initial: after === undefined ? options.initial : undefined })}`;
+  let { after } = options;
+  let failures = 0;
+  for (;;) {
     // Buffer the changes of a batch until its last line, which is the one with a position. If the stream
     // breaks in mid-batch, the next node resends the whole batch. Without the buffer, the caller would get
     // some changes twice.
     const changes: Change[] = [];
     let isFirst = true;
-    for await (const line of untilBroken(
-      await session.lines<Line>(
-        { method: 'GET', target },
-        options,
-        SILENT_MS,
-        after ? undefined : session.position,
-      ),
-    )) {
+    for await (const line of untilBroken(await openStream(session, options, after))) {
       const { step, ...change } = line;
       const { position, status } = line;
-      if (status && (status < 500 || (status === 500 && (failures += 1) > FAILURES_MAX))) {
+      if (status === 500) failures += 1;
+      if (status !== undefined && (status < 500 || failures > FAILURES_MAX)) {
         throw refusalOf(status, JSON.stringify(line));
       }
       if (line.key !== undefined) changes.push(change as Change);
       if (position === undefined) continue;
       if (position !== after) failures = 0;
-      session.note((after = position));
+      after = position;
+      session.note(position);
       if (changes.length > 0) changes.push({ ...changes.pop()!, position });
       else await options.onPosition?.(position);
       for (const change of changes.splice(0)) {
@@ -86,8 +82,20 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
       isFirst = false;
     }
     signal?.throwIfAborted();
-    session.nodes.leave();
+    session.nodes.leaveReader();
+    await sleep(RETRY_MS, signal);
   }
+}
+
+function openStream(
+  session: Session,
+  options: WatchOptions,
+  after: string | undefined,
+): Promise<AsyncIterable<Line>> {
+  const { prefix, key, values } = options;
+  const initial = after === undefined ? options.initial : undefined;
+  const target = `/watch${queryOf({ prefix, key, values, after, initial })}`;
+  return session.lines({ method: 'GET', target }, options, SILENT_MS, after ? undefined : session.position);
 }
 
 async function* untilBroken(lines: AsyncIterable<Line>): AsyncGenerator<Line, void> {

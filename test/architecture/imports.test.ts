@@ -57,18 +57,21 @@ const COSTLY = ['cli-progress', 'cli-table3', '@koa/router', 'node:http', 'node:
  * client and the console, which run where env does not.
  */
 const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readonly string[] }[] = [
-  { pattern: /\bDate\.now\(|\bnew Date\(\)/, except: ['env', 'client/adapters', 'client/console'] },
-  { pattern: /\bperformance\.now\(/, except: ['env', 'storage/sqlite', 'client/*'] },
+  {
+    pattern: /\bDate\.now\(|\bnew Date\(\)/,
+    except: ['env', 'client/time', 'client/adapters', 'client/console'],
+  },
+  { pattern: /\bperformance\.now\(/, except: ['env', 'storage/sqlite', 'client/time'] },
   { pattern: /\bprocess\.hrtime\b/, except: ['env'] },
   {
     pattern: /(?<![.\w])set(Timeout|Interval|Immediate)\(/,
-    except: ['env', 'cli', 'client/*', 'client/console', 'testing'],
+    except: ['env', 'cli', 'client/time', 'client/console', 'testing'],
   },
-  { pattern: /\bAbortSignal\.timeout\(/, except: ['client/*', 'client/console'] },
+  { pattern: /\bAbortSignal\.timeout\(/, except: ['client/console'] },
   { pattern: /timers\/promises/, except: [] },
   {
     pattern: /\bMath\.random\(|\brandomBytes\(|\brandomUUID\(|\brandomInt\(|\bgetRandomValues\(/,
-    except: ['env', 'client/*', 'client/console'],
+    except: ['env', 'client/*', 'client/calls', 'client/routing', 'client/console'],
   },
   { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli', 'server/process', 'testing'] },
   { pattern: /\b(deflate|inflate|gzip|gunzip|brotliCompress|brotliDecompress)\(/, except: [] },

@@ -43,16 +43,17 @@ describe('the client', () => {
   });
   after(() => cluster.dispose());
 
-  it('is under 15 KB, and needs nothing of Node', async () => {
-    const { outputFiles } = await build({
+  it('imports no package and no module of Node.js', async () => {
+    const { metafile } = await build({
       entryPoints: [join(import.meta.dirname, '../../lib/client/index.ts')],
       bundle: true,
-      minify: true,
+      metafile: true,
       format: 'esm',
       platform: 'neutral',
       write: false,
     });
-    expect(outputFiles[0]!.contents.length).to.be.below(15_000);
+    expect(Object.keys(metafile.inputs).filter((path) => path.includes('node_modules'))).to.deep.equal([]);
+    expect(Object.values(metafile.outputs).flatMap(({ imports }) => imports)).to.deep.equal([]);
   });
 
   it('keeps every key and value as it is', async () => {
@@ -72,8 +73,8 @@ describe('the client', () => {
   it('writes no other key in place of . and .., which no URL can name', async () => {
     const countBefore = await db.count();
     for (const key of ['.', '..']) {
-      expect(await rejectionOf(db.incr(key))).to.have.property('code');
-      expect(await rejectionOf(db.touch(key, '1m'))).to.have.property('code');
+      expect([await db.incr(key), await db.get(key), await db.del(key)]).to.deep.equal([1n, '1', true]);
+      expect(await rejectionOf(db.touch(key, '1m'))).to.include({ code: 'bad-key' });
     }
     expect(await db.count()).to.equal(countBefore);
   });

@@ -8,7 +8,8 @@
  * If the command is interrupted, it can be run again, and skips the keys that it has already written.
  */
 import type { SyncedAck } from '../../protocol/ack-level.ts';
-import { ERROR_KINDS, type ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { isShiplogError, messageOf } from '../../base/errors.ts';
+import { mayHaveExecuted } from '../../client/request/outcome.ts';
 import type { SalvagedWrite } from '../../cluster/salvage/salvage-file.ts';
 import type { CommandContext } from '../command-context.ts';
 import type { SalvageComparison } from './salvage-comparison.ts';
@@ -220,20 +221,11 @@ async function writeBack(
     // The error `not-shown-yet` counts as success. The primary has stored the write; only the replica that
     // forwarded the request can't serve the new value yet.
     if (isShiplogError(error, 'not-shown-yet')) return { kind: 'applied' };
-    return { kind: isShiplogError(error) && mayBeWritten(error) ? 'unknown' : 'refused', error };
+    return { kind: mayHaveExecuted(error) ? 'unknown' : 'refused', error };
   }
 }
 
-/**
- * Returns true if the write may have been stored although the request ended with this error. That is so after
- * an unreadable response, and after a 5xx error that is not known to be safe to retry.
- */
-function mayBeWritten(error: ShiplogError): boolean {
-  const { status, retryable } = ERROR_KINDS[error.code];
-  return error.code === 'peer-protocol' || (status >= 500 && status !== 503 && !retryable);
-}
-
-/** Returns a message that tells the user why the command stopped early, and how to continue. */
+/** Returns the message that says why writing the keys back stopped early, and how to continue. */
 export function describeStop(account: ApplyAccount): string {
   return (
     `stopped before the end: ${messageOf(account.stoppedBy)}; run the command again, ` +

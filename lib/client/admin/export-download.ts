@@ -6,8 +6,8 @@ import { ShiplogError } from '../../base/errors.ts';
 import { EXPORT_FORMAT, type ExportFooter, type ExportHeader } from '../../protocol/export-document.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Transport } from '../../env/network/transport.ts';
-import { refusalIn } from './shiplog-client.ts';
-import { IdleTimeout } from './idle-timeout.ts';
+import { Exchange } from '../request/exchange.ts';
+import { transportChannel } from './transport-channel.ts';
 
 export interface ExportDownloadOptions {
   readonly transport: Transport;
@@ -60,27 +60,18 @@ export class ExportDownload {
    */
   async *chunks(): AsyncGenerator<Uint8Array, ExportFooter> {
     const { transport, clock, url } = this.#options;
-    const idle = new IdleTimeout(clock);
-    try {
-      idle.restart(HEAD_MS_MAX);
-      const response = await transport.request(url, {
-        method: 'GET',
-        target: this.#target(),
-        headers: { accept: 'application/x-ndjson' },
-        signal: idle.signal,
-      });
-      if (response.status !== 200) throw await refusalIn(response);
-      idle.restart(IDLE_MS_MAX);
-      for await (const chunk of response.body) {
-        this.#note(chunk);
-        idle.cancel();
-        yield chunk;
-        idle.restart(IDLE_MS_MAX);
-      }
-      return this.#footer();
-    } finally {
-      idle.cancel();
+    const limits = { headMs: HEAD_MS_MAX, idleMs: IDLE_MS_MAX };
+    const exchange = new Exchange(transportChannel(transport, clock), url, limits);
+    await exchange.sendExpectingOk({
+      method: 'GET',
+      target: this.#target(),
+      headers: { accept: 'application/x-ndjson' },
+    });
+    for await (const chunk of exchange.chunks()) {
+      this.#note(chunk);
+      yield chunk;
     }
+    return this.#footer();
   }
 
   #target(): string {

@@ -4,10 +4,13 @@
 import { isErrorCode, isShiplogError, ShiplogError } from '../../base/errors.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
-import { type Transport, TransportError, readBody } from '../../env/network/transport.ts';
-import { jsonLines } from './json-lines.ts';
-import { refusalIn } from './shiplog-client.ts';
-import { IdleTimeout } from './idle-timeout.ts';
+import { type Transport, TransportError } from '../../env/network/transport.ts';
+import { httpStatusOf, parseJson, protocolError } from '../errors.ts';
+import { Exchange, type ExchangeOptions } from '../request/exchange.ts';
+import { jsonLines } from '../request/json-lines.ts';
+import { isResponseLost } from '../request/outcome.ts';
+import { REDIRECT_STATUS } from '../request/redirect.ts';
+import { transportChannel } from './transport-channel.ts';
 
 export interface ImportUploadOptions {
   readonly transport: Transport;
@@ -54,8 +57,6 @@ export interface ImportEnd {
 const IDLE_MS_MAX = 75_000;
 const ASK_MS_MAX = 10_000;
 const ASK_INTERVAL_MS = 200;
-const REDIRECTS_MAX = 3;
-const DOCUMENT_BYTES_MAX = 64 * 1024;
 
 export class ImportUpload {
   readonly #options: ImportUploadOptions;
@@ -92,18 +93,17 @@ export class ImportUpload {
    */
   async run(): Promise<ImportEnd> {
     await this.#findPrimary();
-    const { leave, lines, clock } = this.#options;
+    const { leave, lines } = this.#options;
     const source = lines[Symbol.asyncIterator]();
     const first = source.next();
-    const idle = new IdleTimeout(clock);
     try {
       if (!(await this.#awaitFirstLine(first))) {
         return { account: this.#account, error: leave!.reason as Error };
       }
-      idle.restart(IDLE_MS_MAX);
-      return await this.#sendOrAsk(this.#lines(source, first, idle), idle);
+      const limits = { headMs: IDLE_MS_MAX, idleMs: IDLE_MS_MAX, signal: leave };
+      const exchange = this.#exchange({ ...limits, refusesRedirects: true });
+      return await this.#sendOrAsk(this.#lines(source, first, exchange), exchange);
     } finally {
-      idle.cancel();
       // Close the input, but do not await that: the input may be blocked in a read that never ends.
       source.return?.().catch(() => {});
     }
@@ -114,35 +114,15 @@ export class ImportUpload {
    * redirected, because input from a pipe cannot be read a second time.
    */
   async #findPrimary(): Promise<void> {
-    const { transport } = this.#options;
-    for (let redirects = 0; ; redirects += 1) {
-      const idle = this.#startTimeout(ASK_MS_MAX);
-      try {
-        const response = await transport.request(this.#url, {
-          method: 'POST',
-          target: `/import${this.#query()}`,
-          headers: {},
-          body: new Uint8Array(),
-          signal: this.#signalOf(idle),
-        });
-        if (response.status === 200) {
-          await readBody(response.body, DOCUMENT_BYTES_MAX);
-          return;
-        }
-        const { location } = response.headers;
-        if (response.status !== 307 || location === undefined) throw await refusalIn(response);
-        await readBody(response.body, DOCUMENT_BYTES_MAX);
-        if (redirects === REDIRECTS_MAX) {
-          throw new ShiplogError(
-            'no-primary',
-            `the nodes redirect in a circle, the last one was ${this.#url}`,
-          );
-        }
-        this.#url = new URL(location).origin;
-      } finally {
-        idle.cancel();
-      }
+    const exchange = this.#exchange({ headMs: ASK_MS_MAX, idleMs: ASK_MS_MAX, signal: this.#options.leave });
+    try {
+      await exchange.sendExpectingOk({ method: 'POST', target: `/import${this.#query()}`, body: '' });
+    } catch (error) {
+      const isEndlessRedirect = isShiplogError(error) && httpStatusOf(error) === REDIRECT_STATUS;
+      throw isEndlessRedirect ? new ShiplogError('no-primary', error.message) : error;
     }
+    await exchange.text();
+    this.#url = exchange.url;
   }
 
   /**
@@ -169,10 +149,10 @@ export class ImportUpload {
     });
   }
 
-  async #sendOrAsk(lines: AsyncIterable<Uint8Array>, idle: IdleTimeout): Promise<ImportEnd> {
+  async #sendOrAsk(lines: AsyncIterable<Uint8Array>, exchange: Exchange): Promise<ImportEnd> {
     const { leave } = this.#options;
     try {
-      const { account, error } = await this.#send(lines, idle);
+      const { account, error } = await this.#send(lines, exchange);
       return { account, error: this.#sourceError ?? error };
     } catch (error) {
       // The upload broke off before the node said how many lines it stored. Ask for that number separately.
@@ -183,34 +163,30 @@ export class ImportUpload {
     }
   }
 
-  async #send(lines: AsyncIterable<Uint8Array>, idle: IdleTimeout): Promise<ImportEnd> {
-    const { transport, skip, id } = this.#options;
+  async #send(lines: AsyncIterable<Uint8Array>, exchange: Exchange): Promise<ImportEnd> {
+    const { skip, id } = this.#options;
     const query = this.#query({ id, ...(skip > 0 && { skip: String(skip) }) });
-    const response = await transport.request(this.#url, {
+    await exchange.send({
       method: 'POST',
       target: `/import${query}`,
       headers: { 'content-type': 'application/x-ndjson' },
       body: lines,
-      signal: this.#signalOf(idle),
     });
-    if (response.status !== 200) {
-      const error = await refusalIn(response);
-      // A 502 or 504 whose body is not in a node's format comes from a proxy. It does not say how many lines
-      // were stored. Throw, so that the caller asks the node for that number.
-      if (isShiplogError(error, 'peer-protocol') && (response.status === 502 || response.status === 504)) {
-        throw error;
-      }
+    if (exchange.status !== 200) {
+      const error = await exchange.refusal();
+      // A proxy's error does not say how many lines were stored. Throw, so that the caller asks the node for
+      // that number.
+      if (isResponseLost(error)) throw error;
       this.#note(error.extra, true);
       return { account: this.#account, error };
     }
-    for await (const document of jsonLines(response.body)) {
-      idle.restart(IDLE_MS_MAX);
+    for await (const document of jsonLines(exchange.chunks())) {
       const { type, code, message, ...account } = document as Record<string, unknown>;
       this.#note(account, type !== 'progress');
       if (type === 'done') return { account: this.#account, error: undefined };
       if (type === 'failed') return { account: this.#account, error: errorOf(code, message) };
     }
-    throw new ShiplogError('peer-protocol', 'the answer ended before it said how the import did');
+    throw protocolError('the answer ended before it said how the import did');
   }
 
   /**
@@ -220,10 +196,10 @@ export class ImportUpload {
   async *#lines(
     source: AsyncIterator<Uint8Array>,
     first: Promise<IteratorResult<Uint8Array>>,
-    idle: IdleTimeout,
+    exchange: Exchange,
   ): AsyncGenerator<Uint8Array> {
     for (let next = await first; next.done !== true;) {
-      idle.restart(IDLE_MS_MAX);
+      exchange.noteProgress();
       yield next.value;
       try {
         next = await source.next();
@@ -253,46 +229,33 @@ export class ImportUpload {
    * ended.
    */
   async #pollResult(): Promise<ImportAccount> {
-    const { transport, clock, id } = this.#options;
+    const { clock, id } = this.#options;
     const lastReported: ImportAccount = { ...this.#account, isExact: false };
     const endMs = clock.monotonicMs() + ASK_MS_MAX;
     while (clock.monotonicMs() < endMs) {
-      const idle = this.#startTimeout(ASK_MS_MAX);
+      const exchange = this.#exchange({ totalMs: ASK_MS_MAX, refusesRedirects: true });
       try {
-        const response = await transport.request(this.#url, {
+        await exchange.sendExpectingOk({
           method: 'GET',
           target: `/import?id=${id}`,
           headers: { accept: 'application/json' },
-          signal: idle.signal,
         });
-        if (response.status !== 200) throw await refusalIn(response);
-        const account = JSON.parse(
-          (await readBody(response.body, DOCUMENT_BYTES_MAX)).toString('utf8'),
-        ) as Record<string, unknown>;
+        const account = parseJson(await exchange.text()) as Record<string, unknown>;
         if (account['state'] !== 'running') {
           this.#note(account, true);
           return this.#account;
         }
       } catch (error) {
-        if (isShiplogError(error, 'not-found')) return lastReported;
         if (!(error instanceof TransportError)) return lastReported;
-      } finally {
-        idle.cancel();
       }
       await sleep(clock, ASK_INTERVAL_MS);
     }
     return lastReported;
   }
 
-  #signalOf({ signal }: IdleTimeout): AbortSignal {
-    const { leave } = this.#options;
-    return leave === undefined ? signal : AbortSignal.any([signal, leave]);
-  }
-
-  #startTimeout(withinMs: number): IdleTimeout {
-    const idle = new IdleTimeout(this.#options.clock);
-    idle.restart(withinMs);
-    return idle;
+  #exchange(options: ExchangeOptions): Exchange {
+    const { transport, clock } = this.#options;
+    return new Exchange(transportChannel(transport, clock), this.#url, options);
   }
 
   #query(more: Readonly<Record<string, string>> = {}): string {

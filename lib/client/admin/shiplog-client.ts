@@ -3,8 +3,7 @@
  * calls for operators, such as status and promote.
  */
 import type { AckLevel } from '../../protocol/ack-level.ts';
-import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
-import { errorFromProblem } from '../../protocol/problem.ts';
+import { messageOf } from '../../base/errors.ts';
 import type { PromoteEvent, PromoteOptions } from '../../protocol/promotion-document.ts';
 import type {
   Counted,
@@ -18,18 +17,17 @@ import type {
   WriteOptions,
   Written,
 } from '../call-types.ts';
-import * as calls from '../calls.ts';
-import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
-import {
-  type Transport,
-  TransportError,
-  type TransportRequest,
-  type TransportResponse,
-  readBody,
-} from '../../env/network/transport.ts';
-import { jsonLines } from './json-lines.ts';
-import { IdleTimeout } from './idle-timeout.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { Transport } from '../../env/network/transport.ts';
+import { checkWriteOptions } from '../calls/arguments.ts';
+import * as calls from '../calls/calls.ts';
+import { outcomeUnknown, protocolError } from '../errors.ts';
+import type { Channel } from '../request/channel.ts';
+import { Exchange, type ExchangeOptions } from '../request/exchange.ts';
+import { jsonLines } from '../request/json-lines.ts';
+import { isResponseLost } from '../request/outcome.ts';
 import { type StatusDocument, readStatus } from './status-document.ts';
+import { transportChannel } from './transport-channel.ts';
 
 export interface ShiplogClientOptions {
   readonly transport: Transport;
@@ -46,7 +44,7 @@ export interface DigestDocument {
   readonly lsn: number;
   readonly chain: number;
   readonly rowCount: number;
-  /** SHA-256, hex, over all rows in the order of their keys. */
+  /** The SHA-256 hash, in hex, of all rows in the order of their keys. */
   readonly sha256: string;
   /**
    * False if the node found damaged rows, which differ from what it wrote. Null if the node could not check.
@@ -80,23 +78,15 @@ const REJOIN_TIMEOUT_MS = 5 * 60_000;
  * - the wait for each progress report while a range is deleted
  */
 const KEYS_TIMEOUT_MS = 60_000;
-/**
- * The client reads at most this many bytes of a response. That is enough for a page of keys with the largest
- * values, even after JSON escaping.
- */
-const DOCUMENT_BYTES_MAX = 128 * 1024 * 1024;
-const REDIRECTS_MAX = 3;
 
 export class ShiplogClient {
   readonly url: string;
-  readonly #transport: Transport;
-  readonly #clock: Clock;
+  readonly #channel: Channel;
   readonly #timeoutMs: number;
 
   constructor(options: ShiplogClientOptions) {
     this.url = options.url;
-    this.#transport = options.transport;
-    this.#clock = options.clock;
+    this.#channel = transportChannel(options.transport, options.clock);
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
   }
 
@@ -114,6 +104,7 @@ export class ShiplogClient {
    * after the request was sent.
    */
   async set(key: string, value: string, options: SetOptions = {}): Promise<Written> {
+    checkWriteOptions(options);
     return this.#run(calls.set(key, value, options));
   }
 
@@ -149,46 +140,25 @@ export class ShiplogClient {
     range: KeysRange | { readonly all: 'yes' },
     { ack }: { readonly ack?: AckLevel } = {},
   ): AsyncGenerator<number, void> {
-    const idle = new IdleTimeout(this.#clock);
-    let isAccepted = false;
+    const exchange = this.#exchange({ headMs: KEYS_TIMEOUT_MS, idleMs: KEYS_TIMEOUT_MS });
     try {
-      idle.restart(KEYS_TIMEOUT_MS);
-      const response = await this.#requestWithRedirects({
+      await exchange.sendExpectingOk({
         method: 'DELETE',
         target: `/keys${calls.queryOf({ ...range, ack })}`,
-        headers: {},
-        signal: idle.signal,
       });
-      if (response.status !== 200) throw await refusalIn(response);
-      isAccepted = true;
-      for await (const document of jsonLines(response.body)) {
-        idle.restart(KEYS_TIMEOUT_MS);
-        const { type, deleted, message } = document as {
-          readonly type?: unknown;
-          readonly deleted?: unknown;
-          readonly message?: unknown;
-        };
+      for await (const document of jsonLines(exchange.chunks())) {
+        const { type, deleted, message } = (document ?? {}) as Readonly<Record<string, unknown>>;
         if (type === 'failed') {
-          throw new ShiplogError(
-            'outcome-unknown',
+          throw outcomeUnknown(
             `the deletion broke off after ${String(deleted)} keys: ${String(message)}; run it again`,
           );
         }
         yield Number(deleted);
         if (type === 'done') return;
       }
-      throw new ShiplogError('peer-protocol', 'the answer ended too early');
+      throw protocolError('the answer ended too early');
     } catch (error) {
-      if (!isAccepted && !mayHaveExecuted(error)) throw error;
-      if (isShiplogError(error, 'outcome-unknown')) throw error;
-      throw new ShiplogError(
-        'outcome-unknown',
-        `${this.url} did not say how it went (${messageOf(error)}): ` +
-          'a part of the keys may be deleted; run it again',
-        { cause: error },
-      );
-    } finally {
-      idle.cancel();
+      throw this.#writeError(error, 'a part of the keys may be deleted; run it again');
     }
   }
 
@@ -208,6 +178,7 @@ export class ShiplogClient {
    * - `not-a-number`, `out-of-range` or `limit-reached`. After these three, the key is unchanged.
    */
   async incr(key: string, options: IncrementOptions = {}): Promise<Counted> {
+    checkWriteOptions(options);
     return this.#run(calls.incr(key, options));
   }
 
@@ -220,10 +191,10 @@ export class ShiplogClient {
    * @throws TransportError if the node does not respond.
    */
   async isHealthy(): Promise<boolean> {
-    return this.#exchange({ method: 'GET', target: '/healthz', headers: {} }, async (response) => {
-      await readBody(response.body, DOCUMENT_BYTES_MAX);
-      return response.status === 200;
-    });
+    const exchange = this.#exchange({ totalMs: this.#timeoutMs });
+    await exchange.send({ method: 'GET', target: '/healthz' });
+    await exchange.text();
+    return exchange.status === 200;
   }
 
   /**
@@ -249,21 +220,16 @@ export class ShiplogClient {
     { force, acceptLoss, isDryRun, expectKind }: PromoteOptions,
     signal?: AbortSignal,
   ): AsyncGenerator<PromoteEvent, void> {
-    const idle = new IdleTimeout(this.#clock);
-    let isAccepted = false;
+    const limits = { headMs: PROMOTION_IDLE_MS, idleMs: PROMOTION_IDLE_MS, signal };
+    const exchange = this.#exchange({ ...limits, refusesRedirects: true });
     try {
-      idle.restart(PROMOTION_IDLE_MS);
-      const response = await this.#transport.request(this.url, {
+      await exchange.sendExpectingOk({
         method: 'POST',
         target: '/promote',
         headers: { 'content-type': 'application/json', accept: 'application/x-ndjson' },
-        body: Buffer.from(JSON.stringify({ force, acceptLoss, dryRun: isDryRun, expectKind })),
-        signal: signal === undefined ? idle.signal : AbortSignal.any([idle.signal, signal]),
+        body: JSON.stringify({ force, acceptLoss, dryRun: isDryRun, expectKind }),
       });
-      if (response.status !== 200) throw await refusalIn(response);
-      isAccepted = true;
-      for await (const document of jsonLines(response.body)) {
-        idle.restart(PROMOTION_IDLE_MS);
+      for await (const document of jsonLines(exchange.chunks())) {
         const event = readPromoteEvent(document);
         if (event === undefined) continue;
         yield event;
@@ -271,19 +237,15 @@ export class ShiplogClient {
           return;
         }
       }
-      throw new ShiplogError('peer-protocol', 'the answer ended too early');
+      throw protocolError('the answer ended too early');
     } catch (error) {
-      const mayHaveBegun = isAccepted || (error instanceof TransportError && error.mayHaveArrived);
-      if (isDryRun || !mayHaveBegun) throw error;
-      throw new ShiplogError(
-        'outcome-unknown',
+      if (isDryRun || !isResponseLost(error)) throw error;
+      throw outcomeUnknown(
         `${this.url} did not say how the promotion ended (${messageOf(error)}): ` +
           'it may be done or still under way; run it again, that finishes the job, ' +
           `and look at \`shiplog status\``,
-        { cause: error },
+        error,
       );
-    } finally {
-      idle.cancel();
     }
   }
 
@@ -304,89 +266,38 @@ export class ShiplogClient {
     await this.#command('/rejoin', REJOIN_TIMEOUT_MS);
   }
 
-  #run<Result>(call: calls.Call<Result>, timeoutMs = this.#timeoutMs): Promise<Result> {
-    const { method, target, headers = {}, body } = call;
-    const request = { method, target, headers, ...(body !== undefined && { body: Buffer.from(body) }) };
-    const read = async (response: TransportResponse): Promise<Result> => {
-      if (response.status !== 200) return calls.refused(call, await refusalIn(response));
-      return call.read(
-        (await readBody(response.body, DOCUMENT_BYTES_MAX)).toString('utf8'),
-        new Map(Object.entries(response.headers)),
-      );
-    };
-    return call.isWrite === true
-      ? this.#write(request, read, { timeoutMs })
-      : this.#exchange(request, read, timeoutMs);
-  }
-
   async #command(target: string, timeoutMs: number): Promise<void> {
-    const read = async (response: TransportResponse): Promise<void> => {
-      if (response.status !== 200) throw await refusalIn(response);
-      await readBody(response.body, DOCUMENT_BYTES_MAX);
-    };
-    await this.#write({ method: 'POST', target, headers: {} }, read, {
-      timeoutMs,
-      hint: 'it may have been carried out; `shiplog status` shows',
-    });
+    const call = { method: 'POST', target, isWrite: true, read: () => undefined } as const;
+    await this.#run(call, timeoutMs, 'it may have been carried out; `shiplog status` shows');
   }
 
   async #json<Document>(target: string, timeoutMs: number): Promise<Document> {
     return this.#run(calls.document<Document>(target), timeoutMs);
   }
 
-  /**
-   * Sends a write. If its response is lost, the write may have happened, so this throws `outcome-unknown`.
-   */
-  async #write<Answer>(
-    request: TransportRequest,
-    read: (response: TransportResponse) => Promise<Answer>,
-    {
-      timeoutMs = this.#timeoutMs,
-      hint = 'the write may have been carried out; read the key to find out',
-    }: { readonly timeoutMs?: number; readonly hint?: string } = {},
-  ): Promise<Answer> {
+  /** @param advice tells the caller what to do if the response to a write is lost. */
+  async #run<Result>(
+    call: calls.Call<Result>,
+    timeoutMs = this.#timeoutMs,
+    advice = 'the write may have been carried out; read the key to find out',
+  ): Promise<Result> {
+    const exchange = this.#exchange({ totalMs: timeoutMs });
     try {
-      return await this.#exchange(request, read, timeoutMs);
+      await exchange.send(call);
+      return await calls.resultOf(call, exchange);
     } catch (error) {
-      if (!mayHaveExecuted(error)) throw error;
-      throw new ShiplogError(
-        'outcome-unknown',
-        `${this.url} did not say how it went (${messageOf(error)}): ${hint}`,
-        { cause: error },
-      );
+      throw call.isWrite === true ? this.#writeError(error, advice) : error;
     }
   }
 
-  async #exchange<Answer>(
-    request: TransportRequest,
-    read: (response: TransportResponse) => Promise<Answer>,
-    timeoutMs: number = this.#timeoutMs,
-  ): Promise<Answer> {
-    const deadline = deadlineAfter(
-      this.#clock,
-      timeoutMs,
-      () => new Error(`no answer within ${timeoutMs} ms`),
-    );
-    try {
-      return await read(await this.#requestWithRedirects({ ...request, signal: deadline.signal }));
-    } finally {
-      deadline.cancel();
-    }
+  #exchange(options: ExchangeOptions): Exchange {
+    return new Exchange(this.#channel, this.url, options);
   }
 
-  /**
-   * Sends a request and follows redirects. A replica that does not forward writes redirects them to the
-   * primary.
-   */
-  async #requestWithRedirects(request: TransportRequest): Promise<TransportResponse> {
-    let response = await this.#transport.request(this.url, request);
-    for (let redirects = 0; response.status === 307 && redirects < REDIRECTS_MAX; redirects += 1) {
-      const { location } = response.headers;
-      if (location === undefined) break;
-      await readBody(response.body, DOCUMENT_BYTES_MAX);
-      response = await this.#transport.request(new URL(location).origin, request);
-    }
-    return response;
+  /** Returns OutcomeUnknown if a write failed because its response was lost, and otherwise the error itself. */
+  #writeError(error: unknown, advice: string): unknown {
+    if (!isResponseLost(error)) return error;
+    return outcomeUnknown(`${this.url} did not say how it went (${messageOf(error)}): ${advice}`, error);
   }
 }
 
@@ -405,27 +316,4 @@ function readPromoteEvent(document: unknown): PromoteEvent | undefined {
   return PROMOTE_EVENTS.has((document as { readonly type?: unknown } | null)?.type)
     ? (document as PromoteEvent)
     : undefined;
-}
-
-/** Returns whether a write may have been executed although no valid response came from the node. */
-function mayHaveExecuted(error: unknown): boolean {
-  if (error instanceof TransportError) return error.mayHaveArrived;
-  if (!isShiplogError(error, 'peer-protocol')) return false;
-  // The response was not in a node's format. Its status tells what may have happened to the write:
-  // - 502 or 504 from a proxy: a node may have executed it, and the response was lost.
-  // - 503 from a proxy: no node got it.
-  // - No status in the error: the response was an unreadable 200, so it may have been executed.
-  const status = error.extra['status'];
-  return status === undefined || status === 502 || status === 504;
-}
-
-const PROBLEM_BYTES_MAX = 64 * 1024;
-
-/** Reads a node's error response, and rebuilds the ShiplogError that the node raised. */
-export async function refusalIn(response: TransportResponse): Promise<ShiplogError> {
-  return errorFromProblem(
-    response.status,
-    await readBody(response.body, PROBLEM_BYTES_MAX),
-    response.headers['retry-after'],
-  );
 }

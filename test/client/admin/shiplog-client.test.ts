@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { ShiplogError } from '../../../lib/base/errors.ts';
 import { KIB, LIMITS } from '../../../lib/base/limits.ts';
 import { ShiplogClient } from '../../../lib/client/admin/shiplog-client.ts';
 import type { StatusDocument } from '../../../lib/client/admin/status-document.ts';
 import { compareTables } from '../../../lib/client/admin/table-comparison.ts';
+import { ShiplogError } from '../../../lib/client/index.ts';
 import type { Environment } from '../../../lib/env/environment.ts';
 import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 import { TransportError } from '../../../lib/env/network/transport.ts';

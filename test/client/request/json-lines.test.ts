@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { jsonLines } from '../../../lib/client/admin/json-lines.ts';
+import { jsonLines } from '../../../lib/client/request/json-lines.ts';
 
 async function* chunks(...texts: readonly string[]): AsyncGenerator<Uint8Array> {
   for (const text of texts) yield Buffer.from(text, 'latin1');

@@ -2,13 +2,12 @@
  * Describes each data call as an HTTP request and a parser for its response. This module sends nothing, so
  * that `Client` and `ShiplogClient` can share it.
  */
-import { CodedError } from '../base/coded-error.ts';
+import { CodedError } from '../../base/coded-error.ts';
 import type {
   BatchOperation,
   BatchWritten,
   Counted,
   Entry,
-  IncrementOptions,
   KeysDocument,
   KeysOptions,
   KeysRange,
@@ -17,20 +16,27 @@ import type {
   SetOptions,
   WriteOptions,
   Written,
-} from './call-types.ts';
+} from '../call-types.ts';
+import { parseJson, unexpected } from '../errors.ts';
+import type { HttpRequest, ResponseHeaders } from '../request/channel.ts';
+import type { Exchange } from '../request/exchange.ts';
+import { expectedPositionOf } from './arguments.ts';
 
-export interface CallRequest {
-  readonly method: string;
-  readonly target: string;
-  readonly headers?: Readonly<Record<string, string>>;
+/**
+ * The client limits its requests in flight for each lane separately. So writes that wait for a primary do not
+ * hold up reads, and a burst of writes does not hold up the renewal of a lock.
+ */
+export type RequestLane = 'read' | 'write' | 'lock';
+
+export interface CallRequest extends HttpRequest {
   readonly body?: string;
   readonly isWrite?: true;
   /** If set, a missing key gives the result undefined instead of an error. */
   readonly mayBeAbsent?: true;
-}
-
-interface AnswerHeaders {
-  get(name: string): string | null | undefined;
+  /** By default, `isWrite` decides the lane. */
+  readonly lane?: RequestLane;
+  /** By default, each write gets a new idempotency key. */
+  readonly idempotencyKey?: string;
 }
 
 export interface Call<Result> extends CallRequest {
@@ -38,21 +44,24 @@ export interface Call<Result> extends CallRequest {
    * Parses a response with status 200.
    * @throws ShiplogError `peer-protocol` if the response does not have a node's format.
    */
-  read(text: string, headers: AnswerHeaders): Result;
+  read(text: string, headers: ResponseHeaders): Result;
 }
+
+/** The amount, the limit and the lifetime of an increment. */
+type Counting = Pick<Extract<BatchOperation, { readonly incr: string }>, 'by' | 'max' | 'ttl' | 'window'>;
 
 const SENDS_JSON = { 'content-type': 'application/json' };
 
 export function get(key: string, { min }: ReadOptions = {}): Call<ReadValue | undefined> {
-  const read = (value: string, headers: AnswerHeaders): ReadValue =>
+  const read = (value: string, headers: ResponseHeaders): ReadValue =>
     valueOf({ value, position: positionIn(headers), expires: headers.get('shiplog-expires') });
   return { method: 'GET', target: targetOf('get', key, { min }), mayBeAbsent: true, read };
 }
 
 export function getMany(keys: readonly string[]): Call<readonly (ReadValue | undefined)[]> {
   const read = (text: string): readonly (ReadValue | undefined)[] =>
-    (parse(text) as { values: (Entry | { value: null })[] }).values.map((found) =>
-      found.value === null ? undefined : valueOf(found),
+    documentWithList<{ values: (Entry | { value: null })[] }>(text, 'values', keys.length).values.map(
+      (found) => (found.value === null ? undefined : valueOf(found)),
     );
   return { method: 'POST', target: '/mget', headers: SENDS_JSON, body: JSON.stringify({ keys }), read };
 }
@@ -88,10 +97,10 @@ export function touch(key: string, ttl: string, options: WriteOptions): Call<Wri
   return { ...del(key, options), method: 'POST', target: targetOf('touch', key, { ack: options.ack, ttl }) };
 }
 
-export function incr(key: string, options: IncrementOptions): Call<Counted> {
+export function incr(key: string, options: WriteOptions & Counting): Call<Counted> {
   const { ack, by, max, ttl, window } = options;
-  const read = (text: string, headers: AnswerHeaders): Counted => ({
-    value: /^-?\d{1,19}$/.test(text) ? BigInt(text) : unexpected(text, 'a number'),
+  const read = (text: string, headers: ResponseHeaders): Counted => ({
+    value: countIn(text),
     ...writtenIn(text, headers),
   });
   const target = targetOf('incr', key, { ack, by, max, ttl, window });
@@ -103,9 +112,9 @@ export function batch(operations: readonly BatchOperation[], { ack }: WriteOptio
     method: 'POST',
     target: `/batch${queryOf({ ack })}`,
     headers: SENDS_JSON,
-    body: JSON.stringify({ operations }),
+    body: JSON.stringify({ operations: operations.map(withoutBigints) }),
     isWrite: true,
-    read: (text) => parse(text) as BatchWritten,
+    read: (text) => documentWithList<BatchWritten>(text, 'results', operations.length),
   };
 }
 
@@ -126,7 +135,7 @@ export function keys({
 export function count({ prefix, from, before, min }: KeysRange & ReadOptions): Call<number> {
   return {
     ...document(`/keys${queryOf({ prefix, from, before, min, count: true })}`),
-    read: (text) => (parse(text) as { count: number }).count,
+    read: (text) => (parseJson(text) as { count: number }).count,
   };
 }
 
@@ -135,23 +144,30 @@ export function document<Document>(target: string): Call<Document> {
     method: 'GET',
     target,
     headers: { accept: 'application/json' },
-    read: (text) => parse(text) as Document,
+    read: (text) => parseJson(text) as Document,
   };
 }
 
 /**
- * Rethrows `refusal`, the error that a node responded with. The exception is `not-found` for a call that
- * allows a missing key: the result is then undefined.
+ * Reads the response to a call, and returns the call's result.
+ * @throws the node's error, except for `not-found` if the call allows a missing key.
  */
-export function refused<Result>(call: Call<Result>, refusal: unknown): Result {
-  if (call.mayBeAbsent === true && refusal instanceof CodedError && refusal.code === 'not-found') {
-    return undefined as Result;
-  }
+export async function resultOf<Result>(call: Call<Result>, exchange: Exchange): Promise<Result> {
+  if (exchange.status === 200) return call.read(await exchange.text(), exchange.headers);
+  const refusal = await exchange.refusal();
+  if (call.mayBeAbsent === true && refusal.code === 'not-found') return undefined as Result;
   throw refusal;
 }
 
-export function batchCondition({ ifPosition }: WriteOptions): Pick<BatchOperation, 'ifMatch' | 'ifAbsent'> {
-  return ifPosition === undefined ? {} : ifPosition === null ? { ifAbsent: true } : { ifMatch: ifPosition };
+export function batchCondition(options: WriteOptions): Pick<BatchOperation, 'ifMatch' | 'ifAbsent'> {
+  const position = expectedPositionOf(options);
+  if (position === undefined) return {};
+  return position === null ? { ifAbsent: true } : { ifMatch: position };
+}
+
+/** Parses the value of a counter in a response. */
+export function countIn(text: string): bigint {
+  return /^-?\d{1,19}$/.test(text) ? BigInt(text) : unexpected(text, 'a number');
 }
 
 type Parameters = Readonly<
@@ -176,12 +192,15 @@ function targetOf(route: string, key: string, parameters: Parameters): string {
   return `/${route}/${encodeURIComponent(key)}${queryOf(parameters)}`;
 }
 
-function conditionOf({ ifPosition }: WriteOptions): Readonly<Record<string, string>> {
-  return ifPosition === undefined
-    ? {}
-    : ifPosition === null
-      ? { 'if-none-match': '*' }
-      : { 'if-match': `"${ifPosition}"` };
+function conditionOf(options: WriteOptions): Readonly<Record<string, string>> {
+  const position = expectedPositionOf(options);
+  if (position === undefined) return {};
+  if (position === null) return { 'if-none-match': '*' };
+  // `fetch` refuses such a header with an error that looks like a failure of the network.
+  if (/[^ -~]/.test(position)) {
+    throw new CodedError('bad-request', `ifPosition is ${JSON.stringify(position)}, expected a position`);
+  }
+  return { 'if-match': `"${position}"` };
 }
 
 function valueOf({
@@ -192,27 +211,22 @@ function valueOf({
   return expires == null ? { value, position } : { value, position, expires };
 }
 
-function writtenIn(_text: string, headers: AnswerHeaders): Written {
+function writtenIn(_text: string, headers: ResponseHeaders): Written {
   const level = headers.get('shiplog-ack') ?? 'local';
   // At `ack=memory` the node responds before the write has a log position, so return null. The position in
   // the headers is only the node's current one.
   if (level === 'memory') return { position: null, ack: level };
-  return {
-    position: positionIn(headers),
-    ack:
-      level === 'local'
-        ? level
-        : /^\d{1,4}$/.test(level)
-          ? Number(level)
-          : unexpected(level, 'a level as Shiplog-Ack'),
-  };
+  const position = positionIn(headers);
+  if (level === 'local') return { position, ack: level };
+  if (!/^\d{1,4}$/.test(level)) unexpected(level, 'a level as Shiplog-Ack');
+  return { position, ack: Number(level) };
 }
 
 /**
  * Returns the position of the key's last write, from the ETag. If there is no ETag, it falls back to the
  * `Shiplog-Position` header.
  */
-function positionIn(headers: AnswerHeaders): string {
+function positionIn(headers: ResponseHeaders): string {
   const etag = headers.get('etag') ?? '';
   return (
     /^(?:W\/)?"(.*)"$/.exec(etag)?.[1] ??
@@ -221,16 +235,16 @@ function positionIn(headers: AnswerHeaders): string {
   );
 }
 
-function parse(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return unexpected(text, 'JSON');
-  }
+/** Parses a JSON response that must have a list of `length` items in the field `name`. */
+function documentWithList<Document>(text: string, name: keyof Document & string, length: number): Document {
+  const parsed = parseJson(text) as Document | null;
+  const list = parsed?.[name];
+  return Array.isArray(list) && list.length === length ? parsed! : unexpected(text, `${length} ${name}`);
 }
 
-function unexpected(text: string, expected: string): never {
-  throw new CodedError('peer-protocol', `got ${JSON.stringify(text.slice(0, 80))}, expected ${expected}`, {
-    status: 502,
-  });
+/** Returns the operation with each bigint as a string, because JSON has no bigint. */
+function withoutBigints(operation: BatchOperation): BatchOperation {
+  const { by, max } = (operation ?? {}) as Counting;
+  if (typeof by !== 'bigint' && typeof max !== 'bigint') return operation;
+  return { ...operation, by: by?.toString(), max: max?.toString() };
 }

@@ -1,0 +1,33 @@
+/** The interface between the client's request layer and an HTTP implementation, such as `fetch`. */
+import type { Timers } from '../time/timers.ts';
+
+export interface HttpRequest {
+  readonly method: string;
+  /** The path and the query, percent-encoded. */
+  readonly target: string;
+  /** The request's headers, with names in lower case. */
+  readonly headers?: Readonly<Record<string, string>>;
+  /** The request's body. Only the channel in `admin/` can send a stream. */
+  readonly body?: string | AsyncIterable<Uint8Array>;
+}
+
+export interface ResponseHeaders {
+  get(name: string): string | null | undefined;
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly headers: ResponseHeaders;
+  /** The response's body. Reading it throws a TransportError if the connection breaks. */
+  readonly body: AsyncIterable<Uint8Array>;
+}
+
+export interface Channel {
+  readonly timers: Timers;
+  /**
+   * Sends one request, without following redirects, and resolves when the response's headers have arrived.
+   * @param signal ends the request, also while the response's body is being read.
+   * @throws TransportError if no response arrives.
+   */
+  send(url: string, request: HttpRequest, signal: AbortSignal): Promise<HttpResponse>;
+}

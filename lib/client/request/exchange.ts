@@ -1,0 +1,222 @@
+/**
+ * One HTTP request to a node, and the response. Every request of `connect`, of `ShiplogClient` and of the
+ * commands built on them is an exchange. An exchange follows redirects, applies timeouts and keeps secrets
+ * out of errors. An exchange never retries.
+ */
+import { CodedError } from '../../base/coded-error.ts';
+import { TransportError } from '../../env/network/transport.ts';
+import { refusalOf } from '../errors.ts';
+import { Countdown } from '../time/countdown.ts';
+import type { Channel, HttpRequest, HttpResponse, ResponseHeaders } from './channel.ts';
+import { REDIRECTS_MAX, REDIRECT_STATUS, redirectTargetOf } from './redirect.ts';
+import { withoutSecrets } from './secrets.ts';
+
+export interface ExchangeOptions {
+  /** The time limit for the request and its whole response. */
+  readonly totalMs?: number;
+  /** The time limit for the response's headers. */
+  readonly headMs?: number;
+  /** The longest silence that is tolerated while the response's body is being read. */
+  readonly idleMs?: number;
+  readonly signal?: AbortSignal | undefined;
+  /** The access token to send. A channel may add a token of its own instead. */
+  readonly token?: string | undefined;
+  /** If true, a redirect is an error. Set this for a request that is meant for one particular node. */
+  readonly refusesRedirects?: boolean;
+}
+
+/**
+ * `text` reads at most this many bytes. That is enough for a page of keys with the largest values, even after
+ * JSON escaping.
+ */
+const TEXT_BYTES_MAX = 128 * 1024 * 1024;
+/** This decoder keeps a leading byte order mark, which may be part of a stored value. */
+const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
+
+/** After `send` has resolved, the caller must read the body with `text`, `chunks` or `refusal`, or abort. */
+export class Exchange {
+  readonly #channel: Channel;
+  readonly #options: ExchangeOptions;
+  readonly #controller = new AbortController();
+  readonly #silence: Countdown;
+  #silenceMs = 0;
+  #total: Countdown | undefined;
+  #url: string;
+  #response: HttpResponse | undefined;
+
+  constructor(channel: Channel, url: string, options: ExchangeOptions) {
+    this.#channel = channel;
+    this.#url = url;
+    this.#options = options;
+    this.#silence = new Countdown(channel.timers, () =>
+      this.abort(new Error(`nothing happened for ${this.#silenceMs} ms`)),
+    );
+  }
+
+  /** The URL of the node that got the request last. A redirect changes this URL. */
+  get url(): string {
+    return this.#url;
+  }
+
+  get status(): number {
+    return this.#response!.status;
+  }
+
+  get headers(): ResponseHeaders {
+    return this.#response!.headers;
+  }
+
+  /**
+   * Sends the request, and resolves when the headers of the final response have arrived, whatever the status.
+   * @throws TransportError if no response arrives; ShiplogError for a redirect that must not be followed.
+   */
+  async send(request: HttpRequest): Promise<void> {
+    const { token, headMs } = this.#options;
+    const authorized =
+      token === undefined
+        ? request
+        : { ...request, headers: { ...request.headers, authorization: `Bearer ${token}` } };
+    this.#begin();
+    try {
+      for (let redirects = 0; ; redirects += 1) {
+        this.#tolerateSilence(headMs);
+        this.#response = await this.#channel.send(this.#url, authorized, this.#controller.signal);
+        const target = this.#redirectTarget();
+        if (target === undefined) return;
+        // Read the redirect's body to its end, so that the connection can be used again.
+        await this.#readText();
+        if (redirects === REDIRECTS_MAX) throw this.#circleError();
+        this.#url = target;
+      }
+    } catch (error) {
+      this.abort(error);
+      throw this.#redacted(error);
+    }
+  }
+
+  /** Like `send`, but throws the node's error unless the response has status 200. */
+  async sendExpectingOk(request: HttpRequest): Promise<void> {
+    await this.send(request);
+    if (this.status !== 200) throw await this.refusal();
+  }
+
+  /** Reads the whole body as UTF-8. */
+  async text(): Promise<string> {
+    try {
+      const text = await this.#readText();
+      this.#end();
+      return text;
+    } catch (error) {
+      this.abort(error);
+      throw this.#redacted(error);
+    }
+  }
+
+  /** Reads the body of an error response, and returns the error that the body describes. */
+  async refusal(): Promise<CodedError> {
+    return refusalOf(this.status, await this.text(), this.headers.get('retry-after'), this.#options.token);
+  }
+
+  /**
+   * Yields the body as it arrives. Leaving the loop early drops the connection.
+   * @param idleMs the longest tolerated silence. The time that the caller spends on a chunk does not count.
+   */
+  async *chunks(idleMs = this.#options.idleMs): AsyncGenerator<Uint8Array, void> {
+    let isComplete = false;
+    try {
+      this.#tolerateSilence(idleMs);
+      for await (const chunk of this.#response!.body) {
+        this.#silence.stop();
+        yield chunk;
+        this.#tolerateSilence(idleMs);
+      }
+      isComplete = true;
+    } catch (error) {
+      throw this.#redacted(error);
+    } finally {
+      if (isComplete) this.#end();
+      else this.abort(new Error('the reader left the body early'));
+    }
+  }
+
+  /** Restarts the wait for the node. An upload calls this method whenever the node has accepted more data. */
+  noteProgress(): void {
+    if (this.#silence.isRunning) this.#silence.start(this.#silenceMs);
+  }
+
+  /** Drops the connection. A pending `send` or read of the body fails with a TransportError. */
+  abort(reason: unknown): void {
+    this.#end();
+    this.#controller.abort(reason);
+  }
+
+  #begin(): void {
+    const { totalMs, signal } = this.#options;
+    if (totalMs !== undefined) {
+      this.#total = new Countdown(this.#channel.timers, () =>
+        this.abort(new Error(`no answer within ${totalMs} ms`)),
+      );
+      this.#total.start(totalMs);
+    }
+    signal?.addEventListener('abort', this.#followSignal);
+    if (signal?.aborted === true) this.#followSignal();
+  }
+
+  #end(): void {
+    this.#silence.stop();
+    this.#total?.stop();
+    this.#options.signal?.removeEventListener('abort', this.#followSignal);
+  }
+
+  readonly #followSignal = (): void => this.abort(this.#options.signal!.reason);
+
+  #tolerateSilence(ms: number | undefined): void {
+    if (ms === undefined) return;
+    this.#silenceMs = ms;
+    this.#silence.start(ms);
+  }
+
+  #redirectTarget(): string | undefined {
+    if (this.status !== REDIRECT_STATUS || this.#options.refusesRedirects === true) return undefined;
+    return redirectTargetOf(this.#url, this.headers.get('location'));
+  }
+
+  #circleError(): CodedError {
+    const message = `the nodes redirect in a circle, the last one was ${this.#url}`;
+    return new CodedError('peer-protocol', message, { status: 502, extra: { status: REDIRECT_STATUS } });
+  }
+
+  async #readText(): Promise<string> {
+    const chunks: Uint8Array[] = [];
+    let sizeBytes = 0;
+    this.#tolerateSilence(this.#options.idleMs);
+    for await (const chunk of this.#response!.body) {
+      this.noteProgress();
+      chunks.push(chunk);
+      sizeBytes += chunk.length;
+      if (sizeBytes > TEXT_BYTES_MAX) {
+        throw new TransportError(`the body is larger than ${TEXT_BYTES_MAX} bytes`, { mayHaveArrived: true });
+      }
+    }
+    return UTF8.decode(chunks.length === 1 ? chunks[0] : joined(chunks, sizeBytes));
+  }
+
+  /** Returns the error, or a copy without secrets. The copy has no cause, which would hold the secret too. */
+  #redacted(error: unknown): unknown {
+    if (!(error instanceof TransportError)) return error;
+    const message = withoutSecrets(error.message, this.#options.token);
+    if (message === error.message) return error;
+    const { mayHaveArrived, involvesTls } = error;
+    return new TransportError(message, { mayHaveArrived, involvesTls });
+  }
+}
+
+function joined(chunks: readonly Uint8Array[], sizeBytes: number): Uint8Array {
+  const bytes = new Uint8Array(sizeBytes);
+  let offset = 0;
+  for (const chunk of chunks) {
+    bytes.set(chunk, offset);
+    offset += chunk.length;
+  }
+  return bytes;
+}

@@ -1,0 +1,48 @@
+import { RUNTIME_TIMERS } from '../time/timers.ts';
+import type { Channel } from './channel.ts';
+import { transportErrorOf } from './connection-failure.ts';
+
+export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
+
+/** Returns a channel that sends through `ownFetch`, or else through the global `fetch`. */
+export function fetchChannel(ownFetch: Fetch | undefined): Channel {
+  return {
+    timers: RUNTIME_TIMERS,
+    async send(url, { method, target, headers = {}, body }, signal) {
+      try {
+        const response = await (ownFetch ?? fetch)(url + target, {
+          method,
+          headers,
+          body: (body as string | undefined) ?? null,
+          signal,
+          redirect: 'manual',
+        });
+        return { status: response.status, headers: response.headers, body: bodyOf(response, url, signal) };
+      } catch (error) {
+        throw transportErrorOf(url, error);
+      }
+    },
+  };
+}
+
+/**
+ * Returns the chunks of a response, and stops reading when the signal aborts. Passing the signal to `fetch`
+ * is not enough: on Node.js 20, `fetch` ignores the signal once the request has been garbage-collected.
+ */
+async function* bodyOf({ body }: Response, url: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  if (body === null) return;
+  const reader = (body as ReadableStream<Uint8Array>).getReader();
+  const cancel = (): void => void reader.cancel().catch(() => {});
+  signal.addEventListener('abort', cancel);
+  if (signal.aborted) cancel();
+  try {
+    for (;;) {
+      const { done, value } = await reader.read();
+      signal.throwIfAborted();
+      if (done) return;
+      yield value;
+    }
+  } catch (error) {
+    throw transportErrorOf(url, error, { hasArrived: true });
+  }
+}

@@ -1,0 +1,55 @@
+/** Sends through `node:https`, because the standard `fetch` can't be told to trust another CA. */
+import { CodedError } from '../../base/coded-error.ts';
+import type { Channel, HttpResponse } from './channel.ts';
+import { transportErrorOf } from './connection-failure.ts';
+
+/** The client closes an idle connection after this long, which is before a node would close it. */
+const IDLE_CONNECTION_MS = 60_000;
+
+/**
+ * Returns a channel that trusts `ca` in addition to the runtime's default CAs.
+ * @param plain sends the requests to http:// URLs.
+ * @throws ShiplogError `bad-config` if `ca` holds no certificate, or if the runtime lacks `node:https`.
+ */
+export function privateCaChannel(ca: string | Uint8Array, plain: Channel): Channel {
+  const pem = ca instanceof Uint8Array ? new TextDecoder().decode(ca) : ca;
+  if (!pem.includes('CERTIFICATE-----')) {
+    throw new CodedError(
+      'bad-config',
+      "ca holds no certificate, expected a PEM file's content, not its path",
+    );
+  }
+  if (typeof globalThis.process?.getBuiltinModule !== 'function') {
+    throw new CodedError('bad-config', 'ca needs Node.js 20.16 or later: here, let the runtime trust the CA');
+  }
+  const https = process.getBuiltinModule('node:https');
+  const tls = process.getBuiltinModule('node:tls');
+  const trusted = [...(tls.getCACertificates?.('default') ?? tls.rootCertificates), pem];
+  const agent = new https.Agent({ keepAlive: true, timeout: IDLE_CONNECTION_MS, ca: trusted });
+  return {
+    timers: plain.timers,
+    send(url, request, signal) {
+      if (!url.startsWith('https:')) return plain.send(url, request, signal);
+      const { method, target, headers, body } = request;
+      return new Promise<HttpResponse>((resolve, reject) => {
+        const outgoing = https.request(url + target, { method, headers, agent, signal }, (incoming) =>
+          resolve({
+            status: incoming.statusCode!,
+            headers: { get: (name) => incoming.headers[name]?.toString() },
+            body: bodyOf(incoming, url),
+          }),
+        );
+        outgoing.on('error', (error) => reject(transportErrorOf(url, error)));
+        outgoing.end(body);
+      });
+    },
+  };
+}
+
+async function* bodyOf(incoming: AsyncIterable<Uint8Array>, url: string): AsyncGenerator<Uint8Array> {
+  try {
+    yield* incoming;
+  } catch (error) {
+    throw transportErrorOf(url, error, { hasArrived: true });
+  }
+}

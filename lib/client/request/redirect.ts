@@ -1,0 +1,23 @@
+/** Decides which redirects the client follows. A replica that does not forward writes redirects them. */
+import { CodedError } from '../../base/coded-error.ts';
+
+export const REDIRECT_STATUS = 307;
+export const REDIRECTS_MAX = 3;
+
+/**
+ * Returns the origin at which to repeat a redirected request, or undefined if `location` names no HTTP server.
+ * @throws ShiplogError `bad-config` for a redirect from https to http, which would expose the access token.
+ */
+export function redirectTargetOf(url: string, location: string | null | undefined): string | undefined {
+  if (location == null || !URL.canParse(location)) return undefined;
+  const { origin, protocol } = new URL(location);
+  if (protocol === 'https:') return origin;
+  if (protocol !== 'http:') return undefined;
+  const from = new URL(url);
+  if (from.protocol === 'http:') return origin;
+  throw new CodedError(
+    'bad-config',
+    `${from.origin} redirects to ${origin}, and a request never goes on from https to http: ` +
+      'let the primary advertise an https:// URL, or name the primary yourself',
+  );
+}

@@ -1,0 +1,214 @@
+/**
+ * Sends one request until a node responds with success or a permanent error, or until the deadline.
+ *
+ * If a node stays silent, the next attempt starts, and the silent attempt keeps running beside it. The first
+ * successful response wins. So a dead node costs little time, and a slow node still gets the whole deadline.
+ * All attempts of a write carry the same idempotency key, so the write happens at most once.
+ */
+import { CodedError, isShiplogError } from '../../base/coded-error.ts';
+import type { CallRequest } from '../calls/calls.ts';
+import { outcomeUnknown } from '../errors.ts';
+import type { Channel } from '../request/channel.ts';
+import { connectionFailureOf } from '../request/connection-failure.ts';
+import { Exchange } from '../request/exchange.ts';
+import { WriteOutcome } from '../request/outcome.ts';
+import { withoutSecrets } from '../request/secrets.ts';
+import { Countdown } from '../time/countdown.ts';
+import type { Deadline } from '../time/deadline.ts';
+import { expectsTls } from './expects-tls.ts';
+import type { NodeSelector } from './node-selector.ts';
+import { decideRetry, reportedErrorOf } from './retry-policy.ts';
+import type { TokenSource } from './token-source.ts';
+
+/** The parts of a client that all its requests share. */
+export interface RequestContext {
+  readonly channel: Channel;
+  readonly selector: NodeSelector;
+  readonly tokens: TokenSource;
+}
+
+/** Reads a response of any status. The function returns the call's result, or throws the node's error. */
+export type ReadResponse<Result> = (exchange: Exchange) => Promise<Result>;
+
+interface Attempt {
+  /** The URL at which the attempt started, before any redirect. */
+  readonly url: string;
+  readonly token: string | undefined;
+  readonly exchange: Exchange;
+}
+
+/** The next attempt starts if a node sends no headers for this long. The time doubles with each silence. */
+const FIRST_SILENCE_MS = 2_000;
+/** An attempt fails if the response's body stalls for this long. */
+const BODY_IDLE_MS = 5_000;
+/**
+ * `fetch` does not report the progress of an upload. The client assumes this speed before it takes a node for
+ * silent, because a second upload would take bandwidth from the first.
+ */
+const UPLOAD_CHARACTERS_PER_MS = 500;
+/** The pause after a round through all nodes grows by this much with each attempt. */
+const PAUSE_STEP_MS = 20;
+const PAUSE_MS_MAX = 500;
+/** No attempt starts with less time left. A write that is cut off at once would have an unknown outcome. */
+const ATTEMPT_MS_MIN = 10;
+
+export class RetriedRequest<Result> {
+  readonly #context: RequestContext;
+  readonly #request: CallRequest;
+  readonly #isWrite: boolean;
+  readonly #deadline: Deadline;
+  readonly #read: ReadResponse<Result>;
+  readonly #nextAttempt: Countdown;
+  readonly #outcome = new WriteOutcome();
+  readonly #running = new Set<Attempt>();
+  readonly #skippedUrls = new Set<string>();
+  #latest: Attempt | undefined;
+  #attemptCount = 0;
+  #silenceMs = FIRST_SILENCE_MS;
+  #lastError: unknown;
+  #resolve!: (result: Result) => void;
+  #reject!: (error: unknown) => void;
+
+  constructor(context: RequestContext, request: CallRequest, deadline: Deadline, read: ReadResponse<Result>) {
+    this.#context = context;
+    this.#request = request;
+    this.#isWrite = request.isWrite === true;
+    this.#deadline = deadline;
+    this.#read = read;
+    this.#nextAttempt = new Countdown(context.channel.timers, () => this.#startAttempt());
+  }
+
+  /**
+   * @throws one of these:
+   * - the signal's reason, if the deadline's signal aborts
+   * - OutcomeUnknown, if a write may have happened
+   * - the last attempt's error otherwise
+   */
+  run(): Promise<Result> {
+    const removeListener = this.#deadline.onEnd(() => this.#onDeadline());
+    return new Promise<Result>((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+      if (this.#deadline.isOver) this.#onDeadline();
+      else this.#startAttempt();
+    }).finally(removeListener);
+  }
+
+  #startAttempt(): void {
+    if (this.#latest !== undefined && this.#running.has(this.#latest)) {
+      // The latest attempt is still running, so its node has been silent.
+      this.#context.selector.leave(this.#latest.url, this.#isWrite);
+      this.#silenceMs *= 2;
+    }
+    this.#runAttempt().catch((error: unknown) => this.#fail(error));
+  }
+
+  async #runAttempt(): Promise<void> {
+    const { channel, selector, tokens } = this.#context;
+    const url = this.#chooseUrl();
+    const token = tokens.current();
+    const idleMs = Math.max(BODY_IDLE_MS, this.#silenceMs);
+    const exchange = new Exchange(channel, url, { token, idleMs, signal: this.#deadline.signal });
+    const attempt = { url, token, exchange };
+    this.#latest = attempt;
+    this.#attemptCount += 1;
+    this.#running.add(attempt);
+    if (this.#isWrite) this.#outcome.noteSent(attempt);
+    this.#nextAttempt.start(this.#silenceMs + (this.#request.body?.length ?? 0) / UPLOAD_CHARACTERS_PER_MS);
+    try {
+      await exchange.send(this.#request);
+      if (!this.#running.has(attempt)) return;
+      if (exchange.status === 200) this.#keepOnly(attempt);
+      const result = await this.#read(exchange);
+      if (!this.#running.delete(attempt)) return;
+      selector.confirm(url);
+      if (this.#isWrite && exchange.url !== url) selector.notePrimary(exchange.url);
+      this.#keepOnly(undefined);
+      this.#resolve(result);
+    } catch (error) {
+      if (this.#running.has(attempt)) await this.#onFailure(attempt, error);
+    }
+  }
+
+  #chooseUrl(): string {
+    const { selector } = this.#context;
+    const preferred = selector.urlFor(this.#isWrite);
+    if (!this.#skippedUrls.has(preferred)) return preferred;
+    return selector.urls.find((url) => !this.#skippedUrls.has(url))!;
+  }
+
+  /** Aborts all running attempts except `winner`, and lets no further attempt start. */
+  #keepOnly(winner: Attempt | undefined): void {
+    this.#nextAttempt.stop();
+    this.#latest = winner;
+    for (const attempt of this.#running) {
+      if (attempt === winner) continue;
+      this.#running.delete(attempt);
+      attempt.exchange.abort(new Error('the call no longer needs this attempt'));
+    }
+  }
+
+  async #onFailure(attempt: Attempt, failure: unknown): Promise<void> {
+    const { selector, tokens } = this.#context;
+    const { url } = attempt;
+    const error = (await this.#wrongSchemeError(url, failure)) ?? failure;
+    this.#outcome.noteFailure(attempt, error);
+    const isUnauthorized = isShiplogError(error, 'token-required');
+    if (isUnauthorized) await tokens.reload();
+    // The call may have ended while this method was waiting.
+    if (!this.#running.delete(attempt)) return;
+
+    const decision =
+      isUnauthorized && tokens.current() !== attempt.token
+        ? 'retry'
+        : decideRetry({ error, isWrite: this.#isWrite, isUrlConfirmed: selector.isConfirmed(url) });
+    this.#lastError = reportedErrorOf(error, decision);
+    if (decision === 'fail') return this.#fail(this.#lastError);
+    selector.leave(url, this.#isWrite);
+    if (decision === 'skip-url') this.#skippedUrls.add(url);
+    if (selector.urls.every((each) => this.#skippedUrls.has(each))) return this.#fail(this.#lastError);
+    if (attempt === this.#latest) this.#scheduleRetry();
+  }
+
+  /** Returns an error that names the mistake if an attempt failed because it sent plain HTTP to a TLS port. */
+  async #wrongSchemeError(url: string, failure: unknown): Promise<CodedError | undefined> {
+    const { channel, selector } = this.#context;
+    const isSuspect = !selector.isConfirmed(url) && connectionFailureOf(failure) === 'closed';
+    if (!isSuspect || isShiplogError(failure) || !(await expectsTls(channel, url))) return undefined;
+    const message = `${withoutSecrets(url)} speaks TLS, so its URL begins with https://`;
+    return new CodedError('bad-config', message, { cause: failure });
+  }
+
+  /** Starts the next attempt at once, or after a pause if every node has been tried. */
+  #scheduleRetry(): void {
+    const isRoundOver = this.#attemptCount % this.#context.selector.urls.length === 0;
+    const meanPauseMs = isRoundOver ? Math.min(PAUSE_MS_MAX, PAUSE_STEP_MS * this.#attemptCount) : 0;
+    const pauseMs = meanPauseMs * (0.5 + Math.random());
+    this.#nextAttempt.stop();
+    if (pauseMs + ATTEMPT_MS_MIN >= this.#deadline.leftMs) {
+      if (this.#running.size === 0) this.#fail(this.#lastError);
+    } else if (pauseMs === 0) {
+      this.#startAttempt();
+    } else {
+      this.#nextAttempt.start(pauseMs);
+    }
+  }
+
+  #onDeadline(): void {
+    const { signal, timeoutMs } = this.#deadline;
+    if (signal?.aborted === true) {
+      this.#keepOnly(undefined);
+      this.#reject(signal.reason);
+      return;
+    }
+    const url = withoutSecrets(this.#latest?.url ?? this.#context.selector.urlFor(this.#isWrite));
+    this.#fail(this.#lastError ?? this.#deadline.errorOf(`no answer from ${url} within ${timeoutMs} ms`));
+  }
+
+  #fail(error: unknown): void {
+    this.#keepOnly(undefined);
+    if (!this.#outcome.mayHaveHappened) return this.#reject(error);
+    const reason = error instanceof Error ? error.message : String(error);
+    this.#reject(outcomeUnknown(`the write may have happened: ${reason}`, error));
+  }
+}

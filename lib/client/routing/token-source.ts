@@ -1,0 +1,32 @@
+import { CodedError } from '../../base/coded-error.ts';
+
+/** Holds the client's access token, which the program passes directly or in a file. */
+export class TokenSource {
+  readonly #file: string | undefined;
+  #token: string | undefined;
+
+  constructor(token: string | undefined, file: string | undefined) {
+    this.#file = file;
+    // A token from a variable or a file often ends with a line break, and may come as a Buffer.
+    this.#token = token?.toString().trim() || undefined;
+  }
+
+  /** Whether `reload` has to run before the first request. */
+  get isUnread(): boolean {
+    return this.#token === undefined && this.#file !== undefined;
+  }
+
+  /** @throws ShiplogError `token-required` if the token can't be sent in a header. */
+  current(): string | undefined {
+    if (this.#token === undefined || /^[ -~]+$/.test(this.#token)) return this.#token;
+    const message = 'the access token holds a line break or a character outside ASCII, expected one word';
+    throw new CodedError('token-required', message, { status: 401 });
+  }
+
+  /** Reads the token file again, if there is one. The token is the last word of the file's first entry. */
+  async reload(): Promise<void> {
+    if (this.#file === undefined) return;
+    const text = await process.getBuiltinModule('node:fs/promises').readFile(this.#file, 'utf8');
+    this.#token = /(\S+)\s*$/m.exec(text.replace(/#.*/g, ''))?.[1];
+  }
+}
