@@ -75,7 +75,7 @@ const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readon
   },
   { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli', 'server/process', 'testing'] },
   { pattern: /\b(deflate|inflate|gzip|gunzip|brotliCompress|brotliDecompress)\(/, except: [] },
-  { pattern: /(?<![.\w])fetch\(/, except: ['client/console', 'testing'] },
+  { pattern: /(?<![.\w])fetch\(/, except: ['testing'] },
 ];
 
 describe('the architecture', () => {

@@ -52,7 +52,7 @@ export async function bundleProgram(): Promise<Readonly<Record<string, string>>>
     cpSync(join(import.meta.dirname, 'cached-script.ts'), join(outdir, `${name}.ts`));
   }
   // Nodes serve the console from its sources.
-  for (const folder of ['lib/client', 'lib/protocol', 'lib/base']) {
+  for (const folder of ['lib/client', 'lib/protocol', 'lib/base', 'lib/env']) {
     symlinkSync(join(ROOT, folder), join(directory, folder));
   }
 

@@ -1,6 +1,8 @@
 /** Connects to the node that served this page, with the access token stored for this tab. */
-import { refusalOf } from '../errors.ts';
+import * as calls from '../calls/calls.ts';
 import { type Client, connect, isShiplogError } from '../index.ts';
+import { Exchange } from '../request/exchange.ts';
+import { fetchChannel } from '../request/fetch-channel.ts';
 import type { NodeStatus } from '../../protocol/status-document.ts';
 import { byId, say } from './page.ts';
 
@@ -27,11 +29,13 @@ export class Access {
     });
   }
 
+  /** Asks the node for its status. A failure is not retried, so the page can show it at once. */
   async status(): Promise<NodeStatus> {
-    const headers = this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` };
-    const response = await fetch('/status', { headers, signal: AbortSignal.timeout(STATUS_TIMEOUT_MS) });
-    if (!response.ok) throw refusalOf(response.status, await response.text());
-    return (await response.json()) as NodeStatus;
+    const call = calls.document<NodeStatus>('/status');
+    const options = { token: this.#token, totalMs: STATUS_TIMEOUT_MS };
+    const exchange = new Exchange(fetchChannel(undefined), location.origin, options);
+    await exchange.send(call);
+    return calls.resultOf(call, exchange);
   }
 
   /** Shows a failed call's error in `note`, and asks for a token if the node requires one. */
