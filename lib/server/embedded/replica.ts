@@ -45,7 +45,9 @@ export class Replica extends Client implements AsyncDisposable {
     const visible = node.reads.visiblePosition();
     const shown = formatPosition(visible);
     const { position: min = shown } = this;
-    if (!key.isWellFormed() || !isShown(node, min === shown ? visible : parsePosition(min)!)) {
+    // The base class reports an invalid key.
+    const isValidKey = typeof key === 'string' && key.isWellFormed();
+    if (!isValidKey || !isShown(node, min === shown ? visible : parsePosition(min)!)) {
       return super.entry(key, options);
     }
     const row = node.reads.read(key);

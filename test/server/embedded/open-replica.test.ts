@@ -1,4 +1,3 @@
-/** Tests embedded replicas in programs that are started in unusual ways. */
 import { execFile } from 'node:child_process';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { writeFileSync } from 'node:fs';
@@ -7,6 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { openReplica } from '../../../lib/server/embedded/open-replica.ts';
+import { rejectionOf } from '../../env/rejection.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { freePort } from '../../support/free-port.ts';
 
@@ -81,6 +81,11 @@ describe('an embedded replica', () => {
       NODE_OPTIONS: '--require=./preload.cjs',
     });
     expect(said).to.match(/^not-ready .*no threads/);
+  });
+
+  it('refuses a key that is no string, as the client does', async () => {
+    await using local = await openReplica({ follow: primary.url, dataDir: join(cluster.directory, 'keys') });
+    expect(await rejectionOf(local.get(42 as never))).to.include({ code: 'bad-key' });
   });
 
   it('takes another port if the one that it chose is taken before it listens', async () => {
