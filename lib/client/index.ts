@@ -1,4 +1,4 @@
-/** The portable client. It needs only `fetch`: nothing that it imports uses a package or a Node.js module. */
+/** The entry point of `shiplog/client`. This client needs only `fetch`: no package and no Node.js module. */
 export type { AckLevel } from '../protocol/ack-level.ts';
 export { CodedError as ShiplogError, isShiplogError } from '../base/coded-error.ts';
 export type { ErrorCode } from '../base/errors.ts';

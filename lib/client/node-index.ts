@@ -1,4 +1,7 @@
-/** The entry point of `shiplog` on Node.js: the portable client, plus the operator calls to single nodes. */
+/**
+ * The entry point of `shiplog` on Node.js. It exports all of `shiplog/client`, and the calls that operators
+ * make to single nodes. Everything that this file imports must run on Node.js 20.
+ */
 export * from './index.ts';
 export { TransportError } from '../env/network/transport.ts';
 export { type Access, type AccessOptions, openAccess } from './admin/access.ts';
