@@ -65,7 +65,7 @@ const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readon
   { pattern: /\bprocess\.hrtime\b/, except: ['env'] },
   {
     pattern: /(?<![.\w])set(Timeout|Interval|Immediate)\(/,
-    except: ['env', 'cli', 'client/time', 'client/console', 'testing'],
+    except: ['env', 'cli', 'client/time', 'client/adapters', 'client/console', 'testing'],
   },
   { pattern: /\bAbortSignal\.timeout\(/, except: ['client/console'] },
   { pattern: /timers\/promises/, except: [] },

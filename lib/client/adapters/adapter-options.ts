@@ -1,23 +1,52 @@
-import { Client, type ConnectOptions, connect } from '../client.ts';
+/** Holds the options that all adapters share, and converts those options for the client. */
+import { type Client, type ConnectOptions, type ErrorCode, connect } from '../index.ts';
 
 /**
- * The cluster that an adapter uses: the URLs of its nodes, or an existing client such as an embedded replica.
+ * An adapter takes its cluster as the URLs of the nodes, or as an existing client such as an embedded
+ * replica.
  */
 export type Cluster = string | readonly string[] | Client;
 
 export interface AdapterOptions extends ConnectOptions {
   /**
-   * The adapter puts this prefix before all its keys. By default each adapter has its own prefix. This keeps
-   * the adapter's `clear` from deleting unrelated keys in the cluster.
+   * The adapter puts this prefix before all its keys. Each kind of adapter has its own default prefix, so
+   * that an adapter's `clear` deletes no unrelated keys.
    */
   readonly prefix?: string;
 }
 
-export function clientOf(cluster: Cluster, options: ConnectOptions): Client {
-  return cluster instanceof Client ? cluster : connect(cluster, options);
+export type ErrorListener = (error: unknown) => void;
+
+export interface ReportingOptions {
+  /**
+   * The adapter calls this function with each error that no caller receives, such as the failure of a write
+   * that continued in the background.
+   */
+  readonly onError?: ErrorListener | undefined;
 }
 
-/** Converts milliseconds to a `ttl` option. Returns undefined if the key should not expire. */
+/** A node refuses a time to live of more than 100 years. */
+const TTL_MS_MAX = 100 * 365 * 86_400_000;
+
+export function clientOf(cluster: Cluster, options: ConnectOptions): Client {
+  return isClient(cluster) ? cluster : connect(cluster, options);
+}
+
+/**
+ * Converts milliseconds to the client's `ttl` option, and shortens the time to the longest that a node
+ * accepts. Returns undefined if the key should not expire.
+ */
 export function ttlOf(ms: number | undefined): string | undefined {
-  return ms === undefined || ms === 0 || !Number.isFinite(ms) ? undefined : `${Math.max(1, Math.ceil(ms))}ms`;
+  if (ms === undefined || ms === 0 || !Number.isFinite(ms)) return undefined;
+  return `${Math.min(Math.max(1, Math.ceil(ms)), TTL_MS_MAX)}ms`;
+}
+
+/** Returns the code of a client's error, even if the client comes from another copy of this package. */
+export function codeOf(error: unknown): ErrorCode | undefined {
+  return (error as { readonly code?: ErrorCode } | undefined)?.code;
+}
+
+/** This check avoids `instanceof`, because the client may come from another copy of this package. */
+function isClient(cluster: Cluster): cluster is Client {
+  return typeof (cluster as Partial<Client> | undefined)?.entry === 'function';
 }

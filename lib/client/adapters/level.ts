@@ -1,19 +1,19 @@
 /**
- * An abstract-level database on top of Shiplog. Level stores bytes and Shiplog stores text, so it converts:
+ * This adapter is an abstract-level database on top of Shiplog. Level stores bytes and Shiplog stores text,
+ * so the adapter converts keys and values:
  *
- * - Each byte of a key becomes one character. This preserves the order of keys.
+ * - Each byte of a key becomes one character. This mapping preserves the order of keys.
  * - A value is stored as it is, if it is valid UTF-8 and does not start with a zero byte.
  * - Any other value is stored as a zero byte followed by base64.
  */
 import { Buffer, isUtf8 } from 'node:buffer';
 import { type AbstractDatabaseOptions, AbstractIterator, AbstractLevel } from 'abstract-level';
-import type { Entry, ListOptions } from '../call-types.ts';
-import type { Client } from '../client.ts';
+import type { Client, Entry, ListOptions } from '../index.ts';
 import { type AdapterOptions, type Cluster, clientOf } from './adapter-options.ts';
 
 interface Range extends Partial<Readonly<Record<'gt' | 'gte' | 'lt' | 'lte', Buffer>>> {
   readonly reverse: boolean;
-  /** The maximum number of entries. A negative number means no limit. */
+  /** The range holds at most this many entries. A negative number means no limit. */
   readonly limit: number;
 }
 
@@ -23,8 +23,8 @@ type Operation =
 
 const MANIFEST = { encodings: { buffer: true }, has: true, implicitSnapshots: false };
 /**
- * The zero character has two uses. At the start of a value, it marks the rest as base64. Appended to a key,
- * it gives the next possible key in sort order.
+ * The zero character has two uses. A value that starts with a zero character continues in base64. A key with
+ * a zero character appended is the next possible key in sort order.
  */
 const ZERO = '\0';
 
@@ -39,12 +39,13 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
       token,
       tokenFile,
       timeout,
+      ca,
       fetch,
       ...options
     }: AdapterOptions & AbstractDatabaseOptions<Key, Value> = {},
   ) {
     super(MANIFEST, options);
-    this.client = clientOf(cluster, { token, tokenFile, timeout, fetch });
+    this.client = clientOf(cluster, { token, tokenFile, timeout, ca, fetch });
     this.#prefix = prefix;
   }
 
@@ -101,7 +102,7 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
 class ShiplogIterator extends AbstractIterator<{ readonly client: Client }, Buffer, Buffer> {
   readonly #prefix: string;
   readonly #listing: ListOptions;
-  /** The remaining entries, or undefined after a seek outside the range. */
+  /** This generator yields the remaining entries. The field is undefined after a seek outside the range. */
   #entries: AsyncGenerator<Entry, void> | undefined;
 
   constructor(db: { readonly client: Client }, prefix: string, range: Range) {

@@ -1,14 +1,28 @@
 /**
- * A store for express-session. Each session is stored under one key, which expires with the session's cookie.
+ * This store connects express-session to Shiplog. Each session is stored under one key, which expires with
+ * the session's cookie.
  */
 import session, { type SessionData } from 'express-session';
-import type { Client } from '../client.ts';
-import type { JsonView } from '../json-view.ts';
-import { type AdapterOptions, type Cluster, clientOf } from './adapter-options.ts';
+import type { Client, JsonView } from '../index.ts';
+import {
+  type AdapterOptions,
+  type Cluster,
+  type ErrorListener,
+  type ReportingOptions,
+  clientOf,
+  ttlOf,
+} from './adapter-options.ts';
+import { BackgroundWrites } from './background-writes.ts';
+import { readDespiteLoss } from './read-despite-loss.ts';
 
-export interface ShiplogStoreOptions extends AdapterOptions {
-  /** The lifetime of sessions whose cookie has no expiry. Default: `1d`. */
+export interface ShiplogStoreOptions extends AdapterOptions, ReportingOptions {
+  /** A session lives for this long if its cookie has no expiry. The default is `1d`. */
   readonly ttl?: string;
+  /**
+   * When the cluster confirms no renewal for this long, `touch` calls back and its renewal continues in the
+   * background. The default is `50ms`.
+   */
+  readonly writeWait?: string | undefined;
 }
 
 type Callback<Result = void> = (error: unknown, result?: Result) => void;
@@ -18,18 +32,31 @@ export class ShiplogStore extends session.Store {
   readonly #prefix: string;
   readonly #ttl: string;
   readonly #sessions: JsonView<SessionData>;
+  readonly #renewals: BackgroundWrites;
+  /**
+   * A client's reads wait until the node has all writes of that client. Renewals use a client of their own,
+   * so that reads never wait for a renewal that only a dead primary had.
+   */
+  readonly #renewalClient: Client;
+  readonly #onError: ErrorListener | undefined;
 
-  constructor(cluster: Cluster, { prefix = 'session/', ttl = '1d', ...options }: ShiplogStoreOptions = {}) {
+  constructor(
+    cluster: Cluster,
+    { prefix = 'session/', ttl = '1d', writeWait = '50ms', onError, ...options }: ShiplogStoreOptions = {},
+  ) {
     super();
     this.client = clientOf(cluster, options);
     this.#prefix = prefix;
     this.#ttl = ttl;
     this.#sessions = this.client.json(prefix);
+    this.#renewals = new BackgroundWrites(writeWait, onError);
+    this.#renewalClient = this.client.at(undefined);
+    this.#onError = onError;
   }
 
   get(id: string, callback: Callback<SessionData | null>): void {
     withCallback(callback, async () => {
-      const found = await this.client.entry(this.#prefix + id);
+      const found = await readDespiteLoss(() => this.client.entry(this.#prefix + id), this.#onError);
       if (found === undefined) return null;
       const data = JSON.parse(found.value) as Partial<SessionData>;
       // Take the cookie's expiry date from the key. The date inside the stored session may be stale, because
@@ -41,22 +68,37 @@ export class ShiplogStore extends session.Store {
 
   set(id: string, data: SessionData, callback?: Callback): void {
     const ttl = this.#ttlOf(data);
-    if (ttl === undefined) this.destroy(id, callback);
-    else withCallback(callback, async () => void (await this.#sessions.set(id, data, { ttl })));
+    if (ttl === undefined) return this.destroy(id, callback);
+    withCallback(callback, async () => {
+      // The session is serialized before the wait, because the caller may go on changing the object.
+      const text = JSON.stringify(data);
+      await this.#renewals.supersede(id);
+      await this.client.set(this.#prefix + id, text, { ttl });
+    });
   }
 
   /**
    * Extends the key's expiry without rewriting the session data. A rewrite could undo the work of another
    * request that has changed or destroyed the session meanwhile.
+   *
+   * express-session holds every response until this method calls back, so a slow renewal continues in the
+   * background.
    */
   override touch(id: string, data: SessionData, callback?: Callback): void {
     const ttl = this.#ttlOf(data);
-    if (ttl === undefined) this.destroy(id, callback);
-    else withCallback(callback, async () => void (await this.client.touch(this.#prefix + id, ttl)));
+    const send = (): Promise<boolean> =>
+      ttl === undefined ? this.#sessions.del(id) : this.#renewalClient.touch(this.#prefix + id, ttl);
+    withCallback(callback, async () => {
+      // If too many renewals are waiting, this renewal is skipped. The visitor's next request repeats it.
+      if (!this.#renewals.isFull) await this.#renewals.run({ key: id, length: 0, send });
+    });
   }
 
   destroy(id: string, callback?: Callback): void {
-    withCallback(callback, async () => void (await this.#sessions.del(id)));
+    withCallback(callback, async () => {
+      await this.#renewals.supersede(id);
+      await this.#sessions.del(id);
+    });
   }
 
   override all(callback: Callback<(SessionData & { readonly id: string })[]>): void {
@@ -79,7 +121,7 @@ export class ShiplogStore extends session.Store {
   #ttlOf({ cookie }: Partial<SessionData>): string | undefined {
     if (!cookie?.expires) return this.#ttl;
     const ms = new Date(cookie.expires).getTime() - Date.now();
-    return ms > 0 ? `${ms}ms` : undefined;
+    return ms > 0 ? ttlOf(ms) : undefined;
   }
 }
 

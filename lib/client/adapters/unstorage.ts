@@ -1,45 +1,119 @@
-/** A driver for unstorage. */
+/** This driver connects unstorage to Shiplog. An item is stored under `<prefix><base>:<key>`. */
 import type { Driver } from 'unstorage';
-import type { Client } from '../client.ts';
-import { type AdapterOptions, type Cluster, clientOf, ttlOf } from './adapter-options.ts';
+import type { Client } from '../index.ts';
+import {
+  type AdapterOptions,
+  type Cluster,
+  type ReportingOptions,
+  clientOf,
+  ttlOf,
+} from './adapter-options.ts';
+import { BackgroundWrites } from './background-writes.ts';
+import { KeySpace } from './key-space.ts';
+import { KeyWatcher } from './key-watcher.ts';
 
-export interface ShiplogDriverOptions extends AdapterOptions {
+export interface ShiplogDriverOptions extends AdapterOptions, ReportingOptions {
   readonly urls: Cluster;
-  /** The lifetime in seconds of items that are set without their own `ttl`. Default: for ever. */
+  /** The driver puts this name before its keys, so that several mounts can share one cluster. */
+  readonly base?: string | undefined;
+  /** An item without its own `ttl` lives for this many seconds. By default such an item never expires. */
   readonly ttl?: number;
+  /**
+   * Set this option to a duration like `200ms` if the mount is a cache. When the cluster confirms no write
+   * for that long, `setItem` resolves and its write continues in the background. By default `setItem` waits.
+   */
+  readonly writeWait?: string | undefined;
 }
 
 export default function shiplogDriver(options: ShiplogDriverOptions): Driver<ShiplogDriverOptions, Client> {
-  const { urls, prefix = 'unstorage/' } = options;
-  const db = clientOf(urls, options);
+  const {
+    urls,
+    prefix = 'unstorage/',
+    base,
+    ttl: defaultTtl,
+    writeWait,
+    onError,
+    ...connectOptions
+  } = options;
+  const client = clientOf(urls, connectOptions);
+  const keys = new KeySpace(client, prefix);
+  const start = keyStartOf(base);
+  const background = writeWait === undefined ? undefined : new BackgroundWrites(writeWait, onError);
+  const watchers = new Map<KeyWatcher, (event: 'remove', key: string) => unknown>();
+
+  /** Runs a write, and resolves after all listeners have heard of it, as unstorage does for other drivers. */
+  function withReport(key: string, write: () => Promise<boolean>): Promise<boolean> {
+    let run = write;
+    for (const watcher of watchers.keys()) run = watcher.untilReported.bind(watcher, start + key, run);
+    return run();
+  }
+
   return {
     name: 'shiplog',
     options,
     flags: { ttl: true },
-    getInstance: () => db,
-    hasItem: async (key) => (await db.get(prefix + key)) !== undefined,
-    getItem: async (key) => (await db.get(prefix + key)) ?? null,
-    setItem: async (key, value, own?: { readonly ttl?: number }) => {
-      await db.set(prefix + key, value, { ttl: ttlOf((own?.ttl ?? options.ttl ?? 0) * 1_000) });
+    getInstance: () => client,
+    hasItem: async (key) => (await keys.entry(start + key)) !== undefined,
+    getItem: async (key) => (await keys.entry(start + key))?.value ?? null,
+
+    async setItem(key, value, itemOptions?: { readonly ttl?: number }) {
+      const ttl = ttlOf((itemOptions?.ttl ?? defaultTtl ?? 0) * 1_000);
+      const send = (): Promise<boolean> => keys.set(start + key, value, ttl).then(() => true);
+      await withReport(key, () => background?.run({ key, length: value.length, send }) ?? send());
     },
-    removeItem: async (key) => {
-      await db.del(prefix + key);
+
+    async removeItem(key) {
+      if (background !== undefined) await background.supersede(key);
+      if (await withReport(key, () => keys.del(start + key))) return;
+      // unstorage also announces the removal of a missing item, but the cluster has no change to report.
+      for (const listener of watchers.values()) listener('remove', key);
     },
-    getMeta: async (key) => {
-      const found = await db.entry(prefix + key);
+
+    async getMeta(key) {
+      const found = await keys.entry(start + key);
       if (found === undefined) return null;
       return {
         position: found.position,
         ...(found.expires !== undefined && { expires: new Date(found.expires) }),
       };
     },
-    getKeys: async (base: string | undefined) => {
-      const keys: string[] = [];
-      for await (const key of db.keys({ prefix: prefix + (base ?? '') })) keys.push(key.slice(prefix.length));
-      return keys;
+
+    async getKeys(folder: string | undefined) {
+      const found: string[] = [];
+      for await (const key of keys.keys(start + (folder ?? ''))) found.push(key.slice(start.length));
+      return found;
     },
-    clear: async (base: string | undefined) => {
-      await db.clear({ prefix: prefix + (base ?? '') });
+
+    async clear(folder: string | undefined) {
+      await background?.supersedeAll(folder ?? '');
+      await keys.clear(start + (folder ?? ''));
+    },
+
+    async watch(listener) {
+      const watcher = new KeyWatcher({
+        client,
+        keys,
+        start,
+        onChange: (event, key) => listener(event, key.slice(start.length)),
+        onError,
+      });
+      watchers.set(watcher, listener);
+      await watcher.started;
+      return () => {
+        watcher.stop();
+        watchers.delete(watcher);
+      };
+    },
+
+    dispose() {
+      for (const watcher of watchers.keys()) watcher.stop();
+      watchers.clear();
     },
   };
+}
+
+/** Converts a base such as `app/cache` to `app:cache:`, which is how unstorage spells the start of a key. */
+function keyStartOf(base: string | undefined): string {
+  const segments = (base ?? '').split(/[:/\\]/).filter((segment) => segment !== '');
+  return segments.map((segment) => `${segment}:`).join('');
 }

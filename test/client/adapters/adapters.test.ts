@@ -1,6 +1,6 @@
 /**
- * What express-session and unstorage ask of a store; they publish no suites. Those of Keyv and abstract-level
- * run in suites.long.test.ts.
+ * These tests run the adapters against a real primary and replica. The test suites that Keyv and
+ * abstract-level publish run in suites.long.test.ts; express-session and unstorage publish none.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -8,16 +8,22 @@ import type { AddressInfo } from 'node:net';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import session, { type Session, type SessionData } from 'express-session';
-import { createStorage, restoreSnapshot, snapshot } from 'unstorage';
+import { Keyv } from 'keyv';
+import { type Storage, createStorage, restoreSnapshot, snapshot } from 'unstorage';
 import { KeyvShiplog } from '../../../lib/client/adapters/keyv.ts';
 import { ShiplogLevel } from '../../../lib/client/adapters/level.ts';
 import { ShiplogStore } from '../../../lib/client/adapters/session.ts';
 import shiplogDriver from '../../../lib/client/adapters/unstorage.ts';
 import { type Client, connect } from '../../../lib/client/index.ts';
 import { rejectionOf } from '../../env/rejection.ts';
-import { TestCluster } from '../../support/cluster.ts';
+import { TestCluster, eventually } from '../../support/cluster.ts';
+import { TcpProxy } from '../../support/tcp-proxy.ts';
 
 const HOUR_MS = 3_600_000;
+const CENTURY_HOURS = 100 * 365 * 24;
+/** With this option, an adapter waits for its writes even on a busy machine. */
+const PATIENT = { writeWait: '1m' };
+const LONG = 'x'.repeat(2_000);
 
 describe('the adapter', () => {
   let cluster: TestCluster;
@@ -50,7 +56,7 @@ describe('the adapter', () => {
       name: 'get' | 'set' | 'touch' | 'destroy' | 'all' | 'length' | 'clear',
       ...values: readonly unknown[]
     ): Promise<unknown> => {
-      const store = new ShiplogStore(db);
+      const store = new ShiplogStore(db, PATIENT);
       return promisify(store[name].bind(store) as (...values: readonly unknown[]) => void)(...(values as []));
     };
 
@@ -81,6 +87,13 @@ describe('the adapter', () => {
       await call('touch', 'a', lasting(2));
       await call('set', 'a', await call('get', 'a'));
       expect(await hoursLeft('session/a')).to.equal(2);
+    });
+
+    it('keeps a session for a century if its cookie lasts longer', async () => {
+      await call('set', 'a', lasting(10 * CENTURY_HOURS));
+      await call('set', 'b', lasting(1));
+      await call('touch', 'b', lasting(10 * CENTURY_HOURS));
+      for (const id of ['a', 'b']) expect(await hoursLeft(`session/${id}`)).to.equal(CENTURY_HOURS);
     });
 
     it('passes errors to the callback', async () => {
@@ -159,15 +172,191 @@ describe('the adapter', () => {
       const storage = createStorage({ driver: shiplogDriver({ urls, ttl: 3_600 }) });
       await Promise.all([storage.setItem('usual', 1), storage.setItem('own', 1, { ttl: 7_200 })]);
       expect([await hoursLeft('unstorage/usual'), await hoursLeft('unstorage/own')]).to.deep.equal([1, 2]);
+      await storage.setItem('far', 1, { ttl: Number.MAX_SAFE_INTEGER });
+      expect(await hoursLeft('unstorage/far')).to.equal(CENTURY_HOURS);
+    });
+
+    it('keeps mounts with different bases apart', async () => {
+      const storage = createStorage()
+        .mount('one', shiplogDriver({ urls, base: 'app/data:' }))
+        .mount('two', shiplogDriver({ urls, base: 'app:database' }));
+      for (const mount of ['one', 'two']) {
+        for (const key of ['user', LONG]) await storage.setItem(`${mount}:${key}`, mount);
+      }
+      expect(await db.get('unstorage/app:data:user')).to.equal('one');
+      await storage.clear('one');
+      expect(await storage.getKeys()).to.deep.equal(['two:user', `two:${LONG}`]);
+      expect(await storage.getItem(`two:${LONG}`)).to.equal('two');
+    });
+
+    it('lists and clears long keys by a short or a long start', async () => {
+      const driver = shiplogDriver({ urls });
+      const storage = createStorage({ driver });
+      const keys = ['a:short', `a:${LONG}`, `${LONG}1:key`, `${LONG}2:key`];
+      for (const key of keys) await storage.setItem(key, 'line\nline');
+      expect(await storage.getKeys()).to.have.members(keys);
+      expect(await storage.getKeys('a')).to.have.members(keys.slice(0, 2));
+      expect(await storage.getKeys(`${LONG}1`)).to.deep.equal([keys[2]]);
+      expect(await storage.getMeta(keys[1]!)).to.have.property('position');
+      for (const start of ['a:', `${LONG}1:`]) await driver.clear!(start, {});
+      expect(await snapshot(storage, '')).to.deep.equal({ [keys[3]!]: 'line\nline' });
+    });
+
+    describe('with a watch', () => {
+      let storage: Storage;
+      let events: string[];
+      const watch = (): Promise<() => unknown> =>
+        storage.watch((event, key) => events.push(`${event} ${key.replace(LONG, 'LONG')}`));
+      const another = (base = 'app'): Storage => createStorage({ driver: shiplogDriver({ urls, base }) });
+      beforeEach(() => {
+        events = [];
+        storage = createStorage().mount('mount', shiplogDriver({ urls, base: 'app' }));
+      });
+      afterEach(() => storage.dispose());
+
+      it('reports the writes of other processes and expired items, but not those of another base', async () => {
+        const other = another();
+        await other.setItem(`old:${LONG}`, 1);
+        await watch();
+        await another('apple').setItem('a', 1);
+        await other.setItem('a', 1);
+        await other.removeItem('a');
+        await other.removeItem(`old:${LONG}`);
+        await other.setItem(LONG, 1);
+        await other.setItem('brief', 1, { ttl: 0.05 });
+        await eventually(() => events.length >= 6);
+        expect(events).to.deep.equal([
+          'update mount:a',
+          'remove mount:a',
+          'remove mount:old:LONG',
+          'update mount:LONG',
+          'update mount:brief',
+          'remove mount:brief',
+        ]);
+      });
+
+      it('reports each of its own writes once, before the write resolves', async () => {
+        await watch();
+        await storage.setItem('mount:a', 1);
+        expect(events).to.deep.equal(['update mount:a']);
+        await storage.removeItem('mount:a');
+        await storage.removeItem('mount:missing');
+        await storage.setItem('mount:b', 1);
+        expect(events.slice(1)).to.deep.equal(['remove mount:a', 'remove mount:missing', 'update mount:b']);
+      });
+
+      it('reports nothing from the time when nobody watched', async () => {
+        const unwatch = await watch();
+        await unwatch();
+        await storage.setItem('mount:a', 1);
+        await watch();
+        await storage.setItem('mount:b', 1);
+        expect(events).to.deep.equal(['update mount:b']);
+      });
+
+      it('catches up after the cluster was unreachable for longer than the timeout', async () => {
+        const proxy = await TcpProxy.to(cluster.nodes[0]!.port);
+        const errors: unknown[] = [];
+        const onError = (error: unknown): number => errors.push(error);
+        storage = createStorage({
+          driver: shiplogDriver({ urls: proxy.url, base: 'app', timeout: '1s', onError }),
+        });
+        try {
+          await watch();
+          await storage.setItem('a', 1);
+          proxy.faultOf = () => ({ cutAfterBytes: 0 });
+          proxy.cutAll();
+          await another().setItem('b', 1);
+          await eventually(() => errors.length > 0);
+          proxy.faultOf = () => ({});
+          await eventually(() => events.length >= 2);
+          expect(events).to.deep.equal(['update a', 'update b']);
+        } finally {
+          await proxy.close();
+        }
+      });
     });
   });
 
+  describe('for Keyv', () => {
+    const open = (): Keyv => new Keyv({ store: new KeyvShiplog(urls, PATIENT), throwOnErrors: true });
+
+    it('stores, lists, deletes and clears keys of any length', async () => {
+      const cache = open();
+      const room = 1_024 - 'keyv/keyv/keyv:'.length;
+      const keys = [
+        'a'.repeat(room),
+        'a'.repeat(room + 1),
+        `${LONG}1`,
+        `${LONG}2`,
+        '😀'.repeat(300),
+        '\ud83d',
+        '\ud83e',
+      ];
+      await cache.setMany(keys.map((key, value) => ({ key, value })));
+      expect(await cache.get(keys)).to.deep.equal(keys.map((_key, index) => index));
+      expect(await db.get(`keyv/keyv/keyv:${keys[0]}`)).to.equal('{"value":0}');
+      expect(await cache.delete(keys[2]!)).to.equal(true);
+      const listed = [];
+      for await (const [key] of cache.iterator!(undefined)) listed.push(key);
+      expect(listed).to.have.members(keys.toSpliced(2, 1));
+      await cache.clear();
+      expect(await db.count({ prefix: 'keyv/' })).to.equal(0);
+    });
+
+    it('keeps an entry for a century if its ttl is longer', async () => {
+      await open().set('far', 1, Number.MAX_SAFE_INTEGER);
+      expect(await hoursLeft('keyv/keyv/keyv:far')).to.equal(CENTURY_HOURS);
+    });
+
+    it('gives Keyv 5 one boolean for the deletion of many keys', async () => {
+      const cache = open();
+      await cache.set('a', 1);
+      expect([await cache.delete(['a']), await cache.delete(['a'])]).to.deep.equal([true, false]);
+    });
+  });
+
+  it('for unstorage lets no key overwrite the stored form of a long key', async () => {
+    const storage = shiplogDriver({ urls });
+    await storage.setItem!(LONG, 'mine', {});
+    const [stored] = (await db.page({ prefix: 'unstorage/' })).keys;
+    await storage.setItem!(stored!.key.slice('unstorage/'.length), 'forged', {});
+    expect(await storage.getItem(LONG)).to.equal('mine');
+  });
+
+  it('reads data in the layout of version 0.12', async () => {
+    const stored = {
+      'keyv/pages/pages:a': '{"value":"five"}',
+      'unstorage/user:1': '{"name":"ann"}',
+      'session/id': '{"cookie":{"originalMaxAge":null},"user":"ann"}',
+      'level/a': '\0/w==',
+    };
+    await db.batch(Object.entries(stored).map(([key, value]) => ({ set: key, value })));
+    const sessions = new ShiplogStore(urls);
+    expect([
+      await new Keyv({ namespace: 'pages', store: new KeyvShiplog(urls) }).get('a'),
+      await createStorage({ driver: shiplogDriver({ urls }) }).getItem('user:1'),
+      await promisify(sessions.get.bind(sessions))('id'),
+      await new ShiplogLevel(urls, { valueEncoding: 'hex' }).get('a'),
+    ]).to.deep.equal(['five', { name: 'ann' }, { cookie: { originalMaxAge: null }, user: 'ann' }, 'ff']);
+  });
+
   it('for Keyv counts ttl in milliseconds, and clears no namespace that begins like its own', async () => {
-    const [one, other] = ['a', 'a/b'].map((namespace) => Object.assign(new KeyvShiplog(urls), { namespace }));
+    const [one, other] = ['a', 'a/b'].map((namespace) =>
+      Object.assign(new KeyvShiplog(urls, PATIENT), { namespace }),
+    );
     for (const store of [one!, other!]) await store.set('key', 'v', HOUR_MS);
     expect(await hoursLeft('keyv/a/key')).to.equal(1);
     await one!.clear();
     expect([await one!.get('key'), await other!.get('key')]).to.deep.equal([undefined, 'v']);
+  });
+
+  it('passes the option ca to its client', () => {
+    const ca = 'no certificate';
+    for (const Adapter of [KeyvShiplog, ShiplogLevel, ShiplogStore]) {
+      expect(() => new Adapter(urls, { ca })).to.throw('ca holds no certificate');
+    }
+    expect(() => shiplogDriver({ urls, ca })).to.throw('ca holds no certificate');
   });
 
   it('for abstract-level stores text as it is, and any bytes in their order', async () => {

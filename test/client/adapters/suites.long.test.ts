@@ -1,6 +1,6 @@
 /**
- * The suites that Keyv and abstract-level publish, unchanged, against a primary and a replica.
- * suites/package.json names their versions.
+ * These tests run the unchanged test suites of Keyv and abstract-level against a primary and a replica.
+ * suites/package.json names the versions of the suites.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -38,8 +38,8 @@ describe('the published suite', () => {
   after(() => cluster.dispose());
 
   /**
-   * Reads go to the replica.
-   * @returns standard output, also of a run that fails.
+   * Runs a suite in a child process, which sends its reads to the replica.
+   * @returns the output of the process, even if the process fails.
    */
   function run(...args: readonly string[]): Promise<string> {
     const env = {

@@ -1,4 +1,4 @@
-// abstract-level's own suite. Each database gets a prefix of its own.
+// This file runs abstract-level's own test suite. Each database of the suite gets its own key prefix.
 import suite from 'abstract-level/test/index.js';
 import test from 'tape';
 import { ShiplogLevel } from '../../../../lib/client/adapters/level.ts';
