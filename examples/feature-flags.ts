@@ -1,6 +1,6 @@
 /**
- * A service keeps its feature flags in memory. One watch delivers the current flags and then every change,
- * and moves to another node if its node fails.
+ * A service keeps its feature flags in memory. One watch delivers the current flags and then every change.
+ * If a node fails, the watch continues on another node.
  */
 import { randomUUID } from 'node:crypto';
 import { connect } from '../lib/client/index.ts'; // In your project: 'shiplog'
@@ -15,7 +15,7 @@ interface Flag {
 const stored = connect(urls).json<Flag>(`example/flags/${randomUUID()}/`);
 await stored.set('new-checkout', { percent: 10 });
 
-// These edits stand for an operator in another process. The loop below makes one after each change.
+// These edits stand for an operator in another process. The loop below makes one edit after each change.
 const edits = [
   () => stored.update('new-checkout', (flag) => ({ percent: 5 * (flag?.percent ?? 0) })),
   () => stored.del('new-checkout'),

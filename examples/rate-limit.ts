@@ -1,6 +1,6 @@
 /**
- * A rate limit that several servers share. Each user has one counter, which the primary increments
- * atomically and which expires at the end of its window.
+ * Several servers share one rate limit. Each user has one counter, which the primary increments atomically.
+ * The counter expires at the end of its time window.
  */
 import { randomUUID } from 'node:crypto';
 import { type Client, LimitReached, connect } from '../lib/client/index.ts'; // In your project: 'shiplog'

@@ -1,4 +1,4 @@
-/** Runs the programs in examples/ against a real primary and replica. */
+/** These tests run the programs in examples/ against a real primary and replica. */
 import { execFile } from 'node:child_process';
 import { globSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,8 +38,8 @@ describe('the examples', () => {
   });
   after(() => cluster.dispose());
 
-  it('are all run by this test', () => {
-    expect(globSync('*.ts', { cwd: EXAMPLES })).to.have.members(Object.keys(OUTPUTS));
+  it('are all run, here or by web-app.test.ts', () => {
+    expect(globSync('*.ts', { cwd: EXAMPLES })).to.have.members([...Object.keys(OUTPUTS), 'web-app.ts']);
   });
 
   for (const [name, lines] of Object.entries(OUTPUTS)) {
