@@ -45,6 +45,8 @@ describe('an embedded replica', () => {
         const opening = open('${name}-' + cluster.worker.id, { port: ${port} });
         process.send(await opening.then(({ url }) => url, ({ code }) => code));
       } else {
+        // node:cluster emits this event only for a port that the workers can share.
+        cluster.on('listening', ({ id }) => { throw new Error('worker ' + id + ' has a shared port'); });
         const workers = [cluster.fork(), cluster.fork()];
         const answers = await Promise.all(workers.map((worker) => once(worker, 'message')));
         for (const worker of workers) worker.process.kill('SIGKILL');
