@@ -1,6 +1,7 @@
 /** Builds the Commander program with all its commands and their common settings. */
 import type { Writable } from 'node:stream';
 import { Command } from 'commander';
+import { withoutSecrets } from '../client/request/secrets.ts';
 import type { ClusterCommandOptions } from './commands/cluster.ts';
 import type { CommandContext } from './command-context.ts';
 import { EXIT_CODES, type ExitReason } from './exit-codes.ts';
@@ -33,7 +34,12 @@ export async function createProgram(
     .showSuggestionAfterError()
     .configureOutput({
       writeOut: (text) => context.terminal.prose(text),
-      writeErr: (text) => context.terminal.note(text.trimEnd().replace(/^error: /, 'shiplog: ')),
+      writeErr: (text) =>
+        context.terminal.note(
+          withoutSecrets(text)
+            .trimEnd()
+            .replace(/^error: /, 'shiplog: '),
+        ),
     })
     .addHelpText('after', `\n${exitCodeTable()}`)
     .hook('preAction', (_program, command) => {

@@ -1,6 +1,7 @@
 /** Connects a command to a node, with the right URL and access token. */
 import { ShiplogError } from '../../base/errors.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
+import { shownUrl } from '../../client/request/secrets.ts';
 import { BearerTransport } from '../../env/network/bearer-transport.ts';
 import type { Transport } from '../../env/network/transport.ts';
 import type { CommandContext } from '../command-context.ts';
@@ -38,7 +39,7 @@ export function defaultUrl(context: CommandContext): string {
   } catch (error) {
     throw new ShiplogError(
       'bad-config',
-      `SHIPLOG_URL is ${JSON.stringify(named)}, expected a URL like ${DEFAULT_URL}`,
+      `SHIPLOG_URL is ${JSON.stringify(shownUrl(named))}, expected a URL like ${DEFAULT_URL}`,
       { cause: error },
     );
   }

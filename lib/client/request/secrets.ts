@@ -11,3 +11,8 @@ export function withoutSecrets(text: string, token?: string): string {
     .replaceAll(/(:\/\/)[^\s/]*@/g, '$1***@')
     .replaceAll(/\b(Bearer )[\w.~+/=-]+/g, '$1***');
 }
+
+/** Returns a possibly malformed URL without the parts that may hold a secret: all before an @, and the query. */
+export function shownUrl(text: string): string {
+  return text.replace(/^(\w+:\/\/)?[^]*@/, '$1***@').replace(/[?#][^]*/, '?***');
+}

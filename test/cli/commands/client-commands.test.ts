@@ -362,6 +362,13 @@ describe('shiplog', () => {
       });
     });
 
+    it('print no password that a URL holds', async () => {
+      const url = 'http://app:made-up@127.0.0.1:1';
+      const named = await shiplog(['get', 'k', '--url', url]);
+      const inherited = await shiplog(['get', 'k'], { variables: { SHIPLOG_URL: url } });
+      for (const { stderr } of [named, inherited]) expect(stderr).to.include('http://***@127.0.0.1:1');
+    });
+
     it('exit with 78 where SHIPLOG_URL is no URL', async () => {
       const { code, stderr } = await shiplog(['get', 'k'], { variables: { SHIPLOG_URL: 'http://' } });
       expect(code).to.equal(78);
