@@ -116,7 +116,7 @@ export class Client {
     operations: readonly BatchOperation[],
     options: Pick<WriteOptions, 'ack'> & CallOptions = {},
   ): Promise<BatchWritten> {
-    return this.session.run(calls.batch(operations, options), options);
+    return this.session.run(calls.batch(operations.map(withoutBigints), options), options);
   }
 
   /**
@@ -222,6 +222,13 @@ export class Client {
       limit -= keys.length;
     }
   }
+}
+
+/** Returns the operation with each bigint as a string, because JSON has no bigint. */
+function withoutBigints(operation: BatchOperation): BatchOperation {
+  const { by, max } = (operation ?? {}) as IncrementOptions;
+  if (typeof by !== 'bigint' && typeof max !== 'bigint') return operation;
+  return { ...operation, by: by?.toString(), max: max?.toString() };
 }
 
 function valueIn(found: ReadValue | undefined): string | undefined {

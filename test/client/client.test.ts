@@ -1,11 +1,9 @@
-import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { build } from 'esbuild';
 import {
   type Client,
-  type ConnectOptions,
   LimitReached,
   OutcomeUnknown,
   PositionLost,
@@ -17,13 +15,7 @@ import { openReplica } from '../../lib/server/embedded/open-replica.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
-
-type Fetch = NonNullable<ConnectOptions['fetch']>;
-
-const silent: Fetch = async (_url, { signal }) => {
-  await once(signal!, 'abort');
-  throw signal!.reason;
-};
+import { type Fetch, silent } from './fake-fetch.ts';
 
 describe('the client', () => {
   let cluster: TestCluster;

@@ -1,5 +1,5 @@
 /**
- * A client for a single node, without retries. It offers the reads and writes of `client/calls`, and the
+ * A client for a single node, without retries. It offers the reads and writes of `client/calls/calls.ts`, and the
  * calls for operators, such as status and promote.
  */
 import type { AckLevel } from '../../protocol/ack-level.ts';

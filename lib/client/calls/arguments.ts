@@ -68,17 +68,24 @@ export function checkWriteOptions(options: unknown): void {
       `the options are ${kindOf(options)}, expected an object like { ttl: '60s' } or { by: 5 }`,
     );
   }
+  checkOptionNames(options);
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined) continue;
-    const replacement = FOREIGN_OPTIONS.get(name.toLowerCase());
-    if (replacement !== undefined) {
-      throw new CodedError('bad-request', `there is no option ${name}: use ${replacement}`);
-    }
     if ((name === 'ttl' || name === 'window') && typeof value !== 'string') {
       throw new CodedError('bad-request', `${name} is ${kindOf(value)}, expected a duration like '30s'`);
     }
     if (name === 'expires' && typeof value !== 'string' && !(value instanceof Date)) {
       throw new CodedError('bad-request', `expires is ${kindOf(value)}, expected a time in ISO 8601`);
+    }
+  }
+}
+
+/** @throws ShiplogError `bad-request` if an option has a name that another store's client uses. */
+export function checkOptionNames(options: object | undefined): void {
+  for (const [name, value] of Object.entries(options ?? {})) {
+    const replacement = FOREIGN_OPTIONS.get(name.toLowerCase());
+    if (replacement !== undefined && value !== undefined) {
+      throw new CodedError('bad-request', `there is no option ${name}: use ${replacement}`);
     }
   }
 }

@@ -112,7 +112,7 @@ export function batch(operations: readonly BatchOperation[], { ack }: WriteOptio
     method: 'POST',
     target: `/batch${queryOf({ ack })}`,
     headers: SENDS_JSON,
-    body: JSON.stringify({ operations: operations.map(withoutBigints) }),
+    body: JSON.stringify({ operations }),
     isWrite: true,
     read: (text) => documentWithList<BatchWritten>(text, 'results', operations.length),
   };
@@ -240,11 +240,4 @@ function documentWithList<Document>(text: string, name: keyof Document & string,
   const parsed = parseJson(text) as Document | null;
   const list = parsed?.[name];
   return Array.isArray(list) && list.length === length ? parsed! : unexpected(text, `${length} ${name}`);
-}
-
-/** Returns the operation with each bigint as a string, because JSON has no bigint. */
-function withoutBigints(operation: BatchOperation): BatchOperation {
-  const { by, max } = (operation ?? {}) as Counting;
-  if (typeof by !== 'bigint' && typeof max !== 'bigint') return operation;
-  return { ...operation, by: by?.toString(), max: max?.toString() };
 }

@@ -12,7 +12,14 @@ import type {
 import { type GatherTarget, Gatherer } from '../queues/gatherer.ts';
 import type { Session } from '../session.ts';
 import type { Deadline } from '../time/deadline.ts';
-import { checkKey, checkValue, checkWriteOptions, expectedPositionOf, keyOrNumber } from './arguments.ts';
+import {
+  checkKey,
+  checkOptionNames,
+  checkValue,
+  checkWriteOptions,
+  expectedPositionOf,
+  keyOrNumber,
+} from './arguments.ts';
 import * as calls from './calls.ts';
 
 type Increment = Extract<BatchOperation, { readonly incr: string }>;
@@ -55,6 +62,7 @@ export class KeyCalls {
   /** Resolves to undefined if the key did not exist. */
   del(key: string, options: (WriteOptions & CallOptions) | undefined): Promise<Written | undefined> {
     checkKey(key);
+    checkOptionNames(options);
     return this.#change({ del: key }, key.length, options);
   }
 
@@ -72,6 +80,7 @@ export class KeyCalls {
   /** Resolves to undefined if the key did not exist. */
   touch(givenKey: string, ttl: string, options: WriteOptions & CallOptions): Promise<Written | undefined> {
     const key = keyOrNumber(givenKey);
+    checkOptionNames(options);
     if (!fitsUrl(key)) {
       throw new CodedError('bad-key', `touch can't reach the key ${key}: use set with a ttl`);
     }

@@ -87,7 +87,8 @@ export class Acquisition {
     }
     const cause = error instanceof OutcomeUnknown ? (error.cause ?? error) : error;
     const isTransient = isShiplogError(cause) && cause.status >= 500 && cause.code !== 'disk-full';
-    return isTransient ? this.#failure(cause.message, cause) : cause;
+    if (isTransient) return this.#failure(cause.message, cause);
+    return isStored ? cause : error;
   }
 
   #noteHeld(expires: string | undefined): void {

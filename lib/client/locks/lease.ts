@@ -16,11 +16,11 @@ const RENEWAL_SHARE = 1 / 3;
 export interface LeaseTerms {
   /** The position of the write that acquired the lock. */
   readonly position: string;
-  /** Measures the time since that write was first sent. */
+  /** Measures the time since the write that acquired the lock was first sent. */
   readonly age: Stopwatch;
   /** The lock is safely held for this long after a successful write was first sent. */
   readonly safeMs: number;
-  /** Is called when the lock is released or lost. It may be called more than once. */
+  /** The lease calls this function when the lock is released or lost, possibly more than once. */
   readonly onEnd: () => void;
 }
 

@@ -101,7 +101,8 @@ export class Gatherer<Item, Result> {
     ack: AckLevel | undefined,
     deadline: Deadline,
   ): Promise<void> {
-    const calls = gathered.filter(({ signal }) => signal?.aborted !== true);
+    const calls =
+      deadline.signal === undefined ? gathered : gathered.filter(({ signal }) => !signal!.aborted);
     if (calls.length === 0) return;
     try {
       const items = calls.map(({ item }) => item);

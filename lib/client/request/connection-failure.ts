@@ -18,6 +18,7 @@ export type ConnectionFailure =
 const PATTERNS: readonly (readonly [ConnectionFailure, RegExp])[] = [
   ['certificate', /_CERT\b|\bCERT_|_CERT_|_CERTIFICATE|UNABLE_TO_VERIFY_LEAF|invalid peer certificate/],
   ['not-tls', /WRONG_VERSION_NUMBER|wrong version number|packet.length.too.long|received corrupt message/i],
+  ['not-tls', /EPROTO: The TLS handshake failed/],
   ['blocked-port', /^bad port$|Requests to port \d+ are blocked/m],
   ['unknown-host', /\bENOTFOUND\b|Name or service not known/],
   // Node.js reports a failure to connect with a code, or with the name of the system call.

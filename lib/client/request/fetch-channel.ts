@@ -6,11 +6,12 @@ export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
 /** Returns a channel that sends through `ownFetch`, or else through the global `fetch`. */
 export function fetchChannel(ownFetch: Fetch | undefined): Channel {
+  const chosenFetch = ownFetch ?? globalFetch();
   return {
     timers: RUNTIME_TIMERS,
     async send(url, { method, target, headers = {}, body }, signal) {
       try {
-        const response = await (ownFetch ?? fetch)(url + target, {
+        const response = await chosenFetch(url + target, {
           method,
           headers,
           body: (body as string | undefined) ?? null,
@@ -22,6 +23,28 @@ export function fetchChannel(ownFetch: Fetch | undefined): Channel {
         throw transportErrorOf(url, error);
       }
     },
+  };
+}
+
+/**
+ * Returns a function that behaves like the global `fetch` with `redirect: 'manual'`.
+ *
+ * Node.js copies each request and its body unless redirects are errors. So on Node.js the function treats
+ * redirects as errors until it meets the first, and then repeats the redirected request in manual mode.
+ */
+function globalFetch(): Fetch {
+  const { navigator } = globalThis as { navigator?: { userAgent?: string } };
+  let avoidsCopies = navigator?.userAgent?.startsWith('Node.js') === true;
+  return async (url, init) => {
+    if (avoidsCopies) {
+      try {
+        return await globalThis.fetch(url, { ...init, redirect: 'error', window: null });
+      } catch (error) {
+        if ((error as { cause?: Error } | undefined)?.cause?.message !== 'unexpected redirect') throw error;
+        avoidsCopies = false;
+      }
+    }
+    return globalThis.fetch(url, init);
   };
 }
 

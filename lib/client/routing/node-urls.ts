@@ -1,5 +1,5 @@
 import { CodedError } from '../../base/coded-error.ts';
-import { withoutSecrets } from '../request/secrets.ts';
+import { shownUrl } from '../request/secrets.ts';
 
 const EXPECTED = 'expected URLs like http://127.0.0.1:4455';
 
@@ -18,15 +18,13 @@ export function parseNodeUrls(given: readonly unknown[], allowsPassword: boolean
 
 function parseUrl(text: string, allowsPassword: boolean): string {
   if (!/^https?:\/\/[^\s,?#]+$/.test(text) || !URL.canParse(text)) {
-    // A malformed URL may hold a secret anywhere before an @, or in its query.
-    const shown = text.replace(/(^|:\/\/)[^]*@/, '$1***@').replace(/[?#][^]*/, '?***');
-    throw new CodedError('bad-config', `got ${JSON.stringify(shown)}, ${EXPECTED}`);
+    throw new CodedError('bad-config', `got ${JSON.stringify(shownUrl(text))}, ${EXPECTED}`);
   }
   const { username, password } = new URL(text);
   if (username + password !== '' && !allowsPassword) {
     throw new CodedError(
       'bad-config',
-      `${withoutSecrets(text)} holds a user or a password: pass an access token as the option token instead`,
+      `${shownUrl(text)} holds a user or a password: pass an access token as the option token instead`,
     );
   }
   return text.replace(/\/+$/, '');

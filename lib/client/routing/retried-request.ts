@@ -65,6 +65,7 @@ export class RetriedRequest<Result> {
   #latest: Attempt | undefined;
   #attemptCount = 0;
   #silenceMs = FIRST_SILENCE_MS;
+  /** The latest failure that was worth a retry. The call reports this error at its deadline. */
   #lastError: unknown;
   #resolve!: (result: Result) => void;
   #reject!: (error: unknown) => void;
@@ -162,11 +163,12 @@ export class RetriedRequest<Result> {
       isUnauthorized && tokens.current() !== attempt.token
         ? 'retry'
         : decideRetry({ error, isWrite: this.#isWrite, isUrlConfirmed: selector.isConfirmed(url) });
-    this.#lastError = reportedErrorOf(error, decision);
-    if (decision === 'fail') return this.#fail(this.#lastError);
+    const reported = reportedErrorOf(error, decision);
+    if (decision === 'fail') return this.#fail(reported);
     selector.leave(url, this.#isWrite);
     if (decision === 'skip-url') this.#skippedUrls.add(url);
-    if (selector.urls.every((each) => this.#skippedUrls.has(each))) return this.#fail(this.#lastError);
+    else this.#lastError = reported;
+    if (selector.urls.every((each) => this.#skippedUrls.has(each))) return this.#fail(reported);
     if (attempt === this.#latest) this.#scheduleRetry();
   }
 
@@ -186,7 +188,7 @@ export class RetriedRequest<Result> {
     const pauseMs = meanPauseMs * (0.5 + Math.random());
     this.#nextAttempt.stop();
     if (pauseMs + ATTEMPT_MS_MIN >= this.#deadline.leftMs) {
-      if (this.#running.size === 0) this.#fail(this.#lastError);
+      if (this.#running.size === 0) this.#onDeadline();
     } else if (pauseMs === 0) {
       this.#startAttempt();
     } else {

@@ -1,0 +1,99 @@
+import { expect } from 'chai';
+import { type Client, PreconditionFailed, connect } from '../../lib/client/index.ts';
+import { ShiplogClient, openAccess } from '../../lib/client/node-index.ts';
+import { rejectionOf } from '../env/rejection.ts';
+import { type NodeProcess, TestCluster } from '../support/cluster.ts';
+
+/** Lets a test pass an argument that the types forbid. */
+function untyped(value: unknown): never {
+  return value as never;
+}
+
+describe("the client's arguments", () => {
+  let cluster: TestCluster;
+  let node: NodeProcess;
+  let db: Client;
+  let requestCount: number;
+
+  before(async () => {
+    cluster = await TestCluster.create();
+    node = await cluster.start('primary');
+  });
+  beforeEach(() => {
+    requestCount = 0;
+    db = connect(node.url, { fetch: (url, init) => ((requestCount += 1), fetch(url, init)) });
+  });
+  after(() => cluster.dispose());
+
+  const WRONG_CALLS: readonly (readonly [title: string, code: string, call: () => Promise<unknown>])[] = [
+    ['a bigint as a value', 'bad-request', () => db.set('x', untyped(1n))],
+    ['a bigint as a key', 'bad-key', () => db.get(untyped(1n))],
+    ['a bigint as a ttl', 'bad-request', () => db.set('x', 'v', { ttl: untyped(1n) })],
+    ['a bigint as an expiry time', 'bad-request', () => db.set('x', 'v', { expires: untyped(1n) })],
+    ['a bigint as a window', 'bad-request', () => db.incr('x', { window: untyped(1n) })],
+    ['a number as a timeout', 'bad-request', () => db.get('x', { timeout: untyped(5) })],
+    ['no key to delete', 'bad-key', () => db.del(untyped(undefined))],
+    ['no key to increment', 'bad-key', () => db.incr(untyped(undefined))],
+    ['half an emoji as a key', 'bad-key', () => db.touch('\ud83d', '1m')],
+    ['a line break in a position', 'bad-request', () => db.set('x', 'v', { ifPosition: '1.aaaa-1\n2' })],
+    ['two conditions', 'bad-request', () => db.set('x', 'v', { ifAbsent: true, ifPosition: '1.aaaa-1' })],
+  ];
+  for (const [title, code, call] of WRONG_CALLS) {
+    it(`fail only their own call, unsent, with ${title}`, async () => {
+      const [error] = await Promise.all([rejectionOf(call()), db.set('good', title), db.get('other')]);
+      expect(error).to.include({ code });
+      expect(requestCount).to.equal(2);
+    });
+  }
+
+  for (const [options, advice] of [
+    [{ EX: 60 }, 'use ttl'],
+    [{ px: 500 }, 'use ttl'],
+    [{ expiration: { type: 'EX', value: 60 } }, 'use ttl'],
+    [{ EXAT: 1 }, 'use expires'],
+    [{ KEEPTTL: true }, "use ttl: 'keep'"],
+    [{ NX: true }, 'use ifAbsent'],
+    [{ ifMatch: '1.aaaa-1' }, 'use ifPosition'],
+    ['EX', 'expected an object'],
+    [60, 'expected an object'],
+  ] as const) {
+    it(`name the right option in place of ${JSON.stringify(options)}`, async () => {
+      const single = new ShiplogClient({ ...openAccess(), url: node.url });
+      for (const client of [db, single]) {
+        const error = await rejectionOf(client.set('foreign', 'v', untyped(options)));
+        expect(error.message).to.include(advice);
+      }
+      expect(await node.get('foreign')).to.equal(undefined);
+    });
+  }
+
+  it('keep a key that is deleted with the condition of a batch', async () => {
+    await db.set('guarded', 'v');
+    const error = await rejectionOf(db.del('guarded', untyped({ ifMatch: '1.aaaa-1' })));
+    expect(error.message).to.include('use ifPosition');
+    expect(await node.get('guarded')).to.equal('v');
+  });
+
+  it('make a write conditional with ifAbsent, in both clients', async () => {
+    const single = new ShiplogClient({ ...openAccess(), url: node.url });
+    const ifAbsent = true;
+    await db.set('once', '1', { ifAbsent });
+    for (const call of [
+      () => db.set('once', '2', { ifAbsent }),
+      () => db.set('once', '2', { ifAbsent, expires: '2100-01-01T00:00:00Z' }),
+      () => db.incr('once', { ifAbsent }),
+      () => single.set('once', '2', { ifAbsent }),
+    ]) {
+      expect(await rejectionOf(call())).to.be.instanceOf(PreconditionFailed);
+    }
+    expect(await node.get('once')).to.equal('1');
+    await db.set('once', '3', { ifAbsent: false });
+  });
+
+  it('may be a number as the key of a counter, and a bigint in a batch', async () => {
+    expect(await Promise.all([db.incr(untyped(42)), db.incr(untyped(42))])).to.deep.equal([1n, 2n]);
+    expect(await db.touch(untyped(42), '1h')).to.equal(true);
+    const { results } = await db.batch([{ incr: '42', by: 2n ** 60n }]);
+    expect(results[0]).to.include({ value: String(2n ** 60n + 2n) });
+  });
+});
