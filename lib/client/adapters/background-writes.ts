@@ -92,8 +92,12 @@ export class BackgroundWrites {
 
   /** Calls `supersede` for all keys that begin with `start`. */
   async supersedeAll(start: string): Promise<void> {
-    const keys = [...this.#backlog.keys(), ...this.#running.keys()].filter((key) => key.startsWith(start));
-    await Promise.all(keys.map((key) => this.supersede(key)));
+    await Promise.all(this.keysStartingWith(start).map((key) => this.supersede(key)));
+  }
+
+  /** Returns the keys that begin with `start` and have a write in the background or in the backlog. */
+  keysStartingWith(start: string): readonly string[] {
+    return [...this.#backlog.keys(), ...this.#running.keys()].filter((key) => key.startsWith(start));
   }
 
   #removeFromBacklog(key: string): void {

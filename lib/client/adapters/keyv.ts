@@ -4,6 +4,10 @@
  *
  *     Keyv 5   <prefix><namespace>/<key>     Keyv 5 also puts `<namespace>:` before each key by default.
  *     Keyv 6   <prefix>/<namespace>::<key>   Without a namespace, the stored key is `<prefix>/<key>`.
+ *
+ * This store must not have a `deleteMany` method. Without that method, each instance of Keyv 6 puts its own
+ * namespace before its keys, so several instances can share one store. With that method, Keyv 6 would assign
+ * its namespace to the store, and the last instance would decide for all.
  */
 import type { Client } from '../index.ts';
 import {
@@ -15,6 +19,7 @@ import {
   ttlOf,
 } from './adapter-options.ts';
 import { BackgroundWrites } from './background-writes.ts';
+import { BatchedDeletes } from './batched-deletes.ts';
 import { KeySpace } from './key-space.ts';
 import { readDespiteLoss } from './read-despite-loss.ts';
 
@@ -30,8 +35,14 @@ export interface KeyvShiplogOptions extends AdapterOptions, ReportingOptions {
 const EXPIRES_AT_END = /"expires":(\d+(?:\.\d+)?)\}$/;
 /** Keyv checks an entry's expiry time shortly after this store does. This margin covers the delay. */
 const EXPIRY_MARGIN_MS = 5;
+/** Keyv 6 puts this text between its namespace and a key. */
+const KEYV_6_SEPARATOR = '::';
+
+type KeyvEntry = [key: string, value: string];
 
 export class KeyvShiplog {
+  /** Keyv 5 assigns its namespace to this field. */
+  namespace: string | undefined = undefined;
   /**
    * This store pretends to be etcd. Keyv 5 offers `iterator()` only if it knows the store's `dialect`, and
    * Keyv 5 uses the dialect for nothing else.
@@ -40,12 +51,8 @@ export class KeyvShiplog {
   readonly client: Client;
   readonly #keys: KeySpace;
   readonly #writes: BackgroundWrites;
+  readonly #deletes: BatchedDeletes;
   readonly #onError: ErrorListener | undefined;
-  #namespace: string | undefined;
-  /** If Keyv 6 uses this store, all keys begin with this text, followed by the namespace. */
-  #keyv6Start: string | undefined;
-  /** This field is true if several instances of Keyv 6 use this store. */
-  #isShared = false;
 
   constructor(
     cluster: Cluster,
@@ -54,43 +61,8 @@ export class KeyvShiplog {
     this.client = clientOf(cluster, options);
     this.#keys = new KeySpace(this.client, prefix);
     this.#writes = new BackgroundWrites(writeWait, onError);
+    this.#deletes = new BatchedDeletes((fullKey) => this.#delete(fullKey), onError);
     this.#onError = onError;
-  }
-
-  get namespace(): string | undefined {
-    return this.#namespace;
-  }
-
-  /** Keyv assigns its namespace to this property. */
-  set namespace(namespace: string | undefined) {
-    // An exception would be clearer than a warning, but Keyv's own test suite shares a store in this way.
-    if (this.#isShared && namespace !== this.#namespace) {
-      globalThis.process?.emitWarning?.(
-        `Several Keyv instances share one KeyvShiplog, so all of them use the namespace ${namespace}. ` +
-          'Give each Keyv a store of its own, such as new KeyvShiplog(store.client).',
-      );
-    }
-    this.#namespace = namespace;
-  }
-
-  /**
-   * Keyv 6 reads this property once when it adopts a store, and Keyv 5 never reads it. No other sign tells
-   * the versions apart, so this getter prepares the store for Keyv 6.
-   *
-   * Keyv 6 clears a namespace key by key unless the store has `deleteMany`. Only Keyv 6 may see that method,
-   * because Keyv 5 would expect one boolean from the method instead of one for each key.
-   */
-  get capabilities(): undefined {
-    if (this.#keyv6Start === undefined) {
-      this.#keyv6Start = this.#start;
-      this.#namespace = undefined;
-      const deleteMany = async (keys: readonly string[]): Promise<boolean[]> =>
-        Promise.all(keys.map((key) => this.delete(key)));
-      Object.assign(this, { deleteMany });
-    } else {
-      this.#isShared = true;
-    }
-    return undefined;
   }
 
   async get(key: string): Promise<string | undefined> {
@@ -128,9 +100,7 @@ export class KeyvShiplog {
 
   /** A deletion waits for the client's whole timeout, because a lost deletion would leave a stale entry. */
   async delete(key: string): Promise<boolean> {
-    const fullKey = this.#start + key;
-    await this.#writes.supersede(fullKey);
-    return this.#keys.del(fullKey);
+    return this.#deletes.delete(this.#start + key);
   }
 
   async clear(): Promise<void> {
@@ -139,17 +109,53 @@ export class KeyvShiplog {
     await this.#keys.clear(start);
   }
 
-  async *iterator(): AsyncGenerator<[key: string, value: string], void> {
+  /** @param namespace is the namespace of the calling Keyv. Only with Keyv 6 does it differ from the store's. */
+  iterator(namespace?: string): AsyncGenerator<KeyvEntry, void> {
+    return namespace && namespace !== this.namespace ? this.#keyv6Entries(namespace) : this.#entries('');
+  }
+
+  async *#entries(keyStart: string): AsyncGenerator<KeyvEntry, void> {
     const start = this.#start;
-    for await (const { key, value } of this.#keys.entries(start)) {
+    for await (const { key, value } of this.#keys.entries(start + keyStart)) {
       if (!hasExpired(value)) yield [key.slice(start.length), value];
     }
   }
 
-  /** Returns the text that all keys of the current namespace begin with, after the store's prefix. */
+  /**
+   * Yields the entries of a namespace for Keyv 6, which uses them both to iterate and to clear. When Keyv 6
+   * clears, it reads no value, and deletes each key afterwards. This method has those deletions batched.
+   */
+  async *#keyv6Entries(namespace: string): AsyncGenerator<KeyvEntry, void> {
+    const start = this.#start;
+    const unconfirmedKeys = new Set(this.#writes.keysStartingWith(start + namespace));
+    let isValueRead = false;
+    const listedKeys: string[] = [];
+    const observed = (key: string, value: string | undefined): KeyvEntry => {
+      if (!isValueRead && key.startsWith(namespace + KEYV_6_SEPARATOR)) listedKeys.push(start + key);
+      const get = (): string | undefined => {
+        isValueRead = true;
+        return value;
+      };
+      return Object.defineProperty<KeyvEntry>([key, ''], 1, { get });
+    };
+    for await (const [key, value] of this.#entries(namespace)) {
+      unconfirmedKeys.delete(start + key);
+      yield observed(key, value);
+    }
+    // A clear must also delete the keys whose first write is still in the background. Those keys are yielded
+    // without a value, so Keyv 6 skips them when it iterates.
+    for (const fullKey of unconfirmedKeys) yield observed(fullKey.slice(start.length), undefined);
+    if (!isValueRead) this.#deletes.expect(listedKeys);
+  }
+
+  async #delete(fullKey: string): Promise<boolean> {
+    await this.#writes.supersede(fullKey);
+    return this.#keys.del(fullKey);
+  }
+
+  /** Returns the text that all keys of this store begin with, after the store's prefix. */
   get #start(): string {
-    if (this.#keyv6Start === undefined) return `${encodeURIComponent(this.#namespace ?? '')}/`;
-    return this.#namespace ? `${this.#keyv6Start}${this.#namespace}::` : this.#keyv6Start;
+    return `${encodeURIComponent(this.namespace ?? '')}/`;
   }
 }
 

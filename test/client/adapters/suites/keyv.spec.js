@@ -1,4 +1,5 @@
 // This file runs Keyv's own test suite with both versions of Keyv, and the tests that need Keyv 6.
+import { setTimeout } from 'node:timers/promises';
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
 import { createCache } from 'cache-manager';
 import { Keyv as Keyv5 } from 'keyv';
@@ -6,6 +7,7 @@ import { Keyv as Keyv6 } from 'keyv-6';
 import * as test from 'vitest';
 import { KeyvShiplog } from '../../../../lib/client/adapters/keyv.ts';
 import { connect } from '../../../../lib/client/index.ts';
+import { problem } from '../../fake-fetch.ts';
 
 const client = connect(process.env.URLS.split(','));
 let count = 0;
@@ -75,12 +77,72 @@ test.it('Keyv 6 gets one result for each deleted key', async ({ expect }) => {
   expect(await cache.deleteMany(['a', 'missing'])).toEqual([true, false]);
 });
 
-test.it('Keyv 6 gets a warning if two namespaces share one store', ({ expect }) => {
-  const warn = test.vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+test.it('several instances of Keyv 6 keep their namespaces apart on one store', async ({ expect }) => {
+  const prefix = `keyv-${count}/`;
   const shared = store();
-  expect(new Keyv6({ namespace: 'pages', store: shared }).namespace).toBe('pages');
-  expect(warn).not.toHaveBeenCalled();
-  expect(new Keyv6({ namespace: 'users', store: shared }).namespace).toBe('users');
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining('a store of its own'));
-  warn.mockRestore();
+  const [pages, users, plain] = ['pages', 'users', undefined].map(
+    (namespace) => new Keyv6({ namespace, store: shared }),
+  );
+  await Promise.all([pages.set('a', 'page'), users.set('a', 'user'), plain.set('a', 'plain')]);
+  expect(await Promise.all([pages, users, plain].map((cache) => cache.get('a')))).toEqual([
+    'page',
+    'user',
+    'plain',
+  ]);
+  expect(await Array.fromAsync(pages.iterator())).toEqual([['a', 'page']]);
+  await pages.clear();
+  expect(await Array.fromAsync(client.keys({ prefix }))).toEqual([`${prefix}/a`, `${prefix}/users::a`]);
+});
+
+test.it('Keyv 6 clears several large namespaces of one store at the same time', async ({ expect }) => {
+  const shared = store();
+  const caches = ['pages', 'users', 'kept'].map((namespace) => new Keyv6({ namespace, store: shared }));
+  const entries = Array.from({ length: 2_100 }, (_, value) => ({ key: `key${value}`, value }));
+  for (const cache of caches) await cache.setMany(entries);
+  await Promise.all([caches[0].clear(), caches[1].clear()]);
+  expect(await client.count({ prefix: `keyv-${count}/` })).toBe(2_100);
+  expect(await client.count({ prefix: `keyv-${count}//kept::` })).toBe(2_100);
+});
+
+test.it('Keyv 6 waits for a deletion that follows an iteration', async ({ expect }) => {
+  const cache = new Keyv6({ namespace: 'pages', store: store() });
+  await cache.setMany(['a', 'b'].map((key) => ({ key, value: 1 })));
+  const [[first]] = await Array.fromAsync(cache.iterator());
+  await cache.delete(first);
+  expect(await cache.hasMany(['a', 'b'])).toEqual([false, true]);
+});
+
+/** Returns an instance of Keyv 6 whose writes get the response of `refusalOf`, if that function returns one. */
+function keyv6With(refusalOf, writeWait) {
+  const refusing = new KeyvShiplog(process.env.URLS.split(','), {
+    prefix: `keyv-${count}/`,
+    writeWait,
+    fetch: async (url, init) => (init.headers['idempotency-key'] && refusalOf()) || fetch(url, init),
+  });
+  return new Keyv6({ namespace: 'pages', store: refusing });
+}
+
+test.it('Keyv 6 reports a clear that the cluster refuses', async ({ expect }) => {
+  let isRefusing = false;
+  const cache = keyv6With(() => isRefusing && problem(403, 'scope-required'), '1m');
+  await cache.setMany(['a', 'b'].map((key) => ({ key, value: 1 })));
+  const errors = [];
+  cache.on('error', (error) => errors.push(error.code));
+  isRefusing = true;
+  await cache.clear();
+  expect(errors).toEqual(['scope-required']);
+});
+
+test.it('Keyv 6 clears entries whose writes are still in the background', async ({ expect }) => {
+  let isRefusing = true;
+  const cache = keyv6With(() => isRefusing && problem(503, 'no-primary'), '10ms');
+  expect([await cache.set('sent', 1), await cache.set('kept back', 1)]).toEqual([false, false]);
+  expect(await Array.fromAsync(cache.iterator())).toEqual([]);
+  const clearing = cache.clear();
+  await setTimeout(200);
+  isRefusing = false;
+  await clearing;
+  // A write that had survived the clear would be repeated within this time.
+  await setTimeout(1_000);
+  expect(await cache.hasMany(['sent', 'kept back'])).toEqual([false, false]);
 });
