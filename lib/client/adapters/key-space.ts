@@ -88,8 +88,10 @@ export class KeySpace {
   /** Yields the long keys that begin with `start`, each with its value and its stored form. */
   async *longEntries(
     start: string,
+    signal?: AbortSignal,
   ): AsyncGenerator<{ readonly key: string; readonly value: string; readonly storedKey: string }, void> {
-    for await (const stored of this.#client.list({ prefix: this.#longPrefix + this.#shorten(start) })) {
+    const prefix = this.#longPrefix + this.#shorten(start);
+    for await (const stored of this.#client.list({ prefix, signal })) {
       const { key, value } = unpack(stored.value);
       if (key.startsWith(start)) yield { key, value, storedKey: stored.key };
     }

@@ -93,9 +93,12 @@ export class KeyWatcher {
   /** Returns the current position of the cluster's log, and learns the long keys that exist. */
   async #findStart(): Promise<string> {
     const { client, keys, start } = this.#options;
-    const { position } = await client.page({ prefix: keys.storedPrefixesOf(start)[0], limit: 1 });
+    const { signal } = this.#stopped;
+    const { position } = await client.page({ prefix: keys.storedPrefixesOf(start)[0], limit: 1, signal });
     this.#longKeys.clear();
-    for await (const { key, storedKey } of keys.longEntries(start)) this.#longKeys.set(storedKey, key);
+    for await (const { key, storedKey } of keys.longEntries(start, signal)) {
+      this.#longKeys.set(storedKey, key);
+    }
     return position;
   }
 

@@ -17,6 +17,7 @@ import shiplogDriver from '../../../lib/client/adapters/unstorage.ts';
 import { type Client, connect } from '../../../lib/client/index.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { TestCluster, eventually } from '../../support/cluster.ts';
+import { silent } from '../fake-fetch.ts';
 import { TcpProxy } from '../../support/tcp-proxy.ts';
 
 const HOUR_MS = 3_600_000;
@@ -322,6 +323,23 @@ describe('the adapter', () => {
     const [stored] = (await db.page({ prefix: 'unstorage/' })).keys;
     await storage.setItem!(stored!.key.slice('unstorage/'.length), 'forged', {});
     expect(await storage.getItem(LONG)).to.equal('mine');
+  });
+
+  it('for unstorage ends the requests of a watch that is disposed while it starts', async () => {
+    const signals: AbortSignal[] = [];
+    const driver = shiplogDriver({
+      urls,
+      timeout: '1h',
+      fetch: (url, init) => {
+        signals.push(init.signal!);
+        return silent(url, init);
+      },
+    });
+    const watching = driver.watch!(() => {});
+    await eventually(() => signals.length > 0);
+    await driver.dispose!();
+    expect(signals.filter(({ aborted }) => !aborted)).to.have.length(0);
+    await watching;
   });
 
   it('reads data in the layout of version 0.12', async () => {
