@@ -8,8 +8,8 @@ import { type Transport, TransportError } from '../../env/network/transport.ts';
 import { httpStatusOf, parseJson, protocolError } from '../errors.ts';
 import { Exchange, type ExchangeOptions } from '../request/exchange.ts';
 import { jsonLines } from '../request/json-lines.ts';
-import { isResponseLost } from '../request/outcome.ts';
 import { REDIRECT_STATUS } from '../request/redirect.ts';
+import { isResponseLost } from './lost-response.ts';
 import { transportChannel } from './transport-channel.ts';
 
 export interface ImportUploadOptions {

@@ -25,7 +25,7 @@ import { outcomeUnknown, protocolError } from '../errors.ts';
 import type { Channel } from '../request/channel.ts';
 import { Exchange, type ExchangeOptions } from '../request/exchange.ts';
 import { jsonLines } from '../request/json-lines.ts';
-import { isResponseLost } from '../request/outcome.ts';
+import { isResponseLost } from './lost-response.ts';
 import { type StatusDocument, readStatus } from './status-document.ts';
 import { transportChannel } from './transport-channel.ts';
 

@@ -13,13 +13,6 @@ export function mayHaveExecuted(error: unknown): boolean {
   return status >= 500 && status !== 503 && status !== 507;
 }
 
-/** Returns whether a node may have executed the request, and no readable response from a node has arrived. */
-export function isResponseLost(error: unknown): boolean {
-  return (
-    mayHaveExecuted(error) && (error instanceof TransportError || isShiplogError(error, 'peer-protocol'))
-  );
-}
-
 /**
  * The primary sends these refusals only after it has looked up the request's idempotency key. Had an earlier
  * attempt been written, the primary would have repeated that attempt's response instead.

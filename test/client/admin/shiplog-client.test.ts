@@ -139,6 +139,13 @@ describe('ShiplogClient', () => {
     expect(await failureOf(client.get('a'))).to.be.instanceOf(TransportError);
   });
 
+  it('does not know the outcome of a write that a gateway answers with an error code of its own', async () => {
+    const client = await clientOf((_request, response) => answerProblem(response, 504, 'UPSTREAM_TIMEOUT'));
+    expect(await client.set('a', 'b').catch((error: unknown) => error)).to.include({
+      code: 'outcome-unknown',
+    });
+  });
+
   it('times out on a silent node', async () => {
     const client = await clientOf(() => {}, 50);
     expect(await failureOf(client.get('a')))
