@@ -6,6 +6,7 @@ import type { Channel } from '../request/channel.ts';
 export function transportChannel(transport: Transport, clock: Clock): Channel {
   return {
     timers: clock,
+    addsNoToken: () => transport.addsNoToken?.() === true,
     async send(url, { method, target, headers = {}, body }, signal) {
       const response = await transport.request(url, {
         method,

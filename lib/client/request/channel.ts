@@ -25,6 +25,11 @@ export interface HttpResponse {
 export interface Channel {
   readonly timers: Timers;
   /**
+   * Returns true if the channel adds no access token to requests. A channel without this method is assumed to
+   * add one, as a program's own `fetch` may.
+   */
+  addsNoToken?(): boolean;
+  /**
    * Sends one request, without following redirects, and resolves when the response's headers have arrived.
    * @param signal ends the request, also while the response's body is being read.
    * @throws TransportError if no response arrives.

@@ -178,7 +178,8 @@ export class Exchange {
 
   #redirectTarget(): string | undefined {
     if (this.status !== REDIRECT_STATUS || this.#options.refusesRedirects === true) return undefined;
-    return redirectTargetOf(this.#url, this.headers.get('location'));
+    const maySendToken = this.#options.token !== undefined || this.#channel.addsNoToken?.() !== true;
+    return redirectTargetOf(this.#url, this.headers.get('location'), { maySendToken });
   }
 
   #circleError(): CodedError {

@@ -47,6 +47,10 @@ export class BearerTransport implements Transport {
     }
   }
 
+  addsNoToken(): boolean {
+    return this.#tokens().length === 0 && this.#transport.addsNoToken?.() === true;
+  }
+
   close(): Promise<void> {
     return this.#transport.close();
   }

@@ -117,6 +117,10 @@ export class RealTransport implements Transport {
     return await exchange.response;
   }
 
+  addsNoToken(): boolean {
+    return true;
+  }
+
   /** Aborts all running requests, and resolves when all connections are closed. */
   async close(): Promise<void> {
     this.#isClosed = true;

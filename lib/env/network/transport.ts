@@ -52,6 +52,11 @@ export interface Transport {
    * @throws TransportError if the peer can't be reached, or disconnects before it has sent the headers.
    */
   request(baseUrl: string, request: TransportRequest): Promise<TransportResponse>;
+  /**
+   * Returns true if the transport adds no access token to requests. A transport without this method is assumed
+   * to add one.
+   */
+  addsNoToken?(): boolean;
   close(): Promise<void>;
 }
 

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type Server, createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -14,6 +14,7 @@ import {
   connect,
   openAccess,
 } from '../../../lib/client/node-index.ts';
+import { shiplog } from '../../cli/shiplog-process.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { freePort } from '../../support/free-port.ts';
 import { TestCa, identityIn } from '../../support/test-ca.ts';
@@ -98,7 +99,22 @@ describe("the client's URLs and credentials", () => {
       ...openAccess({ token: SECRET, ca }),
       url: secureUrl,
     });
+    const ownTransport = (): ReturnType<typeof access> => {
+      const inner = access();
+      const { transport } = inner;
+      return {
+        ...inner,
+        transport: {
+          request: (url, request) => transport.request(url, request),
+          close: () => transport.close(),
+        },
+      };
+    };
     for (const [title, call] of [
+      [
+        "a write through the program's own transport",
+        () => new ShiplogClient(ownTransport()).set('key', 'v'),
+      ],
       ['connect', () => connect(secureUrl, { token: SECRET, ca, timeout: '1h' }).set('key', 'v')],
       ['a write to one node', () => new ShiplogClient(access()).set('key', 'v')],
       ['a deletion of many keys', () => new ShiplogClient(access()).deleteKeys({ prefix: 'a' }).next()],
@@ -114,6 +130,26 @@ describe("the client's URLs and credentials", () => {
         expect(plain.requests).to.deep.equal([]);
       });
     }
+  });
+
+  it('follow a redirect from https to http in a write to one node without a token', async () => {
+    redirectsTo = plain.url;
+    await new ShiplogClient({ ...openAccess({ ca }), url: secureUrl }).set('key', 'v');
+    expect(plain.requests).to.deep.equal(['POST /set/key']);
+  });
+
+  it('follow a redirect from https to http in a command only without a token', async () => {
+    redirectsTo = plain.url;
+    const [caFile, tokenFile] = [join(directory, 'trusted.pem'), join(directory, 'token')];
+    writeFileSync(caFile, ca);
+    writeFileSync(tokenFile, '1'.repeat(32), { mode: 0o600 });
+    const command = ['set', 'key', 'v', '--url', secureUrl, '--ca-file', caFile];
+    const refused = await shiplog([...command, '--token-file', tokenFile]);
+    expect(refused.code).to.equal(78);
+    expect(refused.stderr).to.include('from https to http');
+    expect(plain.requests).to.deep.equal([]);
+    expect((await shiplog(command)).code).to.equal(0);
+    expect(plain.requests).to.deep.equal(['POST /set/key']);
   });
 
   it('follow a redirect from http to https, and send later writes straight there', async () => {
