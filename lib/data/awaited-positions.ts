@@ -96,10 +96,9 @@ export class AwaitedPositions {
   }
 
   /**
-   * Checks the requests that wait for a position. There may be hundreds, so it normally skips those whose LSN
-   * this node has not reached. It checks all requests in two cases:
-   * - The epoch history has changed.
-   * - The node has stopped serving reads.
+   * Notifies the waiters whose wait is over. There may be hundreds of waiters, so this method normally checks
+   * only those whose LSN this node has reached. It checks every waiter if the epoch history has changed, or
+   * if the node has stopped serving reads. Either event can make an awaited position unreachable.
    */
   #checkWaiters(): void {
     const engine = servesReads(this.#host.state()) ? this.#host.engine() : undefined;

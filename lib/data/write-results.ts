@@ -107,11 +107,11 @@ function writtenAt(position: Position | null, count: string | undefined): BatchW
 }
 
 /**
- * Returns the details of a refused write. `decidedAt` is the log position at which the write was refused. It
- * is included only if clients can already read writes that come after that position.
+ * Returns the details of a refused write. The field `decidedAt` is the log position at which the node refused
+ * the write. The field is left out unless reads can already see a later position.
  *
- * For example, a client tries to take a lock by creating a key, and is refused. It then watches the key from
- * `decidedAt`. A watch that started later could miss the release of the lock.
+ * A client that fails to take a lock needs `decidedAt`. It watches the lock's key from that position, so that
+ * it cannot miss the release of the lock.
  */
 function refusalOf(
   result: { readonly restsOnLsn: number; readonly isReplayed?: true },

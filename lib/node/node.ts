@@ -296,9 +296,9 @@ export class Node implements NodeApi {
       }
       if (this.#state !== 'starting') return;
       for (const peer of answers) {
-        // Normally this primary steps down if a peer has a longer log in the same epoch, because the primary
-        // must have lost data. But ignore the longer log if another process (`clone`) uses this node's id.
-        // The clone is probably the real primary, so its replicas are expected to be ahead of this process.
+        // If a peer has a longer log in the same epoch, this node has normally lost data and must step down.
+        // Skip that check if there is a clone (another process with this node's id). The clone is probably
+        // the real primary, so its replicas are expected to be ahead of this node.
         const isRival =
           peer.nodeId !== own.nodeId && (clone === undefined || judgePeer(own, peer).kind !== 'ahead');
         if (isRival && failover.judgeRival(peer)) return;

@@ -31,8 +31,8 @@ export interface PageRange extends KeyRange {
 export type KeyDetail = 'key' | 'position' | 'value';
 
 /**
- * A key range whose bounds are bytes. The bounds need not be valid UTF-8. For example, the prefix `a` has a
- * two-byte upper bound: the letter `a`, then 0xff.
+ * A key range, given as two byte strings. The bounds need not be valid UTF-8. For example, the keys that
+ * start with `a` (0x61) lie between the bounds [0x61] and [0x61, 0xff].
  */
 export interface KeyBounds {
   /** The inclusive lower bound. */

@@ -744,8 +744,8 @@ function checkBatchSize(count: number, bytes: number): void {
 }
 
 /**
- * Returns the callbacks that answer a batch in which every operation deletes a missing key. Such a batch
- * succeeds, but none of its operations gets an LSN.
+ * Returns the callbacks that answer an empty batch. A batch counts as empty if it only deletes keys that do
+ * not exist. The batch succeeds, but its deletes are not logged and so get no LSNs.
  */
 function emptyBatchWaiter({ operations, resolve, reject }: QueuedBatch): Dependent {
   return {

@@ -62,8 +62,8 @@ export class QueuedWrite implements SharedWrites {
    */
   readonly queuedBytes: number;
   /**
-   * The bytes that the log will store for this write. The buffer starts out empty if those bytes can't be
-   * known yet, as for an increment. The method `become` then sets the bytes when the write leaves the queue.
+   * The bytes that the log will store for this write. For some writes, such as increments, the bytes depend
+   * on the key's current value. The buffer is then empty until `become()` replaces it.
    */
   payload: Buffer;
   readonly operation: RequestedOperation;
@@ -95,8 +95,9 @@ export class QueuedWrite implements SharedWrites {
   }
 
   /**
-   * Sets the bytes to log for a write whose result has just been computed. For example, an increment is
-   * logged as an ordinary put of the new value.
+   * Sets `payload` to the encoding of `put`. Some writes, such as increments, depend on the key's current
+   * value. When such a write leaves the queue, the caller computes the result and passes it here as an
+   * ordinary put.
    */
   become(put: PutOperation): void {
     if (this.operation.kind === 'increment') this.#count = put.value;

@@ -69,7 +69,7 @@ export class ImportNotices {
   }
 }
 
-/** What the reader of a file format needs besides the text. */
+/** Holds the user's options for parsing an import file, and collects notices for the user. */
 export interface ReadContext {
   readonly choices: ImportChoices;
   readonly notices: ImportNotices;

@@ -176,8 +176,8 @@ function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): s
         'the later epoch is the valid one, and the other node steps down as soon as the two can connect',
     ];
   }
-  // The "no primary" warning requires that every member was asked. A bootstrapping node does not know the
-  // members yet, so at least one status must come from a node that has finished bootstrapping.
+  // Warn about a missing primary only if every member of the cluster was asked. A node that is still
+  // bootstrapping does not know the members. So if only such nodes answered, members may have been missed.
   const isKnown = isWhole && statuses.some(({ state }) => state !== 'bootstrapping');
   if (!isKnown || primaries.length > 0) return [];
   return [

@@ -390,8 +390,8 @@ export class Promotion {
    */
   #refuseRiskier(kind: PromotionKind): PromotionRefusal | null {
     const { expectKind, force, acceptLoss } = this.#options;
-    // If the old primary handed over to this node before it became unreachable, the failover only completes
-    // that handover. No write can be lost, so rate it as a planned handover (a "switchover").
+    // Treat a failover as a switchover (a planned handover) if it only completes an interrupted switchover to
+    // this node. The old primary has then already ended its epoch, so no write can be lost.
     const actual = kind === 'failover' && this.#ownEndedEpoch() !== undefined ? 'switchover' : kind;
     if (expectKind === undefined || RISK[actual] <= RISK[expectKind]) return null;
     const override = force ? ` --force${acceptLoss === null ? '' : ` --accept-loss ${acceptLoss}`}` : '';

@@ -1,6 +1,6 @@
 /**
- * Defines the format of a salvage file. The file preserves operations that a node had to discard because the
- * cluster's log does not contain them.
+ * Defines the format of a salvage file. After a failover, a node's log may end with operations that the new
+ * primary does not have. The node must discard those operations, but first saves them in a salvage file.
  *
  *   salvage/<position of the last operation>.ndjson     waits for an operator's decision
  *   salvage/done/<the same name>                        an operator has dealt with it
@@ -12,9 +12,10 @@
  *
  * A truncated file is recognized by its missing footer.
  *
- * The node's log may lack the oldest of the discarded operations, up to `completeAfterPosition`. The file
- * then starts with the table rows that those operations wrote. These rows are unordered and have no
- * timestamp. They show neither overwritten values nor deletes.
+ * The node may be unable to read the oldest discarded operations from its log. It then saves the table rows
+ * that those operations wrote, as puts right after the header. These puts are unordered and have no
+ * timestamp. Overwritten values and deletes are missing. The header field `completeAfterPosition` says where
+ * this incomplete part ends.
  */
 import * as v from 'valibot';
 import { type Epoch, EpochHistory, type EpochRef } from '../../protocol/epoch-history.ts';
@@ -45,7 +46,7 @@ export interface SalvageHeader {
    * `forkPosition`.
    */
   readonly epochs: readonly Epoch[];
-  /** The epoch that follows `forkPosition` in the cluster's log, or null if unknown. */
+  /** The first epoch that the cluster began after the two logs forked. Null if that epoch is unknown. */
   readonly openedEpoch: EpochRef | null;
   /** The number of operation lines, or null if it was unknown when the header was written. */
   readonly operations: number | null;

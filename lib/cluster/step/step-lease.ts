@@ -202,9 +202,9 @@ export class HeldLease {
   #pending: { readonly start: LeaseStart; readonly lsn: number } | undefined;
   #start: LeaseStart | undefined;
   #isReleased = false;
-  /** Lease requests are numbered. This is the number of the last one that the primary granted. */
+  /** The sequence number of the last lease request that the primary granted. */
   #grantedRequest = 0;
-  /** The request number of the last lease that this replica has confirmed to the primary. */
+  /** The last value of `#grantedRequest` that this replica reported to the primary (see `nextReceipt`). */
   #reportedRequest = 0;
 
   constructor(clock: Clock) {

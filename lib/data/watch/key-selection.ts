@@ -3,8 +3,8 @@ import type { KeyRange } from '../../protocol/key-range.ts';
 
 export class KeySelection {
   /**
-   * The watched key prefixes. They never overlap: no prefix starts with another, and none covers an entry of
-   * `keys`.
+   * The watched key prefixes. The constructor removes redundant entries: if `a/` is watched, it drops the
+   * prefix `a/b/` from this list and the key `a/c` from `keys`.
    */
   readonly prefixes: readonly string[];
   readonly keys: readonly string[];

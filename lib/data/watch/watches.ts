@@ -26,7 +26,7 @@ export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine
    * Returns whether this node is "in step": writes at `ack=step` wait for it, so its reads are up to date.
    */
   readonly isInStep: () => boolean;
-  /** Returns the highest LSN that the primary and all replicas with a read lease have applied. */
+  /** Returns the LSN up to which the primary and every "in step" replica have applied the log. */
   readonly minAppliedLsn: () => number;
 }
 

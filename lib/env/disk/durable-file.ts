@@ -44,8 +44,8 @@ export class DurableJsonFile {
     onDurable: (content: Content) => void,
   ): Promise<void> {
     const writing = this.#writing.then(async () => {
-      // Call the `content` callback before checking whether the file is closed. The callback must always run,
-      // because that is how the caller learns that its write has left the queue.
+      // Call `content` even if the file is closed. Callers rely on this call to learn that their write is no
+      // longer queued.
       const value = content();
       if (value === undefined) return;
       if (this.#isClosed) {

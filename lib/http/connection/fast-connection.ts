@@ -160,9 +160,9 @@ export class FastConnection implements Requester {
   close(): void {
     this.#isClosing = true;
     this.#socket.pause();
-    // If the socket still holds unsent responses, pass the connection to node:http. Those responses say
-    // `Connection: keep-alive`, so the client may send more requests. node:http serves the extra requests and
-    // then closes the connection.
+    // If responses are still waiting to be sent, hand the connection over to node:http. Those responses
+    // already say `Connection: keep-alive`, so the client may send more requests. node:http answers any such
+    // requests and then closes the connection.
     if (this.#outlet.isBusy && !this.#isDiscardingInput) this.#requestHandOver('closing');
     else this.#proceed();
   }

@@ -218,8 +218,8 @@ export class HttpListener {
     // Set `Connection: close` only on the last pending response of each connection. If an earlier response
     // closed the connection, the later pipelined requests would go unanswered.
     for (const res of this.#inFlight.queues.map((queue) => queue.at(-1)!)) {
-      // If the headers are already sent, it is too late to add one. Should the client send another request,
-      // the response to that request gets `Connection: close`.
+      // Skip a response whose headers are already sent. Its connection stays open for the moment. If another
+      // request arrives on that connection, the response to the new request gets `Connection: close`.
       if (!res.headersSent) this.#makeLast(res);
     }
 

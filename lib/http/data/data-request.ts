@@ -31,7 +31,7 @@ export interface Requester extends Client {
 export interface DataCall {
   /** The route's path, such as `/batch` or `/get/`. If it ends with a slash, a key follows it in the URL. */
   readonly route: string;
-  /** The HTTP methods that the route accepts. Listing GET also allows HEAD. */
+  /** The HTTP methods that the route accepts. A route that accepts GET also accepts HEAD. */
   readonly methods: readonly string[];
   /**
    * Selects the memory budget for request bodies. Reads have their own budget, so that a read-only client

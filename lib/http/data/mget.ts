@@ -22,10 +22,12 @@ export async function mget(request: DataRequest, calls: CallContext): Promise<Da
 }
 
 /**
- * Reads the keys and builds the response. The values and the log position are read in the same event-loop
- * turn, so no write can come between them.
- * @param hasTurn true if this request has the current event-loop turn to itself. A large response is slow to
- * build, so the request must get a turn of its own first.
+ * Reads the keys and builds the response. The values and the log position are read synchronously, so no write
+ * can come between them.
+ *
+ * A large response is slow to build. So the function first waits for an event-loop iteration of its own (see
+ * `untilTurn`), and then calls itself again.
+ * @param hasTurn true in that second call.
  */
 function answerWith(
   keys: readonly string[],

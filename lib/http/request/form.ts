@@ -12,8 +12,10 @@ import { ShiplogError } from '../../base/errors.ts';
 import { percentDecode } from './percent.ts';
 
 /**
- * Returns the bytes of the value in a form body.
- * @throws ShiplogError `bad-form`, with the cause and a remedy.
+ * Returns the value to store for a form body. If the body starts with `value=`, the result is the content of
+ * that field. Any other body is returned unchanged.
+ * @throws ShiplogError `bad-form` if the body ends with a line break, has a second field, or has an invalid
+ * `%` escape. These checks apply only to a body that starts with `value=`.
  */
 export function textInForm(body: Buffer): Buffer {
   if (body.toString('latin1', 0, FIELD.length) !== FIELD) return body;

@@ -37,8 +37,10 @@ export function requestIdsOf(key: string, form: RequestIdForm): RequestIds {
   const bare = isQuoted ? (JSON.parse(key) as string) : key;
   const asSent = hashedIdOf(key);
   const aliasIds: string[] = [];
-  // If the key is still in quotes after one pair was removed, it has no bare spelling. A header with that
-  // text would be unquoted again, and so would name a different key.
+  // Add the id of the key's other spelling: "abc" for abc, and abc for "abc".
+  //
+  // A key that itself stands in quotes has only one spelling. For example, the header "\"abc\"" cannot be
+  // shortened to "abc", because the header "abc" names a different key: abc.
   if (!isQuoted) aliasIds.push(hashedIdOf(JSON.stringify(key)));
   else if (!QUOTED_KEY.test(bare)) aliasIds.push(hashedIdOf(bare));
 

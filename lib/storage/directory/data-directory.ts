@@ -120,8 +120,8 @@ export interface Fence {
    */
   readonly isDamage?: boolean;
   /**
-   * True if this node was taken out of service because it tried to replicate from a different cluster. This
-   * does not mean that anything is wrong with the node's own cluster.
+   * True if this node was taken out of service because its upstream node belongs to another cluster. This
+   * node's own data and its own cluster may be perfectly healthy.
    */
   readonly isForeign?: boolean;
 }
@@ -306,8 +306,8 @@ export class DataDirectory {
    * leftover generations, such as one that an interrupted snapshot download left behind.
    */
   async newGeneration(): Promise<Generation> {
-    // Log the removal of leftover directories only at debug level. A new replica that can not get a snapshot
-    // retries every second, and would flood the log.
+    // Use the debug level, to avoid flooding the log output. A new replica retries every second until it gets
+    // a snapshot, and each failed attempt may leave a directory to remove.
     await this.#removeOtherGenerations('debug');
     // Number the new `gen-NNNNNN` directory higher than all existing ones, including those kept for the
     // operator.

@@ -112,8 +112,9 @@ export class IdempotencyTable {
     this.#count = database.prepare<[], number>('SELECT count(*) FROM answers').pluck().get()!;
     this.#statements = {
       replace: database.prepare(insertOf('REPLACE', 1)),
-      // Use OR IGNORE for speed. A plain multi-row INSERT can abort halfway on a conflict, so SQLite would
-      // keep an undo journal for the statement.
+      // Inserts many rows at once. OR IGNORE skips conflicting rows, so the statement cannot abort halfway.
+      // SQLite then needs no undo journal, which makes the insert faster. If a row was skipped, `#insert`
+      // writes all the rows again with `replace`.
       insertMany: database.prepare(insertOf('IGNORE', ROWS_PER_STATEMENT)),
       oldest: database.prepare<[], number>('SELECT wall_ms FROM answers ORDER BY lsn LIMIT 1').pluck(),
       removeOld: database.prepare(`${first} AND wall_ms < ?`),

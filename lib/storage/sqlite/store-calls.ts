@@ -52,7 +52,10 @@ export interface StoreCalls {
    * moment.
    */
   readonly rowsAfter: { readonly request: RowsRequest; readonly result: RowsPage };
-  /** Copies the table, and switches the thread's connection to the copy. */
+  /**
+   * Copies the database to a new file at `path`. The worker thread then closes the original and opens the
+   * copy, so later calls to this thread read the copy.
+   */
   readonly copyTable: { readonly request: { readonly path: string }; readonly result: CopiedTable };
   /** Reads one page of a table copy, in key order. */
   readonly rowsByKey: { readonly request: KeyedRowsRequest; readonly result: KeyedRowsPage };

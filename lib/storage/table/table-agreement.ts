@@ -55,10 +55,13 @@ export class TableAgreement {
     this.#compare();
   }
 
-  /** Records digests that the primary of the epoch `epochId` has sent. */
+  /**
+   * Stores table checksums from the primary, and compares them with this node's checksums.
+   * @param epochId the epoch of the primary that sent the checksums.
+   */
   notePrimary(points: readonly DigestPoint[], epochId: string): void {
-    // Discard the stored checksums if they came from an earlier primary. The next line accepts only checksums
-    // with a higher LSN than the stored ones, but a new primary may continue at a lower LSN.
+    // If the epoch has changed, discard the stored checksums. A new primary may continue at a lower LSN, and
+    // the filter below would then mistake its checksums for old ones.
     const before = this.#primaryPoints.at(-1)?.epochId === epochId ? this.#primaryPoints : [];
     const added = points.filter(({ lsn }) => lsn > (before.at(-1)?.lsn ?? 0));
     if (added.length === 0) return;

@@ -1,16 +1,13 @@
 /**
- * Verifies the table against the log. It records each key's last write in the log (LSN, deadline and a hash
- * of the value), and then compares every row with that record:
+ * Verifies the table against the log. The verification finds the last write of each key in the log, and then
+ * checks the key's row:
  *
- *   a key whose last write in the log is …   its row must …
- *   a put                                    be there, with this LSN and this value
- *   a delete                                 not be there
- *   none (the key is not in the log)         have been written before the log starts
+ * - If the last write is a put, the row must have the put's LSN, expiry time and value.
+ * - If the last write is a delete, the row must not exist.
+ * - If the log has no write of the key, the row must be older than the log. Its value cannot be checked.
  *
- * Rows of the last kind are only counted, because this node has nothing to compare them with.
- *
- * To bound memory, a long log is verified in several passes. The keys are divided among the passes by their
- * checksums.
+ * To limit memory use, a long log is verified in several passes. A hash of each key decides which pass checks
+ * that key.
  */
 import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
@@ -48,10 +45,10 @@ export interface TableVerificationOptions {
   readonly operationCount: number;
   readonly findings: FindingList;
   /**
-   * Whether the values of rows are compared. LSNs and expiry times are always compared.
+   * True to compare each row's value with the log. LSNs and expiry times are always compared.
    *
-   * Values need not be compared to check a data directory that was copied while in use. Such a copy has no
-   * corrupted values. It may mix rows from different moments, but the rows' LSNs reveal such a mix.
+   * Set this option to false to check a data directory that was copied from a running node. Copying may mix
+   * old and new rows, but does not corrupt values. The LSNs alone reveal such a mix.
    */
   readonly comparesValues: boolean;
   readonly operationsPerPassMax?: number;

@@ -32,8 +32,8 @@ export interface RecoveryOptions {
   readonly directory: string;
   readonly clusterId: string;
   /**
-   * The position at which this log began. For a log that began with a snapshot, it is the snapshot's
-   * position. If there are no segments, the log also ends here.
+   * The log position of the database when it was created or installed from a snapshot. The log began at this
+   * position. If the log has no segment files, this position is also the end of the log.
    */
   readonly base: LogPoint;
   /** The point up to which SQLite has durably applied the log. Earlier frames are not replayed. */
