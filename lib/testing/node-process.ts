@@ -13,7 +13,7 @@ import type { CodedError } from '../base/coded-error.ts';
 import { ShiplogError } from '../base/errors.ts';
 import type { NodeReport } from './node-report.ts';
 
-/** The child's program has this file's extension: .ts in a checkout, .js in the compiled package. */
+/** The path of the child's program. Its extension is .ts in a checkout, and .js in the compiled package. */
 const MAIN = fileURLToPath(new URL(`node-main${extname(import.meta.url)}`, import.meta.url));
 const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 5_000;
@@ -119,8 +119,9 @@ export class NodeProcess {
 }
 
 /**
- * Returns the child's environment, which lacks NODE_OPTIONS. The debugger flags and preloaded modules in that
- * variable are meant for the tests. Yarn's Plug'n'Play is the exception: it needs them to find any package.
+ * Returns the child's environment variables. NODE_OPTIONS is cleared, because its debugger flags and
+ * preloaded modules are meant for the tests. Under Yarn's Plug'n'Play, NODE_OPTIONS is kept, because the
+ * child could not find any package without it.
  */
 function childVariables(): NodeJS.ProcessEnv {
   return process.versions['pnp'] === undefined ? { ...process.env, NODE_OPTIONS: '' } : process.env;

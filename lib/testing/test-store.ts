@@ -4,7 +4,7 @@ import { type Client, type ConnectOptions, connect } from '../client/index.ts';
 import type { Config } from '../server/config/schema.ts';
 import { NodeProcess } from './node-process.ts';
 
-/** A test store refuses these options of a node. It is always a single node on a free loopback port. */
+/** A test cannot set these options, because a test store is always one node on a free loopback port. */
 const FIXED_OPTIONS = [
   'dataDir',
   'host',
@@ -17,7 +17,10 @@ const FIXED_OPTIONS = [
   'clientCaFile',
 ] as const;
 
-/** Accepts the options of `shiplog serve` as in its configuration file, except for places and TLS. */
+/**
+ * A test store takes the same options as the configuration file of `shiplog serve`. The exceptions are the
+ * data directory, network addresses and TLS files (see `FIXED_OPTIONS`).
+ */
 export interface TestStoreOptions
   extends Partial<Omit<Config, (typeof FIXED_OPTIONS)[number]>>, Pick<ConnectOptions, 'token' | 'timeout'> {
   /** The Node.js program that runs the node. The default is the one that runs the tests. */
@@ -79,8 +82,9 @@ function checkOptions(options: unknown): void {
 }
 
 /**
- * Returns a `fetch` that refuses all requests once the node has ended, with a status that the client does not
- * retry. A late call would otherwise wait for its whole timeout, or reach another store that got the port.
+ * Returns a `fetch` that refuses all requests after the node has ended. The refusal has a status that the
+ * client does not retry. Without the refusal, a late call would wait for its whole timeout, or reach another
+ * store that has taken over the port.
  */
 function fetchWhileRunning(node: NodeProcess): NonNullable<ConnectOptions['fetch']> {
   return async (url, init) => {

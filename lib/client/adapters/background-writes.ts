@@ -5,7 +5,7 @@
  * 1. A caller waits for its write as long as the cluster keeps confirming writes.
  * 2. After a short silence the caller stops waiting, and its write continues in the background.
  * 3. The cluster then counts as stalled. New writes go into a backlog, and their callers do not wait at all.
- * 4. The backlog is sent once a write has succeeded, or once all writes in the background have failed.
+ * 4. The backlog is sent when any write succeeds, or when all writes in the background have failed.
  */
 import { CodedError } from '../../base/coded-error.ts';
 import { parseDuration } from '../../base/duration.ts';
@@ -21,13 +21,11 @@ export interface Write {
 /** These two limits bound the memory of the backlog. */
 const BACKLOG_WRITES_MAX = 10_000;
 const BACKLOG_LENGTH_MAX = 32 << 20;
-/**
- * A large value takes longer to upload, so its caller waits one more millisecond for this many characters.
- */
+/** The assumed upload speed, in characters per millisecond. A caller waits longer for a larger value. */
 const LENGTH_PER_MS = 2_000;
 /**
- * A wait is counted in timer ticks of this length. If the program blocks its own thread, the whole delay
- * counts as one tick, and is not mistaken for a silent cluster.
+ * A wait is counted in timer ticks of this length. If the program blocks its own thread, the blocked time
+ * counts as only one tick. So a busy program is not mistaken for a silent cluster.
  */
 const TICK_MS = 50;
 
@@ -43,7 +41,7 @@ export class BackgroundWrites {
   #successCount = 0;
 
   /**
-   * @param wait says how long a caller waits while the cluster confirms no write, for example `200ms`.
+   * @param wait a duration like `200ms`. A caller stops waiting if no write is confirmed for this long.
    * @throws ShiplogError `bad-config` if `wait` is not a duration.
    */
   constructor(wait: string, onError: ErrorListener | undefined) {
@@ -82,8 +80,9 @@ export class BackgroundWrites {
   }
 
   /**
-   * Drops a key's write from the backlog, and waits for the key's writes that were already sent. Call this
-   * method before any other write of the key, or a background write could arrive later and undo that write.
+   * Drops a key's write from the backlog, and waits for the key's background writes to end. Call this method
+   * before you change the key without `run`. Otherwise a background write could arrive late and undo your
+   * change.
    */
   async supersede(key: string): Promise<void> {
     this.#removeFromBacklog(key);

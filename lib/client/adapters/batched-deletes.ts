@@ -1,6 +1,6 @@
 /**
- * Combines deletions that a caller requests one after another. Keyv 6 clears a namespace that way: it lists
- * the keys, and then awaits the deletion of each. Without batching, every key would cost a round trip.
+ * Combines a series of single deletions into batches. To clear a namespace, Keyv 6 lists the keys and then
+ * deletes them one at a time. Without batching, every key would cost a round trip.
  *
  * 1. `expect` announces the keys in the order in which the caller will delete them.
  * 2. The deletion of an expected key resolves at once, and is only recorded.

@@ -13,7 +13,7 @@ export interface KeyWatcherOptions {
 }
 
 const RETRY_MS = 1_000;
-/** A writer waits at most this long for the listener to hear of the write, because the watch may be down. */
+/** A writer waits until the listener hears of the write. This limit ends the wait if the watch is down. */
 const REPORT_WAIT_MS = 1_000;
 
 export class KeyWatcher {
@@ -21,9 +21,12 @@ export class KeyWatcher {
   readonly started: Promise<void>;
   readonly #options: KeyWatcherOptions;
   readonly #stopped = new AbortController();
-  /** A node reports a deleted long key only in its hashed form, so this map remembers the whole keys. */
+  /**
+   * Maps the stored form of each long key to the original key. A long key exceeds a node's size limit, so it
+   * is stored under a hash (see key-space.ts). When the key is deleted, the node reports only that form.
+   */
   readonly #longKeys = new Map<string, string>();
-  /** Each function wakes a writer in this process that waits for the next change of a key. */
+  /** For each key, the callbacks that wake the writers who are waiting in `untilReported`. */
   readonly #writers = new Map<string, Set<() => void>>();
   /** The watcher has reported all changes up to this position in the cluster's log. */
   #position: string | undefined;
@@ -39,7 +42,7 @@ export class KeyWatcher {
 
   /**
    * Runs a write of `key`, and then waits until the listener has heard of a change of that key.
-   * @param write returns false if no change is to be expected.
+   * @param write performs the write. If `write` returns false, this method does not wait for a change.
    */
   async untilReported(key: string, write: () => Promise<boolean>): Promise<boolean> {
     const writers = this.#writers.get(key) ?? new Set();
@@ -79,8 +82,8 @@ export class KeyWatcher {
       } catch (error) {
         onStarted();
         if (signal.aborted) return;
-        // After these two errors the cluster's log can't continue from the position, so the watch starts
-        // anew.
+        // These two errors mean that the saved position is gone from the cluster's log. The watch then
+        // restarts at the log's current position.
         if (codeOf(error) === 'position-lost' || codeOf(error) === 'position-compacted') {
           this.#position = undefined;
         }
@@ -90,7 +93,7 @@ export class KeyWatcher {
     }
   }
 
-  /** Returns the current position of the cluster's log, and learns the long keys that exist. */
+  /** Returns the current position of the cluster's log. Also refills `#longKeys` from the cluster. */
   async #findStart(): Promise<string> {
     const { client, keys, start } = this.#options;
     const { signal } = this.#stopped;
@@ -114,7 +117,10 @@ export class KeyWatcher {
     for (const wake of this.#writers.get(key) ?? []) wake();
   }
 
-  /** Returns undefined for a long key that was created and deleted before the watcher could look it up. */
+  /**
+   * Returns the original key for a change whose key is stored under a hash, and updates `#longKeys`. Returns
+   * undefined if the key was created and then deleted before the watcher could look it up.
+   */
   async #longKeyOf({ key: storedKey, deleted }: Change): Promise<string | undefined> {
     const key = this.#longKeys.get(storedKey) ?? (await this.#options.keys.readLongKey(storedKey));
     if (key === undefined || deleted !== undefined) this.#longKeys.delete(storedKey);

@@ -7,7 +7,7 @@
  *
  * This store must not have a `deleteMany` method. Without that method, each instance of Keyv 6 puts its own
  * namespace before its keys, so several instances can share one store. With that method, Keyv 6 would assign
- * its namespace to the store, and the last instance would decide for all.
+ * its namespace to the store, and all instances would use the namespace that was assigned last.
  */
 import type { Client } from '../index.ts';
 import {
@@ -98,7 +98,10 @@ export class KeyvShiplog {
     return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
   }
 
-  /** A deletion waits for the client's whole timeout, because a lost deletion would leave a stale entry. */
+  /**
+   * Deletes a key. Unlike `set`, this method does not stop waiting after `writeWait`, but only at the
+   * client's timeout. A deletion that failed unnoticed would leave a stale entry.
+   */
   async delete(key: string): Promise<boolean> {
     return this.#deletes.delete(this.#start + key);
   }
@@ -109,7 +112,7 @@ export class KeyvShiplog {
     await this.#keys.clear(start);
   }
 
-  /** @param namespace is the namespace of the calling Keyv. Only with Keyv 6 does it differ from the store's. */
+  /** @param namespace the namespace of the calling Keyv. With Keyv 5 it always equals `this.namespace`. */
   iterator(namespace?: string): AsyncGenerator<KeyvEntry, void> {
     return namespace && namespace !== this.namespace ? this.#keyv6Entries(namespace) : this.#entries('');
   }
@@ -122,8 +125,10 @@ export class KeyvShiplog {
   }
 
   /**
-   * Yields the entries of a namespace for Keyv 6, which uses them both to iterate and to clear. When Keyv 6
-   * clears, it reads no value, and deletes each key afterwards. This method has those deletions batched.
+   * Yields the entries of a namespace for Keyv 6, which calls this method to iterate and also to clear.
+   *
+   * To clear, Keyv 6 lists the entries without reading their values, and then deletes the keys one by one. So
+   * if no value was read, this method prepares to batch those deletions.
    */
   async *#keyv6Entries(namespace: string): AsyncGenerator<KeyvEntry, void> {
     const start = this.#start;
@@ -153,7 +158,7 @@ export class KeyvShiplog {
     return this.#keys.del(fullKey);
   }
 
-  /** Returns the text that all keys of this store begin with, after the store's prefix. */
+  /** Returns the `<namespace>/` part of a stored key. This part comes right after the store's prefix. */
   get #start(): string {
     return `${encodeURIComponent(this.namespace ?? '')}/`;
   }

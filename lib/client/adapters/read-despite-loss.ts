@@ -1,11 +1,14 @@
 import { type ErrorListener, codeOf } from './adapter-options.ts';
 
-/** A client can remember two log positions that a failover has lost, and reports each loss once. */
+/**
+ * A read is repeated at most this often. A client remembers up to two log positions. A failover can discard
+ * both, and each discarded position makes one read fail.
+ */
 const LOSSES_MAX = 2;
 
 /**
- * Runs a read, and repeats the read if the client reports that a failover lost some recent write. The lost
- * write rarely concerns the page that happens to read next, so only `onError` receives the report.
+ * Runs a read, and repeats the read if the client reports that a failover lost a recent write. That error
+ * goes to `onError` and not to the caller, because the lost write is rarely related to this read.
  */
 export async function readDespiteLoss<Result>(
   read: () => Promise<Result>,

@@ -66,8 +66,8 @@ const DIGEST_TIMEOUT_MS = 30 * 60_000;
  */
 const PROMOTION_IDLE_MS = 60_000;
 /**
- * The timeout for `rejoin`. It is long, because the node must first read all operations that the primary
- * lacks, save them in a salvage file, and sync that file.
+ * The timeout for `rejoin`. It is long, because the node must first copy all operations that the primary
+ * lacks to a separate file, and sync that file.
  */
 const REJOIN_TIMEOUT_MS = 5 * 60_000;
 /**
@@ -258,8 +258,8 @@ export class ShiplogClient {
   }
 
   /**
-   * Makes a node whose log has diverged follow the primary again. Any operations that the primary does not
-   * have are first moved to a salvage file.
+   * Tells a node to follow the primary again after their logs have diverged. The node first moves any
+   * operations that the primary lacks to a separate file, called a salvage file.
    * @throws the same errors as `set`.
    */
   async rejoin(): Promise<void> {
@@ -275,7 +275,7 @@ export class ShiplogClient {
     return this.#run(calls.document<Document>(target), timeoutMs);
   }
 
-  /** @param advice tells the caller what to do if the response to a write is lost. */
+  /** @param advice a hint for the user. It goes into the error message if the response to a write is lost. */
   async #run<Result>(
     call: calls.Call<Result>,
     timeoutMs = this.#timeoutMs,

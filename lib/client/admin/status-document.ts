@@ -62,7 +62,7 @@ export interface StatusDocument {
   /**
    * Says why the node is fenced (taken out of service). It is null if the node is not fenced.
    *
-   * `isForeign` is true if the cause is that the node's upstream belongs to another cluster.
+   * `isForeign` is true if the node is fenced because its upstream belongs to another cluster.
    */
   readonly fence: { readonly kind: string; readonly reason: string; readonly isForeign?: boolean } | null;
   readonly table: {

@@ -4,7 +4,10 @@ const SPAN_S = 300;
 const HEIGHT = 130;
 const NUMBER = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 });
 
-/** A line chart over time. Each line takes its colour from a caption, which shows the line's latest value. */
+/**
+ * A line chart over time. Each line has a caption: an HTML element that shows the line's latest value. The
+ * caption's CSS class selects the line's colour.
+ */
 export class Chart {
   readonly #captions: readonly HTMLElement[];
   readonly #plot: uPlot;

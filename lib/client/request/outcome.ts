@@ -14,8 +14,9 @@ export function mayHaveExecuted(error: unknown): boolean {
 }
 
 /**
- * The primary sends these refusals only after it has looked up the request's idempotency key. Had an earlier
- * attempt been written, the primary would have repeated that attempt's response instead.
+ * These refusals prove that no earlier attempt of the write was executed. The primary sends them only after
+ * looking up the request's idempotency key. If an earlier attempt had been executed, the primary would have
+ * repeated that attempt's response instead.
  */
 const REFUSALS_AFTER_LOOKUP: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'precondition-failed',

@@ -1,4 +1,4 @@
-/** A shorter token is not searched for, because it would match ordinary words. */
+/** `withoutSecrets` masks a token only if it is at least this long. Shorter ones match ordinary words. */
 const TOKEN_LENGTH_MIN = 6;
 
 /**
@@ -12,7 +12,10 @@ export function withoutSecrets(text: string, token?: string): string {
     .replaceAll(/\b(Bearer )[\w.~+/=-]+/g, '$1***');
 }
 
-/** Returns a possibly malformed URL without the parts that may hold a secret: all before an @, and the query. */
+/**
+ * Masks the parts of a URL that may hold a secret: the text between the scheme and the last @, the query and
+ * the fragment. The URL may be malformed.
+ */
 export function shownUrl(text: string): string {
   return text.replace(/^(\w+:\/\/)?[^]*@/, '$1***@').replace(/[?#][^]*/, '?***');
 }

@@ -6,7 +6,7 @@ import { type ConnectionFailure, connectionFailureOf } from '../request/connecti
 import { REDIRECT_STATUS } from '../request/redirect.ts';
 
 export type RetryDecision =
-  /** The failure may pass, so the request is repeated until the deadline. */
+  /** The failure may be temporary, so the request is repeated until the deadline. */
   | 'retry'
   /** The request can't succeed at this URL, but may succeed at another. */
   | 'skip-url'
@@ -20,7 +20,7 @@ export interface FailedAttempt {
   readonly isUrlConfirmed: boolean;
 }
 
-/** The advice for each failure to connect that a wrong URL or CA can cause. */
+/** These connection failures can result from a wrong URL or CA. Each has a hint for the error message. */
 const ADVICE: Partial<Record<ConnectionFailure, string>> = {
   certificate: 'check the certificate, and name its CA in the option ca',
   'not-tls': 'the server speaks no TLS, so its URL begins with http://',
@@ -43,7 +43,7 @@ export function decideRetry({ error, isWrite, isUrlConfirmed }: FailedAttempt): 
   return error.status === 408 || (error.status >= 500 && error.code !== 'disk-full') ? 'retry' : 'fail';
 }
 
-/** Decides about a response that does not have a node's format, and so comes from a proxy or another server. */
+/** Decides whether to retry after a response that came from a proxy or another server, not from a node. */
 function decideForForeignResponse(error: CodedError, isUrlConfirmed: boolean): RetryDecision {
   const status = httpStatusOf(error);
   if (status === 413) return 'fail';

@@ -1,8 +1,8 @@
 import { CodedError } from '../../base/coded-error.ts';
 
 /**
- * The server's code can't even be loaded before this major version of Node.js. Only Node.js 24 and newer are
- * supported, but programs that work on 22 or 23 are not refused.
+ * The oldest major version of Node.js that can load the server's code. Shiplog supports only Node.js 24 and
+ * newer, but does not refuse to run on 22 or 23.
  */
 const LOADABLE_MAJOR_MIN = 22;
 

@@ -5,9 +5,10 @@
  * A large table gets larger transactions. Its keys are spread over many pages, so a small transaction would
  * write a whole page for each key. In a large transaction, several keys share a page.
  *
- * A transaction must not take too long, though. Listing keys, deleting expired keys and shutting down all
- * have to wait for it. Nor must a transaction write too much: at its commit, SQLite may write all of its pages
- * again in one burst, and the syncs that clients wait for queue behind that burst.
+ * Two limits keep a transaction from growing too large:
+ * - Its duration. Listing keys, deleting expired keys and shutting down must all wait for the transaction.
+ * - The bytes that it writes. At the commit, SQLite may write all the transaction's pages again in one burst.
+ *   The burst delays other disk syncs, and clients are waiting for those syncs.
  */
 import { LIMITS, MIB } from '../../base/limits.ts';
 
@@ -31,7 +32,7 @@ export interface ApplyPlan {
   readonly gatherFactor: 1 | 2 | 4;
   /** One SQLite transaction applies at most this many buffers of operations (see `BUFFER_BYTES`). */
   readonly buffersMax: number;
-  /** One SQLite transaction ends as soon as it has this many bytes of operations, even within a buffer. */
+  /** One SQLite transaction stops at this many bytes of operations, even if that splits a buffer. */
   readonly transactionBytesMax: number;
   /**
    * The target size of the backlog: the logged operations that SQLite has not applied yet. Writes are slowed
@@ -50,17 +51,14 @@ const TRANSACTION_MS_MAX = 6_000;
 /** A transaction should write at most this much to SQLite's WAL. A cloud disk takes about 0.2 s for that. */
 const TRANSACTION_WRITTEN_BYTES_MAX = 160 * MIB;
 /**
- * Above this `amplification`, hardly any two keys of a transaction share a page. A large transaction then
- * saves nothing, so it is cut down to `SCATTERED_WRITTEN_BYTES_MAX` of page writes.
+ * Above this `amplification`, almost every key of a transaction is on a different page. A large transaction
+ * then saves nothing, so each transaction should write at most `SCATTERED_WRITTEN_BYTES_MAX` to the WAL.
  */
 const SCATTERED_AMPLIFICATION = 10;
 const SCATTERED_WRITTEN_BYTES_MAX = 48 * MIB;
 const TRANSACTION_BYTES_MIN = 2 * MIB;
 const TARGET_BYTES_MIN = 32 * MIB;
-/**
- * Under constant heavy load, writes are slowed down so that about this many transactions' worth of operations
- * are waiting to be applied to SQLite.
- */
+/** The target size of the backlog, as a multiple of the size of one SQLite transaction. */
 const TRANSACTIONS_PER_TARGET = 2.5;
 const MARGIN_BYTES = LIMITS.unappliedBytesMax - 4 * TARGET_BYTES_MIN;
 

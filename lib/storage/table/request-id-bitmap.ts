@@ -7,8 +7,9 @@ import { REQUEST_ID_BYTES } from '../../protocol/operation-codec.ts';
 export class RequestIdBitmap {
   readonly #bits: Uint8Array;
   /**
-   * False while the bitmap has only ids that end in a count. A lookup of any other id can then skip the
-   * bitmap, whose bits are rarely in the processor's cache.
+   * Whether the bitmap holds a random id, which is an id that does not end in a count (see `endsInCount`).
+   * If the bitmap holds none, a lookup of a random id need not read the bits. Reading them is slow, because
+   * they are rarely in the processor's cache.
    */
   #hasRandomIds = false;
 
@@ -49,7 +50,10 @@ function shortHashOfId(bytes: Buffer, start: number): number {
   return threeBytesAt(bytes, start) ^ threeBytesAt(bytes, start + REQUEST_ID_BYTES - 3);
 }
 
-/** Returns whether the last six bytes of a request id are a number below 2³², as those of a hash rarely are. */
+/**
+ * Returns whether a request id ends in a count, which means that its last six bytes hold a number below 2³².
+ * An id that ends in a hash rarely passes this test.
+ */
 function endsInCount(bytes: Buffer, start: number): boolean {
   return bytes[start + REQUEST_ID_BYTES - 6] === 0 && bytes[start + REQUEST_ID_BYTES - 5] === 0;
 }
