@@ -20,7 +20,7 @@ export class KeySpace {
   readonly #client: Client;
   readonly #prefix: string;
   readonly #longPrefix: string;
-  /** An ordinary key may take this many bytes after the prefix. */
+  /** At most this many bytes of a key fit after the prefix. A longer key is stored in a shortened form. */
   readonly #keyBytesMax: number;
 
   constructor(client: Client, prefix: string) {
@@ -74,11 +74,15 @@ export class KeySpace {
       await Promise.all(this.storedPrefixesOf(start).map((prefix) => this.#client.clear({ prefix })));
       return;
     }
-    // The stored form of a long key holds only a part of `start`, so no stored prefix selects the right keys.
+    // Long keys are stored in a shortened form that cuts off the end of `start`. A delete by prefix could
+    // therefore hit other keys too, so delete the keys one by one.
     for await (const key of this.keys(start)) await this.del(key);
   }
 
-  /** Returns stored prefixes that do not overlap, and that cover all keys that begin with `start`. */
+  /**
+   * Returns the prefixes to search in the cluster for all keys that begin with `start`. The prefixes do not
+   * overlap.
+   */
   storedPrefixesOf(start: string): readonly string[] {
     const shortened = this.#shorten(start);
     if (start === '') return [this.#prefix];
@@ -109,12 +113,13 @@ export class KeySpace {
   }
 
   /**
-   * Returns whether a key is stored unchanged. Two kinds of short keys are stored like long keys:
-   * - A key with half of a surrogate pair has no UTF-8 form.
-   * - A key that looks like the stored form of a long key would overwrite that long key.
+   * Returns whether a key is stored unchanged. A key is stored in the form of a long key instead if:
+   * - it is too long
+   * - it contains half of a surrogate pair, and so has no UTF-8 form
+   * - it looks like the stored form of a long key, and so could overwrite that long key
    */
   #isOrdinary(key: string): boolean {
-    // A character takes at most three bytes, so most keys need no encoding to be measured.
+    // A UTF-16 code unit takes at most three bytes in UTF-8. So a short key fits, and need not be encoded.
     const fits = 3 * key.length <= this.#keyBytesMax || ENCODER.encode(key).length <= this.#keyBytesMax;
     return fits && key.isWellFormed() && !key.startsWith(LONG_KEYS);
   }

@@ -23,8 +23,9 @@ type Operation =
 
 const MANIFEST = { encodings: { buffer: true }, has: true, implicitSnapshots: false };
 /**
- * The zero character has two uses. A value that starts with a zero character continues in base64. A key with
- * a zero character appended is the next possible key in sort order.
+ * The zero character has two uses:
+ * - At the start of a stored value, it marks the rest of the value as base64.
+ * - Appended to a key, it gives the next possible key in sort order.
  */
 const ZERO = '\0';
 

@@ -19,8 +19,8 @@ export interface ShiplogStoreOptions extends AdapterOptions, ReportingOptions {
   /** A session lives for this long if its cookie has no expiry. The default is `1d`. */
   readonly ttl?: string;
   /**
-   * When the cluster confirms no renewal for this long, `touch` calls back and its renewal continues in the
-   * background. The default is `50ms`.
+   * How long `touch` waits while the cluster confirms no session renewal. After this time, `touch` calls its
+   * callback, and the renewal continues in the background. The default is `50ms`.
    */
   readonly writeWait?: string | undefined;
 }
@@ -34,8 +34,8 @@ export class ShiplogStore extends session.Store {
   readonly #sessions: JsonView<SessionData>;
   readonly #renewals: BackgroundWrites;
   /**
-   * A client's reads wait until the node has all writes of that client. Renewals use a client of their own,
-   * so that reads never wait for a renewal that only a dead primary had.
+   * A separate client that renews sessions. A client's reads wait until the node has all of that client's
+   * writes. With a shared client, reads could wait for a renewal that was lost when the primary died.
    */
   readonly #renewalClient: Client;
   readonly #onError: ErrorListener | undefined;
@@ -81,8 +81,8 @@ export class ShiplogStore extends session.Store {
    * Extends the key's expiry without rewriting the session data. A rewrite could undo the work of another
    * request that has changed or destroyed the session meanwhile.
    *
-   * express-session holds every response until this method calls back, so a slow renewal continues in the
-   * background.
+   * express-session delays the HTTP response until `callback` is called. So if the renewal is slow, this
+   * method calls `callback` early and lets the renewal continue in the background.
    */
   override touch(id: string, data: SessionData, callback?: Callback): void {
     const ttl = this.#ttlOf(data);

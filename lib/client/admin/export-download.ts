@@ -1,6 +1,6 @@
 /**
- * Downloads `GET /export`. It passes the bytes on unchanged, and checks at the end that the export is
- * complete.
+ * Downloads an export from `GET /export`. The download yields the bytes unchanged, and checks at the end that
+ * the export is complete.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { EXPORT_FORMAT, type ExportFooter, type ExportHeader } from '../../protocol/export-document.ts';

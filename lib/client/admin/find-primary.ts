@@ -12,8 +12,8 @@ export interface FoundPrimary {
 }
 
 /**
- * Finds the primary. It asks the node that `client` connects to, and then all members and the upstream that
- * this node lists.
+ * Finds the primary. The function first asks the node that `client` connects to. That node's status lists the
+ * cluster's members and the node's upstream, and the function asks those nodes next.
  *
  * An isolated former primary may not know that it was replaced. So if several nodes claim to be the primary,
  * the one with the latest epoch is chosen.

@@ -40,8 +40,8 @@ export interface ImportAccount {
    */
   readonly isExact: boolean;
   /**
-   * The number of the last line that the node tried to commit. The lines after the confirmed ones, up to this
-   * one, may or may not have been stored.
+   * The number of the last line that the node tried to commit. The lines from `lines + 1` through this line
+   * may or may not have been stored.
    */
   readonly uncertainThroughLine?: number;
   /** The number of the line that caused the failure. */
@@ -126,8 +126,8 @@ export class ImportUpload {
   }
 
   /**
-   * Waits for the first line of input. The request must not start earlier, or the node might time it out for
-   * sending nothing. The wait can take minutes, for example if the input is piped from an export.
+   * Waits for the first line of input. The wait can take minutes, for example if the input is piped from an
+   * export. The request must not start earlier, because the node may time out an idle request.
    * @returns false if the import was aborted.
    * @throws the input's error. Nothing has been sent at that point.
    */

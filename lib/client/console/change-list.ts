@@ -37,7 +37,10 @@ export class ChangeList {
     button.textContent = 'Watch';
   }
 
-  /** Watches until `stop` aborts. After a pause, the watch continues from the last position that it saw. */
+  /**
+   * Watches for changes until `stop` aborts. The watch pauses when this tab has to close its stream, and
+   * later resumes from the last position that it saw.
+   */
   async #watch(prefix: string, stop: AbortSignal): Promise<never> {
     const subject = prefix === '' ? 'all keys' : visible(prefix);
     let after: string | undefined;
@@ -65,7 +68,7 @@ export class ChangeList {
           say(this.#note, 'Paused, to leave connections for other tabs. Click the page to continue.');
           await untilUserReturns(stop);
         } else if (error instanceof PositionCompacted && after !== undefined) {
-          // The node has removed the missed changes from its log, so continue with the current ones.
+          // The node's log no longer has the changes that this tab missed. Watch only new changes.
           after = undefined;
           hasGap = true;
         } else {

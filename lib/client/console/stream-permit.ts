@@ -1,4 +1,4 @@
-/** A tab closes its stream when this many other tabs have opened theirs later, and still stream. */
+/** At most this many tabs stream at a time. When one more tab starts, the oldest stream is closed. */
 const STREAMS_MAX = 3;
 
 /** A tab sends this message to the other tabs when it opens or closes its stream. */
@@ -11,7 +11,7 @@ interface Announcement {
  * Decides when this tab may keep a streaming request open.
  *
  * A browser opens at most six HTTP/1.1 connections to a node, for all tabs together. Six streams would block
- * every other request. So hidden tabs do not stream, and of the visible tabs only the latest few do.
+ * every other request. So a hidden tab never streams, and only the few newest streams stay open.
  */
 export class StreamPermit {
   readonly #tabId = Math.random();

@@ -1,4 +1,7 @@
-/** Acquires a lock: first among the callers in this program, and then in the cluster. */
+/**
+ * Acquires a lock. A caller first waits for its turn within this program, and then takes the lock's key in
+ * the cluster.
+ */
 import { CodedError, isShiplogError } from '../../base/coded-error.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { OutcomeUnknown, PreconditionFailed } from '../errors.ts';
@@ -13,12 +16,20 @@ export interface AcquisitionOptions {
   readonly deadline: Deadline;
   /** If false, the acquisition fails at once when the lock is held. */
   readonly waits: boolean;
-  /** The lock is safely held for this long after a successful write was first sent. */
+  /**
+   * How long a successful write of the lock's key guarantees the lock. The time counts from the moment when
+   * the write was first sent.
+   */
   readonly safeMs: number;
   readonly ack: AckLevel | undefined;
 }
 
-/** A failed acquisition throws a `timeout` that says why, the signal's reason, or a node's permanent error. */
+/**
+ * Acquires one lock for one caller. On failure, `run` throws one of these:
+ * - a `timeout` error that says why the lock was not acquired
+ * - the signal's reason, if the caller's signal aborts
+ * - a node's permanent error
+ */
 export class Acquisition {
   readonly #options: AcquisitionOptions;
   /** Says why the lock has not been acquired so far. */

@@ -6,11 +6,11 @@ import { RUNTIME_TIMERS, type Timer } from '../time/timers.ts';
 import type { LockKey, LockWrite } from './lock-key.ts';
 
 /**
- * The lease reads the clocks at least this often. A single long timer would not do, because timers stand
- * still while the machine is suspended, and the key expires all the same.
+ * The lease checks at least this often whether the lock has expired. One long timer would not be enough:
+ * timers stop while the machine is suspended, but the key's TTL keeps running in the cluster.
  */
 const CHECK_INTERVAL_MS = 100;
-/** A renewal starts after this fraction of the time for which a write secures the lock. */
+/** The lease renews the lock when this fraction of `safeMs` has passed. */
 const RENEWAL_SHARE = 1 / 3;
 
 export interface LeaseTerms {
@@ -18,7 +18,10 @@ export interface LeaseTerms {
   readonly position: string;
   /** Measures the time since the write that acquired the lock was first sent. */
   readonly age: Stopwatch;
-  /** The lock is safely held for this long after a successful write was first sent. */
+  /**
+   * How long a successful write of the lock's key guarantees the lock. The time counts from the moment when
+   * the write was first sent.
+   */
   readonly safeMs: number;
   /** The lease calls this function when the lock is released or lost, possibly more than once. */
   readonly onEnd: () => void;
@@ -35,7 +38,7 @@ export class Lease {
   #position: string;
   #age: Stopwatch;
   #timer: Timer | undefined;
-  /** The renewal that has been sent and has not succeeded. */
+  /** The latest renewal, if it is still running or has failed. */
   #renewal: { readonly write: LockWrite; readonly ended: Promise<void> } | undefined;
   #releasing: Promise<void> | undefined;
 
@@ -48,13 +51,16 @@ export class Lease {
     this.#check();
   }
 
-  /** Reading the signal checks the clocks, so the signal is accurate even right after the program was frozen. */
+  /**
+   * A signal that aborts when the holder has to stop using the lock. The getter first checks whether the lock
+   * has expired, so the signal is accurate even right after the program was frozen.
+   */
   get signal(): AbortSignal {
     if (!this.#holding.signal.aborted) this.#loseIfExpired();
     return this.#holding.signal;
   }
 
-  /** Deletes the lock's key. A repeated call waits for the first call, and does not throw its error again. */
+  /** Deletes the lock's key. A repeated call waits for the first call to end, and never throws. */
   release(): Promise<void> {
     if (this.#releasing !== undefined) return this.#releasing.catch(() => {});
     this.#releasing = this.#release().finally(this.#onEnd);

@@ -10,10 +10,10 @@ import { watch } from '../watch.ts';
 
 /** One conditional write of a lock's key. Sending the write again does not execute it again. */
 export interface LockWrite {
-  /** The position of the key's last write for a renewal, or null to take a free lock. */
+  /** To renew the lock, this is the position of the key's last write. To take a free lock, it is null. */
   readonly ifPosition: string | null;
   readonly idempotencyKey: string;
-  /** Measures the time since before the write was first sent, which is before the key's TTL started. */
+  /** This stopwatch starts before the write is first sent, and therefore before the key's TTL starts. */
   readonly age: Stopwatch;
 }
 
@@ -37,7 +37,10 @@ export class LockKey {
     return { ifPosition, idempotencyKey: this.#session.nodes.newIdempotencyKey(), age: new Stopwatch() };
   }
 
-  /** @throws PreconditionFailed if another client holds the lock. */
+  /**
+   * Sends a write that takes or renews the lock.
+   * @throws PreconditionFailed if another client holds the lock.
+   */
   send(write: LockWrite, deadline: Deadline): Promise<Written> {
     return this.#session.send(this.#callOf(write, this.#ack), deadline);
   }
@@ -59,8 +62,8 @@ export class LockKey {
   async undo(write: LockWrite): Promise<boolean> {
     let isStored = false;
     const undoing = async (): Promise<void> => {
-      // Repeating the write yields its position, and keeps a delayed first attempt from executing later.
-      // The repeat asks for no replica's confirmation, because a missing confirmation may be the problem.
+      // Repeat the write to learn its position. The repeat also keeps a delayed first attempt from executing
+      // later. Do not wait for replicas, because the first attempt may have failed while waiting for them.
       const { position } = await this.#session.run(this.#callOf(write, 'local'), {});
       isStored = true;
       if (position !== null) await this.delete(position, 'local');
@@ -81,8 +84,8 @@ export class LockKey {
    * @param onHeld is called with the key's expiry time whenever the holder has taken or renewed the lock.
    */
   async untilFree(deadline: Deadline, onHeld: (expires: string | undefined) => void): Promise<void> {
-    // Use a separate session, whose position is exactly that of the read. Other calls could move the shared
-    // session's position past the key's deletion before the watch starts, and the watch would miss it.
+    // Use a separate session, so that the watch starts exactly at the position of the read below. Other calls
+    // could advance the shared session past the key's deletion, and the watch would then miss the deletion.
     const own = new Session(this.#session.nodes);
     own.note(this.#session.position);
     const watching = new AbortController();
@@ -97,7 +100,7 @@ export class LockKey {
         onHeld(change.expires);
       }
     } catch (error) {
-      // If the log no longer has the position, only another attempt can tell whether the lock is free.
+      // If the watch's position is gone from the log, the lock may be free. Let the caller try to take it.
       const isPositionGone = error instanceof PositionLost || error instanceof PositionCompacted;
       if (!isPositionGone && !deadline.isOver) throw error;
     } finally {

@@ -6,10 +6,10 @@ export type ConnectionFailure =
   | 'certificate'
   /** The URL begins with https://, but the server does not speak TLS. */
   | 'not-tls'
-  /** `fetch` never connects to the URL's port, which belongs to another protocol. */
+  /** `fetch` refuses to use the URL's port, because the port is reserved for another protocol. */
   | 'blocked-port'
   | 'unknown-host'
-  /** No connection came about, for a reason that may pass. */
+  /** The connection could not be opened, and the cause may be temporary. */
   | 'not-connected'
   /** The server closed the connection instead of responding. */
   | 'closed';
@@ -30,7 +30,10 @@ const PATTERNS: readonly (readonly [ConnectionFailure, RegExp])[] = [
 
 const CAUSES_MAX = 8;
 
-/** Returns the kind of a network error, or undefined if the error does not tell. Browsers never tell. */
+/**
+ * Classifies a network error. Returns undefined if the error is not recognized, as is always the case in a
+ * browser.
+ */
 export function connectionFailureOf(error: unknown): ConnectionFailure | undefined {
   // URLs are removed from the text, because a key in a URL could match a pattern.
   const text = causesOf(error)

@@ -33,7 +33,10 @@ const TEXT_BYTES_MAX = 128 * 1024 * 1024;
 /** This decoder keeps a leading byte order mark, which may be part of a stored value. */
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** After `send` has resolved, the caller must read the body with `text`, `chunks` or `refusal`, or abort. */
+/**
+ * One request and its response. After `send` has resolved, the caller must either read the body (with `text`,
+ * `chunks` or `refusal`) or call `abort`.
+ */
 export class Exchange {
   readonly #channel: Channel;
   readonly #options: ExchangeOptions;
@@ -139,7 +142,7 @@ export class Exchange {
     }
   }
 
-  /** Restarts the wait for the node. An upload calls this method whenever the node has accepted more data. */
+  /** Restarts the timeout for a silent node. An upload calls this whenever the node accepts more data. */
   noteProgress(): void {
     if (this.#silence.isRunning) this.#silence.start(this.#silenceMs);
   }
@@ -202,7 +205,10 @@ export class Exchange {
     return UTF8.decode(chunks.length === 1 ? chunks[0] : joined(chunks, sizeBytes));
   }
 
-  /** Returns the error, or a copy without secrets. The copy has no cause, which would hold the secret too. */
+  /**
+   * Removes secrets from the message of a TransportError. If the message holds a secret, the result is a copy
+   * of the error. The copy omits `cause`, because the cause may hold the same secret.
+   */
   #redacted(error: unknown): unknown {
     if (!(error instanceof TransportError)) return error;
     const message = withoutSecrets(error.message, this.#options.token);

@@ -29,8 +29,8 @@ export function fetchChannel(ownFetch: Fetch | undefined): Channel {
 /**
  * Returns a function that behaves like the global `fetch` with `redirect: 'manual'`.
  *
- * Node.js copies each request and its body unless redirects are errors. So on Node.js the function treats
- * redirects as errors until it meets the first, and then repeats the redirected request in manual mode.
+ * In that mode, Node.js copies each request and its body. To avoid the copies, the function starts with
+ * `redirect: 'error'` on Node.js. At the first redirect, it switches to `'manual'` and repeats the request.
  */
 function globalFetch(): Fetch {
   const { navigator } = globalThis as { navigator?: { userAgent?: string } };

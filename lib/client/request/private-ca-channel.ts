@@ -1,4 +1,4 @@
-/** Sends through `node:https`, because the standard `fetch` can't be told to trust another CA. */
+/** A channel that uses `node:https`, because the standard `fetch` can't be told to trust another CA. */
 import { CodedError } from '../../base/coded-error.ts';
 import type { Channel, HttpResponse } from './channel.ts';
 import { transportErrorOf } from './connection-failure.ts';
@@ -8,7 +8,7 @@ const IDLE_CONNECTION_MS = 60_000;
 
 /**
  * Returns a channel that trusts `ca` in addition to the runtime's default CAs.
- * @param plain sends the requests to http:// URLs.
+ * @param plain the channel to use for http:// URLs.
  * @throws ShiplogError `bad-config` if `ca` holds no certificate, or if the runtime lacks `node:https`.
  */
 export function privateCaChannel(ca: string | Uint8Array, plain: Channel): Channel {

@@ -1,4 +1,7 @@
-/** Decides which redirects the client follows. A replica that does not forward writes redirects them. */
+/**
+ * Decides which redirects the client follows. A replica responds to a write with a redirect, unless the
+ * replica forwards writes to the primary.
+ */
 import { CodedError } from '../../base/coded-error.ts';
 
 export const REDIRECT_STATUS = 307;

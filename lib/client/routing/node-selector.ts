@@ -43,8 +43,8 @@ export class NodeSelector {
   }
 
   /**
-   * Stops using the node at `url`, and moves on to the next node. This affects writes if `isWrite` is true,
-   * and reads otherwise. Nothing changes if another call has already moved on.
+   * Switches from the node at `url` to the next node. The switch affects writes if `isWrite` is true, and
+   * reads otherwise. Nothing changes if another call has already switched away from `url`.
    */
   leave(url: string, isWrite: boolean): void {
     if (url !== this.urlFor(isWrite)) return;
@@ -62,7 +62,7 @@ export class NodeSelector {
     const nowMs = this.#channel.timers.monotonicMs();
     if (this.urls.length === 1 || nowMs - this.#searchedMs < SEARCH_MS) return;
     this.#searchedMs = nowMs;
-    // A node that does not respond is not the primary for this search, so its error is of no interest.
+    // Ignore errors: the search simply skips a node that does not respond.
     for (const url of this.urls) this.#askWhetherPrimary(url).catch(() => {});
   }
 

@@ -42,14 +42,18 @@ const FIRST_SILENCE_MS = 2_000;
 /** An attempt fails if the response's body stalls for this long. */
 const BODY_IDLE_MS = 5_000;
 /**
- * `fetch` does not report the progress of an upload. The client assumes this speed before it takes a node for
- * silent, because a second upload would take bandwidth from the first.
+ * The assumed upload speed, because `fetch` does not report an upload's progress. The client adds the
+ * estimated upload time to its wait before the next attempt. Otherwise two uploads of the same body would
+ * compete for bandwidth.
  */
 const UPLOAD_CHARACTERS_PER_MS = 500;
-/** The pause after a round through all nodes grows by this much with each attempt. */
+/** Each time all nodes have been tried, the request pauses for about this long per attempt made so far. */
 const PAUSE_STEP_MS = 20;
 const PAUSE_MS_MAX = 500;
-/** No attempt starts with less time left. A write that is cut off at once would have an unknown outcome. */
+/**
+ * A retry starts only if more than this much time is left before the deadline. With less time, the retry
+ * would be cut off at once, which would leave the outcome of a write unknown.
+ */
 const ATTEMPT_MS_MIN = 10;
 
 export class RetriedRequest<Result> {
@@ -80,6 +84,7 @@ export class RetriedRequest<Result> {
   }
 
   /**
+   * Sends the request, with retries, and returns the result of the first successful attempt.
    * @throws one of these:
    * - the signal's reason, if the deadline's signal aborts
    * - OutcomeUnknown, if a write may have happened
@@ -97,7 +102,7 @@ export class RetriedRequest<Result> {
 
   #startAttempt(): void {
     if (this.#latest !== undefined && this.#running.has(this.#latest)) {
-      // The latest attempt is still running, so its node has been silent.
+      // The wait for a response is over, and the latest attempt is still running. Switch to another node.
       this.#context.selector.leave(this.#latest.url, this.#isWrite);
       this.#silenceMs *= 2;
     }
@@ -172,7 +177,10 @@ export class RetriedRequest<Result> {
     if (attempt === this.#latest) this.#scheduleRetry();
   }
 
-  /** Returns an error that names the mistake if an attempt failed because it sent plain HTTP to a TLS port. */
+  /**
+   * Checks whether an attempt failed because it sent plain HTTP to a TLS port. If so, returns an error that
+   * explains the mistake.
+   */
   async #wrongSchemeError(url: string, failure: unknown): Promise<CodedError | undefined> {
     const { channel, selector } = this.#context;
     const isSuspect = !selector.isConfirmed(url) && connectionFailureOf(failure) === 'closed';

@@ -11,9 +11,12 @@ import type { Timer, Timers } from './timers.ts';
 const STEP_MS = 500;
 /** A wake-up that is late by more than this counts as a stall, and extends the countdown. */
 const STALL_MS_MIN = 100;
-/** If the last wake-up is late, the program gets at most this much extra time to read what has arrived. */
+/**
+ * If the timer that ends the countdown fires late, the countdown is extended by at most this much. The
+ * program can then read responses that have already arrived.
+ */
 const GRACE_MS_MAX = 250;
-/** Timers are late by up to this much even in an idle program. */
+/** Even in an idle program, a timer can fire this many milliseconds late. */
 const JITTER_MS = 2;
 
 export class Countdown {
@@ -37,7 +40,7 @@ export class Countdown {
   /** The time until the countdown ends, or 0 if the countdown is not running. */
   get leftMs(): number {
     if (!this.isRunning) return 0;
-    // Time beyond an overdue wake-up is a stall, which does not count.
+    // If the next wake-up is overdue, the program was stalled. Do not count the time of the stall.
     return Math.max(0, this.#endMs - Math.min(this.#timers.monotonicMs(), this.#wakeUpMs));
   }
 

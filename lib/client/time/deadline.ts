@@ -42,7 +42,10 @@ export class Deadline {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Returns what a call throws at its deadline: the reason of an aborted signal, or else a `timeout`. */
+  /**
+   * Returns the error for a call whose deadline has ended. The error is the signal's reason if the caller's
+   * signal has aborted, and a `timeout` otherwise.
+   */
   errorOf(message: string, cause?: unknown): unknown {
     if (this.signal?.aborted === true) return this.signal.reason;
     return new CodedError('timeout', message, { status: 504, cause });

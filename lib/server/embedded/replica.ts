@@ -19,7 +19,10 @@ interface OwnNode extends Pick<Replica, 'url' | 'failed' | 'close'> {
 export class Replica extends Client implements AsyncDisposable {
   /** The URL at which this replica listens. */
   readonly url: string;
-  /** Resolves with the error if the embedded replica fails. Later calls go to the node that it followed. */
+  /**
+   * Resolves with the error if the embedded replica fails. The client then sends its calls to the node that
+   * the `follow` option names.
+   */
   readonly failed: Promise<Error>;
   /** Stops the replica cleanly and keeps its data. */
   readonly close: () => Promise<void>;
@@ -45,7 +48,7 @@ export class Replica extends Client implements AsyncDisposable {
     const visible = node.reads.visiblePosition();
     const shown = formatPosition(visible);
     const { position: min = shown } = this;
-    // The base class reports an invalid key.
+    // An invalid key is passed to `super.entry`, which throws the proper error.
     const isValidKey = typeof key === 'string' && key.isWellFormed();
     if (!isValidKey || !isShown(node, min === shown ? visible : parsePosition(min)!)) {
       return super.entry(key, options);

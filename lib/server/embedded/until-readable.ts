@@ -4,14 +4,14 @@ import type { EmbeddedNode } from './embedded-node.ts';
 
 const POLL_MS = 20;
 /**
- * The wait ends when this many snapshots were downloaded completely but could not be used. The node would
- * retry for ever, and each new download would look like progress.
+ * `untilReadable` gives up after this many downloaded snapshots have proved unusable. Without this limit it
+ * would wait forever, because the node keeps retrying and each new download looks like progress.
  */
 const UNUSABLE_SNAPSHOTS_MAX = 3;
 
 /**
- * Waits until a replica can serve reads. A new replica first downloads a snapshot, which may take any time as
- * long as the download makes progress.
+ * Waits until a replica can serve reads. A new replica first downloads a snapshot. The download has no
+ * overall time limit, but it must keep making progress.
  * @throws ShiplogError `not-ready` after `timeoutMs` without progress, or if the snapshots can't be used.
  */
 export async function untilReadable({ node, environment }: EmbeddedNode, timeoutMs: number): Promise<void> {
