@@ -204,7 +204,7 @@ export type BatchWriteOutcome =
    * `ack=memory`, because the write has not been logged yet.
    */
   | { readonly outcome: 'written'; readonly position: Position | null; readonly count?: string }
-  /** The key to delete does not exist. */
+  /** The key to delete or touch does not exist. */
   | { readonly outcome: 'absent' };
 
 /**

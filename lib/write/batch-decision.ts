@@ -2,6 +2,8 @@
  * Works out what each operation of a batch writes. The operations are evaluated in order, so each sees the
  * effects of the earlier ones. These functions are pure.
  */
+import { ShiplogError, assert } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import type { RequestOutcome } from '../protocol/idempotency-record.ts';
 import type { CountRefusal } from '../protocol/increment.ts';
 import type { DataOperation } from '../protocol/operation.ts';
@@ -17,6 +19,8 @@ export interface DecidedOperations {
    * The new value after each increment, by index in the batch. It is undefined if the batch has no increment.
    */
   readonly counts: Counts | undefined;
+  /** An upper bound for the size of the operations in the log. */
+  readonly bytesMax: number;
 }
 
 /**
@@ -25,17 +29,27 @@ export interface DecidedOperations {
  */
 export type PresentRow = RowContent & { readonly lsn?: number };
 
+interface EncodedBatch {
+  readonly operations: readonly BatchedOperation[];
+  /** The operations in the encoding of the log, without the values of touched keys. */
+  readonly payload: Buffer;
+}
+
 /**
  * Returns the operations to write, or the first increment that is refused.
  * @param present returns a key's row as it was before the batch.
+ * @throws ShiplogError `batch-too-large` if the values of touched keys make the batch too large.
  */
 export function decideBatch(
-  batch: readonly BatchedOperation[],
+  { operations: batch, payload }: EncodedBatch,
   present: (key: string) => PresentRow | undefined,
   nowMs: number,
 ): DecidedOperations | { readonly index: number; readonly refusal: CountRefusal } {
+  let bytesMax = payload.length;
   // Fast path: a batch of only puts needs no lookup of the current rows. Most large batches are of this kind.
-  if (isOfPuts(batch)) return { operations: batch, isWritten: batch.map(() => true), counts: undefined };
+  if (isOfPuts(batch)) {
+    return { operations: batch, isWritten: batch.map(() => true), counts: undefined, bytesMax };
+  }
   const last = new Map<string, PresentRow | undefined>();
   const counts = new Map<number, string>();
   const operations: { operation: DataOperation }[] = [];
@@ -51,12 +65,35 @@ export function decideBatch(
       : requested;
     if ('code' in operation) return { index, refusal: operation };
     if (requested.kind === 'increment' && operation.kind === 'put') counts.set(index, operation.value);
+    // A touch logs the key's whole value. Check the size after each touch, so that an oversized batch does
+    // not load all its values into memory.
+    if (requested.kind === 'touch' && operation.kind === 'put') {
+      bytesMax += Buffer.byteLength(operation.value);
+      checkBatchSize(batch.length, bytesMax);
+    }
     operations.push({ operation });
     const happens = operation.kind === 'put' || before() !== undefined;
     isWritten.push(happens);
     if (happens) last.set(key, operation.kind === 'put' ? operation : undefined);
   }
-  return { operations, isWritten, counts: counts.size === 0 ? undefined : counts };
+  return { operations, isWritten, counts: counts.size === 0 ? undefined : counts, bytesMax };
+}
+
+/** @throws ShiplogError `batch-too-large`. */
+export function checkBatchSize(count: number, bytes: number): void {
+  assert(count > 0, 'a batch has operations');
+  if (count > LIMITS.batchOperationsMax) {
+    throw new ShiplogError(
+      'batch-too-large',
+      `the batch has ${count} operations, expected at most ${LIMITS.batchOperationsMax}`,
+    );
+  }
+  if (count > 1 && bytes > LIMITS.batchBytesMax) {
+    throw new ShiplogError(
+      'batch-too-large',
+      `the operations take ${bytes} bytes or more, expected at most ${LIMITS.batchBytesMax} in one batch`,
+    );
+  }
 }
 
 /** Returns the outcome of a batch in the form that its idempotency record stores. */

@@ -65,7 +65,7 @@ export interface SingleCommit extends BatchedOperation, CommitOptions, ResultCal
 
 /**
  * A request to write several operations atomically, with consecutive LSNs. None is written unless all their
- * conditions hold. A key may occur more than once. A delete of a missing key is not logged.
+ * conditions hold. A key may occur more than once. A delete or a touch of a missing key is not logged.
  */
 export interface BatchCommit extends CommitOptions, ResultCallbacks<BatchOutcome> {
   readonly kind: 'batch';
@@ -134,8 +134,8 @@ export type NotWritten =
 export type BatchOutcome =
   /**
    * The batch was written.
-   * - `lsns` has the LSN of each operation. An entry is null if the operation deleted a missing key.
-   * - `endLsn` is the LSN of the batch's last write. A batch that deletes only missing keys has no such
+   * - `lsns` has the LSN of each operation. An entry is null if the operation found its key missing.
+   * - `endLsn` is the LSN of the batch's last write. A batch that finds all its keys missing has no such
    *   write. Its `endLsn` is a point in the log at which all those keys were missing.
    */
   | {

@@ -11,7 +11,7 @@
  */
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import { Broadcast } from '../base/async/broadcast.ts';
-import { ShiplogError, assert, isDiskFull, isShiplogError, messageOf, unreachable } from '../base/errors.ts';
+import { ShiplogError, isDiskFull, isShiplogError, messageOf, unreachable } from '../base/errors.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import type { DataOperation, PutOperation } from '../protocol/operation.ts';
 import { decodeOperations, encodedPutSize } from '../protocol/operation-codec.ts';
@@ -27,7 +27,7 @@ import type { Logger } from '../env/observe/logger.ts';
 import type { Metrics } from '../env/observe/metrics.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
 import type { FrameSource } from '../storage/wal/wal.ts';
-import { type PresentRow, decideBatch, writtenOutcome } from './batch-decision.ts';
+import { type PresentRow, checkBatchSize, decideBatch, writtenOutcome } from './batch-decision.ts';
 import type {
   BatchCommit,
   BatchedOperation,
@@ -117,6 +117,8 @@ interface Group {
    * attempt is not on disk yet.
    */
   readonly requestIds: Set<string>;
+  /** The size of the operations in `frames`. */
+  bytes: number;
 }
 
 /**
@@ -361,14 +363,14 @@ export class GroupCommit {
       dependents: [],
       earlier: new EarlierWrites(),
       requestIds: new Set(),
+      bytes: 0,
     };
     let shared: SharedFrame | undefined;
-    let groupBytes = 0;
     let taken = 0;
     for (const entry of this.#queue) {
       const { operationCount } = entry;
       const bytes = entry.kind === 'write' ? entry.queuedBytes : entry.payload.length;
-      if (groupBytes > 0 && groupBytes + bytes > LIMITS.batchBytesMax) break;
+      if (!hasRoom(group, bytes)) break;
       const framed = this.#decide(entry, group);
       // This entry has to wait until the writes before it are on disk, for example because its `If-Match`
       // condition concerns a key that an unsynced write has changed. Stop here, and leave it at the front of
@@ -378,7 +380,7 @@ export class GroupCommit {
       this.#queueBytes -= bytes;
       this.#queueOperations -= operationCount;
       if (framed === 'answered') continue;
-      groupBytes += framed.payload.length;
+      group.bytes += framed.payload.length;
       if (framed instanceof QueuedPutBatch) {
         group.frames.push(framed.take());
         shared = undefined;
@@ -447,7 +449,8 @@ export class GroupCommit {
           return unreachable(entry);
       }
     } catch (error) {
-      // Reading the current row from SQLite failed. Reject only this entry, which has written nothing.
+      // Reading the current row from SQLite failed, or a batch has turned out too large. Reject only this
+      // entry, which has written nothing.
       entry.reject(error);
       return 'answered';
     }
@@ -550,7 +553,7 @@ export class GroupCommit {
 
   /**
    * Decides what a batch writes. If a condition fails or an increment is refused, none of the batch's
-   * operations is logged. Otherwise all are logged, except deletes of missing keys.
+   * operations is logged. Otherwise all are logged, except deletes and touches of missing keys.
    */
   #decideBatchEntry(batch: QueuedBatch, group: Group): SharedWrites | BatchFrame | 'answered' | 'depends' {
     const { table } = this.#options;
@@ -584,11 +587,7 @@ export class GroupCommit {
       return 'answered';
     }
 
-    const decided = decideBatch(
-      operations,
-      (key) => this.#present(key, group.earlier.last(key)),
-      table.nowMs(),
-    );
+    const decided = decideBatch(batch, (key) => this.#present(key, group.earlier.last(key)), table.nowMs());
     if ('refusal' in decided) {
       const refusal = { outcome: 'not-counted', ...decided, restsOnLsn } as const;
       // An increment in the batch was refused, perhaps because of a value set by a write that is not on disk
@@ -603,6 +602,7 @@ export class GroupCommit {
       }
       return 'answered';
     }
+    if (!hasRoom(group, decided.bytesMax)) return 'depends';
     const { isWritten, counts } = decided;
     if (request !== undefined) group.requestIds.add(request.requestId);
     if (!batch.awaitsSync) {
@@ -714,6 +714,11 @@ export class GroupCommit {
   }
 }
 
+/** Returns whether a write of this size may join the group. An empty group takes a write of any size. */
+function hasRoom(group: Group, bytes: number): boolean {
+  return group.bytes === 0 || group.bytes + bytes <= LIMITS.batchBytesMax;
+}
+
 function onlyDeletes(entry: QueueEntry): boolean {
   if (entry.kind === 'deletes') return true;
   if (entry.kind === 'puts' || entry.kind === 'idempotent-put' || entry.kind === 'put-batch') return false;
@@ -727,25 +732,9 @@ function isUnconditional({ operation, condition }: BatchedOperation): boolean {
   return condition === undefined && operation.kind === 'put';
 }
 
-function checkBatchSize(count: number, bytes: number): void {
-  assert(count > 0, 'a batch has operations');
-  if (count > LIMITS.batchOperationsMax) {
-    throw new ShiplogError(
-      'batch-too-large',
-      `the batch has ${count} operations, expected at most ${LIMITS.batchOperationsMax}`,
-    );
-  }
-  if (count > 1 && bytes > LIMITS.batchBytesMax) {
-    throw new ShiplogError(
-      'batch-too-large',
-      `the operations take ${bytes} bytes, expected at most ${LIMITS.batchBytesMax} in one batch`,
-    );
-  }
-}
-
 /**
- * Returns the callbacks that answer an empty batch. A batch counts as empty if it only deletes keys that do
- * not exist. The batch succeeds, but its deletes are not logged and so get no LSNs.
+ * Returns the callbacks that answer an empty batch. A batch counts as empty if it only deletes or touches
+ * keys that do not exist. The batch succeeds, but its operations are not logged and so get no LSNs.
  */
 function emptyBatchWaiter({ operations, resolve, reject }: QueuedBatch): Dependent {
   return {

@@ -443,8 +443,8 @@ export class SharedFrame implements Frame {
 }
 
 /**
- * The operations of one batch, ready to be appended to the log as one atomic unit. Deletes of keys that don't
- * exist are left out.
+ * The operations of one batch, ready to be appended to the log as one atomic unit. Deletes and touches of keys
+ * that don't exist are left out.
  */
 export class BatchFrame implements Frame, Encoded {
   readonly operationCount: number;

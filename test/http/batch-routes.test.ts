@@ -58,6 +58,22 @@ describe('the batch route', () => {
     ]);
   });
 
+  it('takes touches, with a duration or never, and with a condition', async () => {
+    await batch([
+      { set: 'a', value: '1' },
+      { set: 'b', value: '2', ttl: '1s' },
+    ]);
+    const response = await batch([
+      { touch: 'a', ttl: '1m' },
+      { touch: 'b', ttl: 'never', ifMatch: '*' },
+    ]);
+    expect(response.status).to.equal(200);
+    expect(server.node.batches[1]).to.deep.equal([
+      { operation: { kind: 'touch', key: 'a', expiry: { ttlMs: 60_000 } }, condition: {} },
+      { operation: { kind: 'touch', key: 'b', expiry: undefined }, condition: { ifMatch: '*' } },
+    ]);
+  });
+
   it('names the position of the batch, not a later one that a failover could lose', async () => {
     const writeBatch = server.node.writeBatch.bind(server.node);
     server.node.writeBatch = async (...args) => {
@@ -155,7 +171,11 @@ describe('the batch route', () => {
         /operations\[0\]\.value holds a lone surrogate/,
       ],
       ['{"operations":[{"set":"a","value":"1","del":"a"}]}', 'bad-request', /both set and del/],
-      ['{"operations":[{"put":"a"}]}', 'bad-request', /none of set, del and incr/],
+      ['{"operations":[{"put":"a"}]}', 'bad-request', /none of set, del, incr and touch/],
+      ['{"operations":[{"touch":"a"}]}', 'bad-request', /operations\[0\] has no ttl/],
+      ['{"operations":[{"touch":"a","ttl":60}]}', 'bad-request', /operations\[0\]\.ttl is a number/],
+      ['{"operations":[{"touch":"a","ttl":"soon"}]}', 'bad-request', /operations\[0\]\.ttl .*"soon"/],
+      ['{"operations":[{"touch":"a","ttl":"1s","value":"1"}]}', 'bad-request', /the field "value"/],
       ['{"operations":[{"del":"a","value":"1"}]}', 'bad-request', /the field "value"/],
       ['{"operations":[{"set":"a","value":"1","__proto__":"x"}]}', 'bad-request', /the field "__proto__"/],
       ['{"operations":[{"del":"a","ifAbsent":false}]}', 'bad-request', /ifAbsent is false/],

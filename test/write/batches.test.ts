@@ -17,6 +17,10 @@ const del = (key: string, condition?: BatchedOperation['condition']): BatchedOpe
   condition,
 });
 
+const touch = (key: string): BatchedOperation => ({
+  operation: { kind: 'touch', key, expiry: { ttlMs: 60_000 } },
+});
+
 const puts = (...keys: readonly string[]): EncodedPuts => ({
   payload: encodeOperations(keys.map((key) => ({ kind: 'put', key, value: 'v' }))),
   operationCount: keys.length,
@@ -267,5 +271,66 @@ describe('a batch in group commit', () => {
     syncs.open();
     await test.clock.settle();
     expect(test.table.get('a')?.value).to.equal('v');
+  });
+});
+
+describe('a batch with touches in group commit', () => {
+  const request = { requestId: 'a'.repeat(32), fingerprint: 'b'.repeat(16) };
+  /** Each of these characters takes two bytes, so the value is a little over a third of a batch. */
+  const third = 'ü'.repeat(Math.ceil(LIMITS.batchBytesMax / 6));
+
+  it('sees earlier operations, keeps values, and writes nothing for a missing key', async () => {
+    const test = await CommitUnderTest.create();
+    const [, outcome] = await test.clock.until(
+      Promise.all([
+        test.put('a', 'old'),
+        commitBatch(test.groupCommit, [touch('a'), touch('b'), put('b', 'new'), touch('b')]),
+      ]),
+    );
+    expect(outcome).to.deep.equal({ outcome: 'written', lsns: [3, null, 4, 5], endLsn: 5 });
+    const expiresAtMs = test.table.nowMs() + 60_000;
+    expect(test.table.get('a')).to.include({ value: 'old', expiresAtMs });
+    expect(test.table.get('b')).to.include({ value: 'new', expiresAtMs });
+  });
+
+  it('gives a retry the first results, although the keys have changed since', async () => {
+    const test = await CommitUnderTest.create();
+    const send = (): Promise<BatchOutcome> =>
+      test.clock.until(commitBatch(test.groupCommit, [touch('a'), touch('b'), touch('c')], { request }));
+    await test.clock.until(Promise.all([test.put('a', 'v'), test.put('c', 'v')]));
+    const first = await send();
+    expect(first).to.deep.equal({ outcome: 'written', lsns: [4, null, 5], endLsn: 5 });
+    const large = third.repeat(3);
+    await test.clock.until(Promise.all([test.delete('a'), test.put('b', 'v'), test.put('c', large)]));
+    expect(await send()).to.deep.equal({ ...first, isReplayed: true });
+    expect(test.table.get('b')!.expiresAtMs).not.to.be.a('number');
+  });
+
+  it('is refused if the values exceed a batch, unless it has a single operation', async () => {
+    const test = await CommitUnderTest.create();
+    const { groupCommit, clock } = test;
+    await clock.until(Promise.all([test.put('a', third), test.put('large', third.repeat(4))]));
+    const frameCount = (await framesOf(test)).length;
+    for (const operations of [
+      [touch('a'), touch('a'), touch('a')],
+      [touch('a'), put('b', third), put('c', third)],
+    ]) {
+      const refusal = rejectionOf(commitBatch(groupCommit, operations, { request, awaitsSync: false }));
+      expect(await clock.until(refusal)).to.include({ code: 'batch-too-large' });
+    }
+    expect(await framesOf(test)).to.have.length(frameCount);
+    expect(groupCommit.queueBytes).to.equal(0);
+    const outcome = await clock.until(commitBatch(groupCommit, [touch('large')], { request }));
+    expect(outcome).to.deep.equal({ outcome: 'written', lsns: [4], endLsn: 4 });
+  });
+
+  it('shares a group only if the values fit', async () => {
+    const test = await CommitUnderTest.create();
+    await test.clock.until(test.put('a', third));
+    test.calls.length = 0;
+    const batches = [1, 2, 3].map(() => commitBatch(test.groupCommit, [touch('a'), touch('none')]));
+    const outcomes = await test.clock.until(Promise.all(batches));
+    expect(outcomes.map((each) => each.outcome === 'written' && each.endLsn)).to.deep.equal([3, 4, 5]);
+    expect(test.count('sync')).to.equal(2);
   });
 });

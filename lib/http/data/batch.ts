@@ -1,6 +1,7 @@
 /** `POST /batch` writes many keys atomically. */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { parseTtl } from '../../protocol/expiry.ts';
 import type { ByteRange, EncodedPuts } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import { EXPIRY_FIELDS, putIn, type RequestedOperation } from '../../protocol/requested-operation.ts';
@@ -188,6 +189,7 @@ const KINDS = {
     fields: ['incr', ...COUNTING_PARAMETERS, ...CONDITION_FIELDS],
     read: incrementOf,
   },
+  touch: { fields: ['touch', 'ttl', ...CONDITION_FIELDS], read: touchOf },
 } as const satisfies Readonly<
   Record<
     string,
@@ -198,7 +200,8 @@ const KINDS = {
   >
 >;
 const KIND_NAMES = Object.keys(KINDS) as (keyof typeof KINDS)[];
-const OPERATIONS_EXPECTED = '{"set":"key","value":"text"}, {"del":"key"} or {"incr":"key","by":1}';
+const OPERATIONS_EXPECTED =
+  '{"set":"key","value":"text"}, {"del":"key"}, {"incr":"key","by":1} or {"touch":"key","ttl":"30m"}';
 
 function writeOf(each: unknown, where: string): BatchWrite {
   if (typeof each !== 'object' || each === null || Array.isArray(each)) {
@@ -210,7 +213,7 @@ function writeOf(each: unknown, where: string): BatchWrite {
     throw new ShiplogError(
       'bad-request',
       `${where} has ` +
-        `${name === undefined ? 'none of set, del and incr' : `both ${name} and ${other}`}, ` +
+        `${name === undefined ? 'none of set, del, incr and touch' : `both ${name} and ${other}`}, ` +
         `expected ${OPERATIONS_EXPECTED}`,
     );
   }
@@ -231,6 +234,14 @@ function incrementOf(key: string, { by, max, ttl, window }: JsonObject, where: s
     ...(max !== undefined && { max: countOf(max, `${where}.max`) }),
     ...lifetimeIn(lifetime, `${where}.`),
   };
+}
+
+function touchOf(key: string, { ttl }: JsonObject, where: string): RequestedOperation {
+  const text = textIn(ttl, `${where}.ttl`);
+  if (text === undefined) {
+    throw new ShiplogError('bad-request', `${where} has no ttl, expected a text like "30m" or "never"`);
+  }
+  return { kind: 'touch', key, expiry: parseTtl(`${where}.ttl`, text) };
 }
 
 function textIn(value: unknown, where: string): string | undefined {
