@@ -101,6 +101,7 @@ export type BatchOperation = (
       readonly expires?: string | undefined;
     }
   | { readonly del: string }
+  | { readonly touch: string; readonly ttl: string }
   | {
       readonly incr: string;
       readonly by?: bigint | number | string | undefined;

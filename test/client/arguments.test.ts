@@ -30,6 +30,7 @@ describe("the client's arguments", () => {
     ['a bigint as a key', 'bad-key', () => db.get(untyped(1n))],
     ['a bigint as a ttl', 'bad-request', () => db.set('x', 'v', { ttl: untyped(1n) })],
     ['a bigint as an expiry time', 'bad-request', () => db.set('x', 'v', { expires: untyped(1n) })],
+    ['a bigint as the ttl of a touch', 'bad-request', () => db.touch('x', untyped(1n))],
     ['a bigint as a window', 'bad-request', () => db.incr('x', { window: untyped(1n) })],
     ['a number as a timeout', 'bad-request', () => db.get('x', { timeout: untyped(5) })],
     ['no key to delete', 'bad-key', () => db.del(untyped(undefined))],

@@ -65,8 +65,9 @@ describe('the client', () => {
   it('writes no other key in place of . and .., which no URL can name', async () => {
     const countBefore = await db.count();
     for (const key of ['.', '..']) {
-      expect([await db.incr(key), await db.get(key), await db.del(key)]).to.deep.equal([1n, '1', true]);
-      expect(await rejectionOf(db.touch(key, '1m'))).to.include({ code: 'bad-key' });
+      expect([await db.incr(key), await db.touch(key, '1m')]).to.deep.equal([1n, true]);
+      expect(await db.entry(key)).to.have.property('expires');
+      expect([await db.get(key), await db.del(key)]).to.deep.equal(['1', true]);
     }
     expect(await db.count()).to.equal(countBefore);
   });

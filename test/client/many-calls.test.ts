@@ -52,14 +52,6 @@ describe('the client, with many calls at once,', () => {
       expect(paths).to.deep.equal(['/batch?ack=memory', '/batch?ack=local']);
     });
 
-    it('among identical touches', async () => {
-      await db.set('touched', 'v');
-      const touches = [...times(50, () => db.touch('touched', '1h')), db.touch('missing', '1h')];
-      expect(await Promise.all(touches)).to.deep.equal([...times(50, () => true), false]);
-      await db.touch('touched', '1h');
-      expect(paths.filter((path) => path.startsWith('/touch/touched'))).to.have.length(2);
-    });
-
     it('among calls with signals, and leaves no listener on a signal', async () => {
       const { signal } = new AbortController();
       await Promise.all(times(100, (index) => db.set(`signalled/${index}`, 'v', { signal })));
@@ -117,7 +109,8 @@ describe('the client, with many calls at once,', () => {
   it('reads and locks while writes are stuck, and says that a queued write was not sent', async () => {
     const end = new AbortController();
     db = connect(node.url, { fetch: (url, init) => (url.includes('/touch/') ? silent : fetch)(url, init) });
-    const stuck = times(64, (index) => rejectionOf(db.touch(`stuck/${index}`, '1h', { signal: end.signal })));
+    const alone = { signal: end.signal, ifPosition: '1.aaaa-1' };
+    const stuck = times(64, (index) => rejectionOf(db.touch(`stuck/${index}`, '1h', alone)));
     const error = await rejectionOf(db.set('queued', 'v', { timeout: '50ms' }));
     expect(error).to.include({ code: 'timeout' });
     expect(error.message).to.include('not sent');
@@ -134,7 +127,8 @@ describe('the client, with many calls at once,', () => {
     try {
       db = connect(node.url, { fetch: (url, init) => (url.includes('/touch/') ? silent : fetch)(url, init) });
       const { signal } = end;
-      for (let index = 0; index < 100; index += 1) void rejectionOf(db.touch('dropped', '1h', { signal }));
+      const alone = { signal, ifPosition: '1.aaaa-1' };
+      for (let index = 0; index < 100; index += 1) void rejectionOf(db.touch('dropped', '1h', alone));
       void db.update('edge', () => new Promise(() => {}), { signal });
       expect(await db.update('edge', () => 'done', { timeout: '5s' })).to.equal('done');
     } finally {

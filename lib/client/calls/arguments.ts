@@ -71,12 +71,17 @@ export function checkWriteOptions(options: unknown): void {
   checkOptionNames(options);
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined) continue;
-    if ((name === 'ttl' || name === 'window') && typeof value !== 'string') {
-      throw new CodedError('bad-request', `${name} is ${kindOf(value)}, expected a duration like '30s'`);
-    }
+    if (name === 'ttl' || name === 'window') checkDuration(name, value);
     if (name === 'expires' && typeof value !== 'string' && !(value instanceof Date)) {
       throw new CodedError('bad-request', `expires is ${kindOf(value)}, expected a time in ISO 8601`);
     }
+  }
+}
+
+/** @throws ShiplogError `bad-request` if the duration is not a string. */
+export function checkDuration(name: string, duration: unknown): void {
+  if (typeof duration !== 'string') {
+    throw new CodedError('bad-request', `${name} is ${kindOf(duration)}, expected a duration like '30s'`);
   }
 }
 

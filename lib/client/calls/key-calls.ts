@@ -1,7 +1,8 @@
 /** Sends the calls for single keys, and lets calls share a request wherever that changes no result. */
-import { CodedError } from '../../base/coded-error.ts';
+import { isShiplogError } from '../../base/coded-error.ts';
 import type {
   BatchOperation,
+  BatchWritten,
   CallOptions,
   IncrementOptions,
   ReadValue,
@@ -12,7 +13,9 @@ import type {
 import { type GatherTarget, Gatherer } from '../queues/gatherer.ts';
 import type { Session } from '../session.ts';
 import type { Deadline } from '../time/deadline.ts';
+import { RUNTIME_TIMERS } from '../time/timers.ts';
 import {
+  checkDuration,
   checkKey,
   checkOptionNames,
   checkValue,
@@ -23,6 +26,12 @@ import {
 import * as calls from './calls.ts';
 
 type Increment = Extract<BatchOperation, { readonly incr: string }>;
+type Touch = Extract<BatchOperation, { readonly touch: string }>;
+
+/** Nodes up to 0.12 refuse a touch in a batch with this text. Their error has no code of its own. */
+const UNKNOWN_OPERATION = 'has none of set, del and incr';
+/** After a node has refused touches in a batch, they go singly for this long. The node may be upgraded. */
+const SINGLE_TOUCHES_MS = 60_000;
 
 /** Every method checks its arguments first, and throws synchronously if they are invalid. */
 export class KeyCalls {
@@ -31,16 +40,25 @@ export class KeyCalls {
   readonly #writes: Gatherer<BatchOperation, Written | undefined>;
   /** Increments have their own requests, so that a counter at its limit does not delay other writes. */
   readonly #increments: Gatherer<Increment, bigint>;
-  /** The touches that were sent in this turn of the event loop, by their arguments. */
-  readonly #touches = new Map<string, Promise<Written | undefined>>();
+  /** Touches have their own requests, because a node of an earlier release refuses a batch with a touch. */
+  readonly #touches: Gatherer<Touch, Written | undefined>;
+  /** The touches of this turn of the event loop, by their arguments. */
+  readonly #touchesOfTurn = new Map<string, Promise<Written | undefined>>();
+  #singleTouchesUntilMs = -Infinity;
 
   constructor(session: Session) {
     this.#session = session;
-    this.#reads = this.#gatherer('read', (keys, _ack, deadline) => this.#read(keys, deadline));
-    this.#writes = this.#gatherer('write', (writes, ack, deadline) => this.#write(writes, { ack }, deadline));
-    this.#increments = this.#gatherer('write', (increments, ack, deadline) =>
-      this.#increment(increments, { ack }, deadline),
-    );
+    this.#reads = this.#gatherer('read', { send: (keys, _ack, deadline) => this.#read(keys, deadline) });
+    this.#writes = this.#gatherer('write', {
+      send: (writes, ack, deadline) => this.#write(writes, { ack }, deadline),
+    });
+    this.#increments = this.#gatherer('write', {
+      send: (increments, ack, deadline) => this.#increment(increments, { ack }, deadline),
+    });
+    this.#touches = this.#gatherer('write', {
+      send: (touches, ack, deadline) => this.#touch(touches, { ack }, deadline),
+      needsSingleRequests: () => RUNTIME_TIMERS.monotonicMs() < this.#singleTouchesUntilMs,
+    });
   }
 
   get(key: string, options: CallOptions | undefined): Promise<ReadValue | undefined> {
@@ -80,28 +98,30 @@ export class KeyCalls {
   /** Resolves to undefined if the key did not exist. */
   touch(givenKey: string, ttl: string, options: WriteOptions & CallOptions): Promise<Written | undefined> {
     const key = keyOrNumber(givenKey);
+    checkDuration('ttl', ttl);
     checkOptionNames(options);
-    if (!fitsUrl(key)) {
-      throw new CodedError('bad-key', `touch can't reach the key ${key}: use set with a ttl`);
+    const touch = { touch: key, ttl };
+    if (!isUnconditional(options)) {
+      return this.#session
+        .within(options, (deadline) => this.#touch([touch], options, deadline))
+        .then(([written]) => written);
     }
-    const send = (): Promise<Written | undefined> =>
-      this.#session.run(calls.touch(key, ttl, options), options);
-    if (!isUnconditional(options) || options.signal != null) return send();
-    // A node accepts no touch in a batch, so only identical touches of one turn can share a request.
+    if (options.signal != null) return this.#touches.add(touch, key.length, options);
+    // A node logs the key's whole value for each touch, so identical touches of one turn are sent only once.
     const name = `${ttl} ${options.ack} ${options.timeout} ${key}`;
-    if (this.#touches.size === 0) void Promise.resolve().then(() => this.#touches.clear());
-    const touching = this.#touches.get(name) ?? send();
-    this.#touches.set(name, touching);
+    if (this.#touchesOfTurn.size === 0) void Promise.resolve().then(() => this.#touchesOfTurn.clear());
+    const touching = this.#touchesOfTurn.get(name) ?? this.#touches.add(touch, key.length, options);
+    this.#touchesOfTurn.set(name, touching);
     return touching;
   }
 
   #gatherer<Item, Result>(
     lane: calls.RequestLane,
-    send: GatherTarget<Item, Result>['send'],
+    sender: Pick<GatherTarget<Item, Result>, 'send' | 'needsSingleRequests'>,
   ): Gatherer<Item, Result> {
     const { nodes } = this.#session;
     return new Gatherer({
-      send,
+      ...sender,
       timeoutMsOf: (options) => nodes.timeoutMsOf(options),
       isBusy: () => nodes.isBusy(lane),
     });
@@ -135,10 +155,28 @@ export class KeyCalls {
       const call = calls.set(only.set, only.value, { ...options, ttl: only.ttl });
       return [await this.#session.send(call, deadline)];
     }
-    const { results, ack } = await this.#session.send(batchOf(operations, options), deadline);
-    return results.map((result) =>
-      result.outcome === 'absent' ? undefined : { position: result.position, ack },
-    );
+    return writesIn(await this.#session.send(batchOf(operations, options), deadline));
+  }
+
+  /** @returns one result for each touch: undefined for a missing key. */
+  async #touch(
+    touches: readonly Touch[],
+    options: WriteOptions,
+    deadline: Deadline,
+  ): Promise<readonly (Written | undefined)[]> {
+    const only = touches[0]!;
+    if (touches.length === 1 && fitsUrl(only.touch)) {
+      return [await this.#session.send(calls.touch(only.touch, only.ttl, options), deadline)];
+    }
+    try {
+      return writesIn(await this.#session.send(batchOf(touches, options), deadline));
+    } catch (error) {
+      if (isShiplogError(error, 'bad-request') && error.message.includes(UNKNOWN_OPERATION)) {
+        this.#singleTouchesUntilMs = RUNTIME_TIMERS.monotonicMs() + SINGLE_TOUCHES_MS;
+      }
+      // The gatherer sends the calls of a refused request again in smaller requests.
+      throw error;
+    }
   }
 
   async #increment(
@@ -168,6 +206,13 @@ function batchOf(
 ): ReturnType<typeof calls.batch> {
   if (isUnconditional(options)) return calls.batch(operations, options);
   return calls.batch([{ ...operations[0]!, ...calls.batchCondition(options) }], options);
+}
+
+/** Returns one result for each operation of a batch: undefined if the operation found no key. */
+function writesIn({ results, ack }: BatchWritten): readonly (Written | undefined)[] {
+  return results.map((result) =>
+    result.outcome === 'absent' ? undefined : { position: result.position, ack },
+  );
 }
 
 /** Returns whether a key can be sent in a URL path. `fetch` would resolve `.` and `..` as path segments. */
