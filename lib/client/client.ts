@@ -65,13 +65,19 @@ export class Client {
   }
 
   get(key: string, options?: CallOptions): Promise<string | undefined> {
-    return this.entry(key, options).then(valueIn);
+    // A subclass, such as the embedded replica, may read entries in its own way.
+    if (this.entry !== Client.prototype.entry) return this.entry(key, options).then((found) => found?.value);
+    try {
+      return this.#keyCalls.get(key, options);
+    } catch (error) {
+      return rejected(error);
+    }
   }
 
   /** Returns the key's value, the position of its last write, and its expiry time. */
   entry(key: string, options?: CallOptions): Promise<ReadValue | undefined> {
     try {
-      return this.#keyCalls.get(key, options);
+      return this.#keyCalls.entry(key, options);
     } catch (error) {
       return rejected(error);
     }
@@ -229,10 +235,6 @@ function withoutBigints(operation: BatchOperation): BatchOperation {
   const { by, max } = (operation ?? {}) as IncrementOptions;
   if (typeof by !== 'bigint' && typeof max !== 'bigint') return operation;
   return { ...operation, by: by?.toString(), max: max?.toString() };
-}
-
-function valueIn(found: ReadValue | undefined): string | undefined {
-  return found?.value;
 }
 
 /** Returns a rejected promise. `get` and `set` use this, because `async` would cost each call a promise. */

@@ -69,12 +69,12 @@ export class Session {
   }
 
   /** Sends a call within an existing deadline. */
-  async send<Result>(call: Call<Result>, deadline: Deadline): Promise<Result> {
-    while (this.#former !== undefined && !call.isWrite) {
-      await this.#send(call, deadline, this.#former);
+  send<Result>(call: Call<Result>, deadline: Deadline): Promise<Result> {
+    if (this.#former === undefined || call.isWrite) return this.#send(call, deadline, this.position);
+    return this.#send(call, deadline, this.#former).then(() => {
       this.#former = undefined;
-    }
-    return this.#send(call, deadline, this.position);
+      return this.send(call, deadline);
+    });
   }
 
   /**

@@ -61,7 +61,12 @@ export class KeyCalls {
     });
   }
 
-  get(key: string, options: CallOptions | undefined): Promise<ReadValue | undefined> {
+  get(key: string, options: CallOptions | undefined): Promise<string | undefined> {
+    checkKey(key);
+    return this.#reads.add(key, key.length, options, valueIn);
+  }
+
+  entry(key: string, options: CallOptions | undefined): Promise<ReadValue | undefined> {
     checkKey(key);
     return this.#reads.add(key, key.length, options);
   }
@@ -218,6 +223,10 @@ function writesIn({ results, ack }: BatchWritten): readonly (Written | undefined
 /** Returns whether a key can be sent in a URL path. `fetch` would resolve `.` and `..` as path segments. */
 function fitsUrl(key: string): boolean {
   return key !== '.' && key !== '..';
+}
+
+function valueIn(found: ReadValue | undefined): string | undefined {
+  return found?.value;
 }
 
 function textOf(count: bigint | number | undefined): string | undefined {

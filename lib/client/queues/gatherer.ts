@@ -3,7 +3,7 @@ import { isShiplogError } from '../../base/coded-error.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import type { CallOptions } from '../call-types.ts';
 import { httpStatusOf } from '../errors.ts';
-import { type Deadline, withDeadline } from '../time/deadline.ts';
+import { Deadline } from '../time/deadline.ts';
 import { RUNTIME_TIMERS } from '../time/timers.ts';
 
 export interface GatherOptions extends CallOptions {
@@ -23,7 +23,9 @@ export interface GatherTarget<Item, Result> {
 interface GatheredCall<Item, Result> {
   readonly item: Item;
   readonly signal: AbortSignal | undefined;
-  readonly resolve: (result: Result) => void;
+  readonly convert: (result: Result) => unknown;
+  /** Takes the value that `convert` returns. */
+  readonly resolve: (converted: never) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -61,9 +63,10 @@ export class Gatherer<Item, Result> {
   /**
    * Adds a call to the next request.
    * @param length the number of characters in the call's key and value.
+   * @param convert is applied to the result. That is cheaper than `then`, which needs a second promise.
    * @throws synchronously if the options are invalid or the signal has already aborted.
    */
-  add(item: Item, length: number, options: GatherOptions | undefined): Promise<Result> {
+  add<Converted = Result>(item: Item, length: number, options: GatherOptions | undefined, convert = unchanged as (result: Result) => Converted): Promise<Converted> {
     const signal = options?.signal ?? undefined;
     signal?.throwIfAborted();
     const name = groupNameOf(options);
@@ -75,7 +78,7 @@ export class Gatherer<Item, Result> {
     group ??= this.#open(name, options ?? {});
     group.length += length;
     const { calls } = group;
-    return new Promise((resolve, reject) => void calls.push({ item, signal, resolve, reject }));
+    return new Promise((resolve, reject) => void calls.push({ item, signal, convert, resolve, reject }));
   }
 
   #open(name: string, options: GatherOptions): Group<Item, Result> {
@@ -92,12 +95,15 @@ export class Gatherer<Item, Result> {
     this.#groups.delete(name);
     const { calls, ack, timeoutMs } = group;
     const signals = calls[0]!.signal === undefined ? undefined : followSignals(calls);
-    withDeadline(timeoutMs, signals?.allAborted, (deadline) => this.#send(calls, ack, deadline))
-      .catch((error: unknown) => calls.forEach(({ reject }) => reject(error)))
-      .finally(signals?.detach);
+    if (signals?.allAborted.aborted === true) return;
+    const deadline = new Deadline(timeoutMs, signals?.allAborted);
+    void this.#send(calls, ack, deadline).then(() => {
+      deadline.cancel();
+      signals?.detach();
+    });
   }
 
-  /** Sends the calls whose signals have not aborted, and settles the promises of those calls. */
+  /** Sends the calls whose signals have not aborted, and settles their promises. This method never fails. */
   async #send(
     gathered: readonly GatheredCall<Item, Result>[],
     ack: AckLevel | undefined,
@@ -113,7 +119,7 @@ export class Gatherer<Item, Result> {
     try {
       const items = calls.map(({ item }) => item);
       const results = await this.#target.send(items, ack, deadline);
-      calls.forEach(({ resolve }, index) => resolve(results[index]!));
+      calls.forEach(({ convert, resolve }, index) => resolve(convert(results[index]!) as never));
     } catch (error) {
       if (calls.length === 1 || !maySucceedInParts(error)) {
         calls.forEach(({ reject }) => reject(error));
@@ -127,6 +133,10 @@ export class Gatherer<Item, Result> {
       ]);
     }
   }
+}
+
+function unchanged(result: unknown): unknown {
+  return result;
 }
 
 /**

@@ -93,11 +93,17 @@ export class RetriedRequest<Result> {
   run(): Promise<Result> {
     const removeListener = this.#deadline.onEnd(() => this.#onDeadline());
     return new Promise<Result>((resolve, reject) => {
-      this.#resolve = resolve;
-      this.#reject = reject;
+      this.#resolve = (result) => {
+        removeListener();
+        resolve(result);
+      };
+      this.#reject = (error) => {
+        removeListener();
+        reject(error);
+      };
       if (this.#deadline.isOver) this.#onDeadline();
       else this.#startAttempt();
-    }).finally(removeListener);
+    });
   }
 
   #startAttempt(): void {
