@@ -128,7 +128,7 @@ describe('the batch route', () => {
 
   it('holds to conditions, all or nothing, and names the one that failed', async () => {
     await server.post('/set/k', 'first');
-    const operations = [
+    const operations: Record<string, unknown>[] = [
       { set: 'new', value: 'x', ifAbsent: true },
       { set: 'k', value: 'y', ifMatch: '1.c04d-41' },
       { del: 'k', ifMatch: '*' },

@@ -66,7 +66,12 @@ export class Gatherer<Item, Result> {
    * @param convert is applied to the result. That is cheaper than `then`, which needs a second promise.
    * @throws synchronously if the options are invalid or the signal has already aborted.
    */
-  add<Converted = Result>(item: Item, length: number, options: GatherOptions | undefined, convert = unchanged as (result: Result) => Converted): Promise<Converted> {
+  add<Converted = Result>(
+    item: Item,
+    length: number,
+    options: GatherOptions | undefined,
+    convert = unchanged as (result: Result) => Converted,
+  ): Promise<Converted> {
     const signal = options?.signal ?? undefined;
     signal?.throwIfAborted();
     const name = groupNameOf(options);

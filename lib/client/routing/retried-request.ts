@@ -92,18 +92,14 @@ export class RetriedRequest<Result> {
    */
   run(): Promise<Result> {
     const removeListener = this.#deadline.onEnd(() => this.#onDeadline());
-    return new Promise<Result>((resolve, reject) => {
-      this.#resolve = (result) => {
-        removeListener();
-        resolve(result);
-      };
-      this.#reject = (error) => {
-        removeListener();
-        reject(error);
-      };
+    const result = new Promise<Result>((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
       if (this.#deadline.isOver) this.#onDeadline();
       else this.#startAttempt();
     });
+    result.then(removeListener, removeListener);
+    return result;
   }
 
   #startAttempt(): void {
