@@ -229,7 +229,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: FLIPPED_BITS,
-    caughtAt: 17,
+    caughtAt: 106,
   },
   {
     name: 'rows-do-not-come-with-their-position',
@@ -434,7 +434,7 @@ export const MUTANTS: readonly Mutant[] = [
       ],
       actions: [['promote', 1]],
     },
-    caughtAt: 26,
+    caughtAt: 107,
   },
   {
     name: 'histories-not-compared',
