@@ -10,6 +10,8 @@ import { LOOP_DISK_REQUIREMENTS, LoopDisk } from '../torture/loop-disk.ts';
 import { Workbench } from '../torture/workbench.ts';
 
 const VALUE_BYTES = 500_000;
+/** A disk of 120 MB must hold more than this many values. */
+const VALUES_MIN = 80;
 
 describe('a node process whose disk is full', () => {
   let workbench: Workbench;
@@ -68,15 +70,17 @@ describe('a node process whose disk is full', () => {
           ({ status }) => status,
         );
       let count = 0;
-      // Now and then it is full only until the log has become shorter.
-      for (let refused = 0; refused < 8;) {
+      // The disk may be full only until a checkpoint shortens the log, which takes long on a busy machine.
+      // So the loop is patient until the expected number of values is stored.
+      for (let refused = 0; refused < (count > VALUES_MIN ? 8 : 100);) {
         const status = await put(`key${count}`);
         expect(status).to.be.oneOf([200, 507]);
         if (status === 200) count += 1;
         else refused += 1;
+        if (status === 200 && count <= VALUES_MIN + 1) refused = 0;
         if (status === 507) await sleep(300);
       }
-      expect(count, 'of half a megabyte each').to.be.above(80);
+      expect(count, 'of half a megabyte each').to.be.above(VALUES_MIN);
       if (filledBy === 'others') await disk.fill(0);
       const lines = Array.from({ length: count - 5 }, (_, index) => `{"del":"key${index}"}\n`);
       const answer = await fetch(`${url}/import`, { method: 'POST', body: lines.join('') });

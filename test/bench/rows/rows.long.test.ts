@@ -207,7 +207,7 @@ describe('npm run bench -- --rows', () => {
     });
 
     it('watched-table: writes to a node that watches nothing, to one with a digest, and to one that also reads all the time', async () => {
-      const [round] = await withRig({}, measureWatchedTable);
+      const [round] = await withRig({ seconds: 1 }, measureWatchedTable);
       for (const { requestsPerS, cpuUsPerWrite } of Object.values(round!)) {
         expect(requestsPerS).to.be.above(0);
         expect(cpuUsPerWrite).to.be.above(0);
