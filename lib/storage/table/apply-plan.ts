@@ -48,7 +48,7 @@ export const BUFFER_BYTES = 8 * MIB;
 
 const TRANSACTION_BUFFERS_MAX = 8;
 const TRANSACTION_MS_MAX = 6_000;
-/** A transaction should write at most this much to SQLite's WAL. A cloud disk takes about 0.2 s for that. */
+/** A transaction should write at most this much to SQLite's WAL. */
 const TRANSACTION_WRITTEN_BYTES_MAX = 160 * MIB;
 /**
  * Above this `amplification`, almost every key of a transaction is on a different page. A large transaction
