@@ -1,5 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 
+/** One UTF-16 code unit takes at most this many bytes in UTF-8. */
+export const CHARACTER_BYTES_MAX = 3;
+
 export type Utf8Decoded =
   { readonly ok: true; readonly text: string } | { readonly ok: false; readonly index: number };
 

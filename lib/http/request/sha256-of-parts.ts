@@ -1,5 +1,6 @@
 import { createHash, hash } from 'node:crypto';
 import { KIB } from '../../base/limits.ts';
+import { CHARACTER_BYTES_MAX } from '../../base/utf8.ts';
 import { type ByteRange, copyBytes, writeText } from '../../protocol/operation-codec.ts';
 
 /** A part of the input of a hash. A string is hashed as UTF-8. */
@@ -7,8 +8,6 @@ export type HashedPart = string | ByteRange;
 
 /** Small inputs are joined in this buffer, because one call of `hash` is faster than `createHash`. */
 const JOINED = Buffer.allocUnsafeSlow(16 * KIB);
-/** One UTF-16 code unit takes at most this many bytes in UTF-8. */
-const CHARACTER_BYTES_MAX = 3;
 
 /** Returns the SHA-256 of all parts, joined in their order, as hex digits. */
 export function sha256Of(parts: readonly HashedPart[]): string {

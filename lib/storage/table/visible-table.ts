@@ -11,6 +11,7 @@ import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import { LIMITS, MIB } from '../../base/limits.ts';
+import { CHARACTER_BYTES_MAX } from '../../base/utf8.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { OperationCursor } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
@@ -61,8 +62,6 @@ const MEASURED_BYTES_MIN = 1 * MIB;
  * buffer grow beyond this size. Such a buffer is dropped to free its memory.
  */
 const SPARE_BYTES_MAX = 3 * BUFFER_BYTES;
-/** One UTF-16 code unit takes at most this many bytes in UTF-8. */
-const CHARACTER_BYTES_MAX = 3;
 /**
  * During a shutdown, `applyRest` applies pending operations to the store for at most this long. It starts no
  * transaction after that.
