@@ -33,6 +33,12 @@ export interface Writes {
   mayOrderRequestIds(): boolean;
 
   /**
+   * Waits until SQLite has applied the writes so far, if it is far behind. The call never rejects: it stops
+   * waiting if the signal aborts, the disk is full, or half a minute has passed.
+   */
+  untilBacklogApplied(signal: AbortSignal): Promise<void>;
+
+  /**
    * Deletes the existing keys in the range. Keys that are written during the deletion are kept.
    *
    * It deletes in key order, in batches, and yields the progress after each batch. If the caller stops

@@ -16,7 +16,7 @@ import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
 import { type ByteRange, textOf } from '../protocol/operation-codec.ts';
 import { type RequestedOperation, setsDeadline } from '../protocol/requested-operation.ts';
-import type { Clock } from '../env/time/clock.ts';
+import { type Clock, deadlineAfter } from '../env/time/clock.ts';
 import type { Engine } from '../storage/engine.ts';
 import {
   type AckPolicy,
@@ -76,6 +76,9 @@ export interface WriteTarget {
 
 type RoleSettling = Pick<WriteRouter, 'isPrimaryChanging' | 'untilRoleSettled'>;
 
+/** `untilBacklogApplied` waits at most this long, which is below the idle timeout of an import's client. */
+const BACKLOG_WAIT_MS_MAX = 30_000;
+
 export class WriteService implements Writes {
   readonly #host: WriteHost;
   readonly #role: RoleSettling;
@@ -101,6 +104,17 @@ export class WriteService implements Writes {
       default:
         return unreachable(write);
     }
+  }
+
+  async untilBacklogApplied(signal: AbortSignal): Promise<void> {
+    const engine = this.#host.engine();
+    if (engine === undefined || !engine.table.isUnderLoad) return;
+    const deadline = deadlineAfter(this.#host.clock, BACKLOG_WAIT_MS_MAX, () => new Error('SQLite is slow'));
+    await engine.table
+      .appliedOrFull(engine.visibleLsn, AbortSignal.any([signal, deadline.signal]))
+      // The writes are in the log, so they are safe whether or not SQLite has them.
+      .catch(() => {});
+    deadline.cancel();
   }
 
   mayOrderRequestIds(): boolean {

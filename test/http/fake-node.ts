@@ -133,6 +133,8 @@ export class FakeNode implements NodeApi {
     }
   }
 
+  async untilBacklogApplied(): Promise<void> {}
+
   mayOrderRequestIds(): boolean {
     return true;
   }

@@ -43,7 +43,7 @@ const DELETE_BYTES = 8 * KIB;
 
 export interface ImportingNode {
   readonly reads: Pick<Reads, 'visiblePosition'>;
-  readonly writes: Pick<Writes, 'execute'>;
+  readonly writes: Pick<Writes, 'execute' | 'untilBacklogApplied'>;
 }
 
 export class ImportRun implements RunningImport {
@@ -102,7 +102,12 @@ export class ImportRun implements RunningImport {
     } finally {
       this.#memory.release();
     }
-    return this.#failure && this.#errorOf(this.#failure);
+    if (this.#failure !== undefined) return this.#errorOf(this.#failure);
+    // An import fills SQLite's backlog, and makes its transactions as large as they can be. Writes of
+    // another kind that joined such a transaction could cost far more, and would stall. So the import ends
+    // only when SQLite has caught up.
+    await this.#node.writes.untilBacklogApplied(this.#stopped.signal);
+    return undefined;
   }
 
   /** Builds the error for the client. The error says how many lines are stored, so the client can resume. */
