@@ -155,6 +155,8 @@ export const LIMITS = {
   peerSilentMs: 10_000,
   /** A replica may vote for a promotion if it has had no heartbeat from the primary for this long. */
   primarySilentMs: 3_000,
+  /** With an arbiter, a replica takes over after the primary has been silent for this long. */
+  failoverAfterMs: 2_000,
   forwardTimeoutMs: 5_000,
   /** By default, a write waits this long for replicas to acknowledge it. */
   ackTimeoutMs: 5_000,

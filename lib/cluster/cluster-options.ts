@@ -1,3 +1,4 @@
+import type { Arbiter } from '../arbiter/arbiter.ts';
 import type { Environment } from '../env/environment.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import type { Metrics } from '../env/observe/metrics.ts';
@@ -18,4 +19,13 @@ export interface ClusterOptions {
   readonly follow: string | undefined;
   readonly peers: readonly string[];
   readonly segmentBytes: number;
+  /**
+   * The outside store that decides which node is the primary. It turns automatic failover on. The node
+   * verifies the arbiter before it uses it. The code that created the arbiter closes it.
+   */
+  readonly arbiter?: Arbiter | undefined;
+  /** A replica takes over after the primary has been silent for this long. `LIMITS` has the default. */
+  readonly failoverAfterMs?: number | undefined;
+  /** If true, this node never becomes the primary by an automatic failover. Embedded replicas set it. */
+  readonly neverTakesOver?: boolean | undefined;
 }

@@ -2,6 +2,7 @@
 import { EventEmitter, on } from 'node:events';
 
 import { ShiplogError } from '../base/errors.ts';
+import type { FailoverPauseOutcome } from '../protocol/failover-document.ts';
 import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { Promotion } from '../cluster/failover/promotion.ts';
@@ -84,4 +85,10 @@ export class AdminService implements AdminApi {
     role.apply('rejoin-allowed');
     failover.wake();
   }
+
+  async setFailoverPaused(_isPaused: boolean): Promise<FailoverPauseOutcome> {
+    throw new ShiplogError('bad-request', 'this node has no arbiter, so there is no automatic failover');
+  }
+
+  async handOver(): Promise<void> {}
 }

@@ -2,6 +2,7 @@
  * The interfaces through which the HTTP layer and the embedded replica use a node. The HTTP layer translates
  * requests into these calls, and decides nothing itself.
  */
+import type { FailoverPauseOutcome } from '../protocol/failover-document.ts';
 import type { Position } from '../protocol/position.ts';
 import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
 import type { NodeStatus } from '../protocol/status-document.ts';
@@ -65,6 +66,17 @@ export interface AdminApi {
    * @throws ShiplogError `bad-request` if the node is neither diverged nor damaged.
    */
   rejoin(): Promise<void>;
+  /**
+   * Pauses or resumes automatic failover in the whole cluster. Any node can do this.
+   * @throws ShiplogError `bad-request` if this node has no arbiter.
+   */
+  setFailoverPaused(isPaused: boolean): Promise<FailoverPauseOutcome>;
+  /**
+   * Asks the best replica to become the primary by a switchover. Call it before a primary begins to stop.
+   * It resolves within a few seconds, also if no replica has taken over, and never rejects. It does nothing
+   * on a replica, on a node without an arbiter, or while automatic failover is paused.
+   */
+  handOver(): Promise<void>;
 }
 
 /** Reports the node's status, health and metrics. */

@@ -153,6 +153,7 @@ export class NodeReport {
       followers: this.#followers(),
       promise: book.latest,
       fence: directory.identity.fence,
+      failover: null,
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
       salvage: replacement.salvage,
       tasks: [...snapshots.tasks, ...replacement.tasks],

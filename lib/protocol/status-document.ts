@@ -1,5 +1,6 @@
 /** The body of `GET /status`. */
 import type { EpochHistory, EpochRef } from './epoch-history.ts';
+import type { FailoverStatus } from './failover-document.ts';
 
 export type NodeRole = 'primary' | 'replica';
 
@@ -54,6 +55,8 @@ export interface NodeStatus {
    * for example because its log has diverged from the primary's.
    */
   readonly fence: FenceStatus | null;
+  /** The state of automatic failover, or null if this node has no arbiter. */
+  readonly failover: FailoverStatus | null;
   /** Whether the table is damaged, meaning that its rows differ from what was written to the log. */
   readonly table: TableStatus & { readonly reason: string | null };
   /** The names of the salvage files. They hold writes that a failover set aside for an operator to review. */

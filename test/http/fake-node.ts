@@ -414,6 +414,14 @@ export class FakeNode implements NodeApi {
     return Promise.reject(new ShiplogError('bad-request', 'this node needs no rejoin'));
   }
 
+  setFailoverPaused(): Promise<never> {
+    return Promise.reject(new ShiplogError('bad-request', 'this node has no arbiter'));
+  }
+
+  handOver(): Promise<void> {
+    return Promise.resolve();
+  }
+
   freshStatus(): Promise<NodeStatus> {
     return Promise.resolve(this.status());
   }
@@ -448,6 +456,7 @@ export class FakeNode implements NodeApi {
       promise: null,
       fence: null,
       table: { verdict: 'unchecked', position: null, reason: null },
+      failover: null,
       salvage: [],
       log: { segments: 1, bytes: 0, firstLsn: 1 },
       disk: { usedBytes: 0, freeBytes: null },

@@ -15,6 +15,7 @@ import type { NodeOptions } from '../../lib/node/node-options.ts';
 import { Node } from '../../lib/node/node.ts';
 import { executeBy } from './execute-by.ts';
 import { FakeClock } from './fake-clock.ts';
+import { MemoryArbiter } from './memory-arbiter.ts';
 import { MemoryDisk, type CrashOptions, type MemoryDiskOptions } from './memory-disk.ts';
 import { MemoryNetwork } from './memory-transport.ts';
 import { MemoryStores } from './memory-stores.ts';
@@ -26,6 +27,8 @@ import { executeSingle } from './execute.ts';
 export class MemoryCluster {
   readonly clock = new FakeClock();
   readonly network = new MemoryNetwork(this.clock);
+  /** The arbiter of the machines whose `usesArbiter` is set. */
+  readonly arbiter = new MemoryArbiter();
   readonly random: SeededRandom;
   readonly machines: Machine[] = [];
   /** What stands between a node and the network. */
@@ -83,6 +86,8 @@ export class Machine {
   disk: MemoryDisk;
   logger: Logger = SILENT_LOGGER;
   metrics = noMetrics();
+  /** If true, the node starts with the cluster's arbiter, and with the default ack level `step`. */
+  usesArbiter = false;
   #node: Node | undefined;
   #incarnation: { readonly clock: { end(): void }; readonly transport: { end(): void } } | undefined;
 
@@ -145,9 +150,10 @@ export class Machine {
         readyLagMs: 5_000,
         forwardTimeoutMs: 5_000,
         queueBytesMax: 1 << 26,
-        ackDefault: 'local',
+        ackDefault: this.usesArbiter ? 'step' : 'local',
         ackMinimum: 'local',
       },
+      ...(this.usesArbiter && { arbiter: this.#cluster.arbiter.connect(this.name, clock) }),
       ...this.#options,
       ...more,
     });
