@@ -158,7 +158,7 @@ interface Rule {
 /** Reads the table of ARCHITECTURE.md: the document is the rule. */
 function tableOfImports(): ReadonlyMap<string, Rule> {
   const text = readFileSync(join(PROJECT, 'ARCHITECTURE.md'), 'utf8');
-  const rows = text.slice(text.indexOf('| folder | may import |')).matchAll(/^\| ([a-z]+) \| (.+) \|$/gm);
+  const rows = text.slice(text.indexOf('| folder | may import |')).matchAll(/^\| ([a-z\d]+) \| (.+) \|$/gm);
   return new Map(
     [...rows]
       .filter(([, folder]) => folder !== 'folder')
@@ -166,9 +166,9 @@ function tableOfImports(): ReadonlyMap<string, Rule> {
         folder!,
         {
           folders: new Set(
-            list === 'nothing' ? [] : list!.split(', ').filter((name) => /^[a-z]+$/.test(name)),
+            list === 'nothing' ? [] : list!.split(', ').filter((name) => /^[a-z\d]+$/.test(name)),
           ),
-          typesOf: new Set([...list!.matchAll(/([a-z]+) as types/g)].map((match) => match[1]!)),
+          typesOf: new Set([...list!.matchAll(/([a-z\d]+) as types/g)].map((match) => match[1]!)),
           everything: list === 'everything',
         },
       ]),
