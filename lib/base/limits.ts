@@ -54,6 +54,8 @@ export const LIMITS = {
    * Clients expect one at least every 5 s. The interval is a little shorter, in case a busy node sends late.
    */
   watchHeartbeatMs: 4_500,
+  /** Replaces `watchHeartbeatMs` on a node with an arbiter, so that clients soon notice a frozen primary. */
+  watchHeartbeatWithArbiterMs: 1_000,
   /**
    * The total memory for large events that wait to be sent to watching clients. It is enough for the largest
    * possible event: a 16 MiB value, which JSON escaping can make six times as long.

@@ -174,10 +174,10 @@ export class Client {
       target: `/keys${calls.queryOf({ prefix, from, before, all: all === true ? 'yes' : undefined })}`,
       isWrite: true,
     } as const;
-    const lines = await this.session.lines<{ type: string; deleted: number; position: string }>(
+    const { lines } = await this.session.lines<{ type: string; deleted: number; position: string }>(
       request,
       options,
-      this.session.nodes.timeoutMsOf(options),
+      () => this.session.nodes.timeoutMsOf(options),
     );
     let cause: unknown;
     try {

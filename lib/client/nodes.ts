@@ -104,10 +104,9 @@ export class Nodes {
     }
   }
 
-  /** Directs later reads to the next node. */
-  leaveReader(): void {
-    const { selector } = this.#context;
-    selector.leave(selector.urlFor(false), false);
+  /** Directs later reads to the next node, if they still go to the node at `url`. */
+  leaveReader(url: string): void {
+    this.#context.selector.leave(url, false);
   }
 
   /** Searches for the primary in the background, and directs later writes to it. */

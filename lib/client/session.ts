@@ -8,6 +8,7 @@ import type { CallOptions } from './call-types.ts';
 import { type Call, type CallRequest, resultOf } from './calls/calls.ts';
 import { PositionLost } from './errors.ts';
 import type { Nodes } from './nodes.ts';
+import type { ResponseHeaders } from './request/channel.ts';
 import { jsonLines } from './request/json-lines.ts';
 import { type Deadline, withDeadline } from './time/deadline.ts';
 
@@ -27,6 +28,14 @@ export function comparePositions(one: string, other: string): number {
     throw new CodedError('bad-request', `got ${first ? other : one}, expected a position`);
   }
   return first.epochNumber - second.epochNumber || first.lsn - second.lsn;
+}
+
+/** A response that streams JSON lines. */
+export interface LineStream<Line> {
+  /** The URL of the node that sends the lines. */
+  readonly url: string;
+  readonly headers: ResponseHeaders;
+  readonly lines: AsyncGenerator<Line, void>;
 }
 
 export class Session {
@@ -80,19 +89,22 @@ export class Session {
   /**
    * Sends a request and returns the JSON lines of its streamed response. The timeout in `options` ends when
    * the response begins. The signal also ends the stream.
-   * @param idleMs the stream fails if the node sends nothing for this long while the caller is waiting.
+   * @param idleMs returns how long the node may send nothing while the caller is waiting. After that time,
+   * the stream fails.
    * @param min the earliest position at which the node may begin the response.
    */
   lines<Line>(
     request: CallRequest,
     options: CallOptions,
-    idleMs: number,
+    idleMs: (headers: ResponseHeaders) => number,
     min?: string,
-  ): Promise<AsyncGenerator<Line, void>> {
+  ): Promise<LineStream<Line>> {
     const opening = this.within(options, (deadline) =>
       this.nodes.send(request, deadline, min, async (exchange) => {
         if (exchange.status !== 200) throw await exchange.refusal();
-        return jsonLines(exchange.chunks(idleMs), LINE_LENGTH_MAX) as AsyncGenerator<Line, void>;
+        const { url, headers } = exchange;
+        const chunks = exchange.chunks(() => idleMs(headers));
+        return { url, headers, lines: jsonLines(chunks, LINE_LENGTH_MAX) as AsyncGenerator<Line, void> };
       }),
     );
     return opening.catch(this.#fail);

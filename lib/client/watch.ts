@@ -3,7 +3,8 @@ import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions, Change } from './call-types.ts';
 import { queryOf } from './calls/calls.ts';
 import { refusalOf } from './errors.ts';
-import type { Session } from './session.ts';
+import type { ResponseHeaders } from './request/channel.ts';
+import type { LineStream, Session } from './session.ts';
 import { sleep } from './time/deadline.ts';
 
 /** Options for a watch. `timeout` limits each search for a node that responds, not the watch itself. */
@@ -39,6 +40,13 @@ type Line = Partial<Change> & { readonly step?: string; readonly status?: number
  * heartbeats.
  */
 const SILENT_MS = 11_000;
+/** If a node announces the interval of its heartbeats, the watch tolerates this many intervals of silence. */
+const SILENT_HEARTBEATS = 3;
+/**
+ * The watch stays this long with a replica whose heartbeats say that it is behind. During a failover every
+ * replica is behind for a few seconds, and no other node is better.
+ */
+const BEHIND_MS = 4_000;
 const RETRY_MS = 100;
 /**
  * The watch gives up after this many internal server errors (500) without any progress. It switches to the
@@ -57,7 +65,9 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
     // some changes twice.
     const changes: Change[] = [];
     let isFirst = true;
-    for await (const line of untilBroken(await openStream(session, options, after))) {
+    let behindMs = 0;
+    const stream = await openStream(session, options, () => after);
+    for await (const line of untilBroken(stream.lines)) {
       const { step, ...change } = line;
       const { position, status } = line;
       if (status === 500) failures += 1;
@@ -78,24 +88,39 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
       // Switch to another node if this one may be cut off from the cluster. A node sets the field `step` to
       // warn that it may be out of date. Act on that warning only in a heartbeat: a node that still delivers
       // changes is not cut off.
-      if (step !== undefined && line.key === undefined && !isFirst) break;
+      const isWarning = step !== undefined && line.key === undefined && !isFirst;
+      behindMs = isWarning ? behindMs + (heartbeatMsOf(stream.headers) ?? BEHIND_MS) : 0;
+      if (isWarning && (step !== 'behind' || behindMs >= BEHIND_MS)) break;
       isFirst = false;
     }
     signal?.throwIfAborted();
-    session.nodes.leaveReader();
+    session.nodes.leaveReader(stream.url);
     await sleep(RETRY_MS, signal);
   }
 }
 
+/** @param reached returns the last position that the watch has reached, if it has reached one. */
 function openStream(
   session: Session,
   options: WatchOptions,
-  after: string | undefined,
-): Promise<AsyncIterable<Line>> {
+  reached: () => string | undefined,
+): Promise<LineStream<Line>> {
   const { prefix, key, values } = options;
+  const after = reached();
   const initial = after === undefined ? options.initial : undefined;
   const target = `/watch${queryOf({ prefix, key, values, after, initial })}`;
-  return session.lines({ method: 'GET', target }, options, SILENT_MS, after ? undefined : session.position);
+  const silentMs = (headers: ResponseHeaders): number => {
+    const heartbeatMs = heartbeatMsOf(headers);
+    // Before the first position, the node may be listing keys, and may pause for longer than a heartbeat.
+    return heartbeatMs === undefined || reached() === undefined ? SILENT_MS : SILENT_HEARTBEATS * heartbeatMs;
+  };
+  return session.lines({ method: 'GET', target }, options, silentMs, after ? undefined : session.position);
+}
+
+/** Returns the interval of heartbeats that a node announces. Only nodes with an arbiter announce one. */
+function heartbeatMsOf(headers: ResponseHeaders): number | undefined {
+  const seconds = Number(headers.get('shiplog-heartbeat'));
+  return seconds > 0 ? 1_000 * seconds : undefined;
 }
 
 async function* untilBroken(lines: AsyncIterable<Line>): AsyncGenerator<Line, void> {

@@ -122,16 +122,17 @@ export class Exchange {
 
   /**
    * Yields the body as it arrives. Leaving the loop early drops the connection.
-   * @param idleMs the longest tolerated silence. The time that the caller spends on a chunk does not count.
+   * @param idleMs returns the longest tolerated silence before the next chunk. The time that the caller
+   * spends on a chunk does not count.
    */
-  async *chunks(idleMs = this.#options.idleMs): AsyncGenerator<Uint8Array, void> {
+  async *chunks(idleMs = () => this.#options.idleMs): AsyncGenerator<Uint8Array, void> {
     let isComplete = false;
     try {
-      this.#tolerateSilence(idleMs);
+      this.#tolerateSilence(idleMs());
       for await (const chunk of this.#response!.body) {
         this.#silence.stop();
         yield chunk;
-        this.#tolerateSilence(idleMs);
+        this.#tolerateSilence(idleMs());
       }
       isComplete = true;
     } catch (error) {

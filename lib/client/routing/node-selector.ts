@@ -4,6 +4,8 @@
  * - Reads stay with one node until that node fails.
  * - Writes go to the primary. Until the client has found the primary, they go to any node, which forwards
  *   them.
+ * - Reads and writes both leave a node that another node has overtaken. So a program waits for a frozen
+ *   primary once, and not once for its reads and again for its writes.
  */
 import type { Channel } from '../request/channel.ts';
 import { Exchange } from '../request/exchange.ts';
@@ -18,6 +20,10 @@ export class NodeSelector {
   #reader: string;
   #writer: string;
   #searchedMs = -Infinity;
+  /** This is true if a search was asked for too soon after the previous one. A later write starts it. */
+  #isSearchDue = false;
+  /** The node whose last response said that it is a primary that may have been replaced. */
+  #isolatedUrl: string | undefined;
 
   constructor(urls: readonly string[], channel: Channel) {
     this.urls = urls;
@@ -26,6 +32,7 @@ export class NodeSelector {
   }
 
   urlFor(isWrite: boolean): string {
+    if (isWrite && this.#isSearchDue) this.findPrimary();
     return isWrite ? this.#writer : this.#reader;
   }
 
@@ -40,6 +47,32 @@ export class NodeSelector {
 
   notePrimary(url: string): void {
     this.#writer = url;
+    this.noteTakesWrites(url);
+  }
+
+  /** Records whether the node's latest response had the header `Shiplog-Step: alone`. */
+  noteIsolation(url: string, isIsolated: boolean): void {
+    if (isIsolated) {
+      this.#isolatedUrl = url;
+      this.findPrimary();
+    } else if (url === this.#isolatedUrl) {
+      this.#isolatedUrl = undefined;
+    }
+  }
+
+  /** Moves reads from an isolated primary to this node, which executes writes or forwards them. */
+  noteTakesWrites(url: string): void {
+    if (this.#reader === this.#isolatedUrl) this.#reader = url;
+  }
+
+  /** Moves reads and writes from a node that has not responded to a request, to the node that has. */
+  noteOvertaken(silentUrl: string, respondingUrl: string): void {
+    if (silentUrl === respondingUrl) return;
+    if (this.#reader === silentUrl) this.#reader = respondingUrl;
+    if (this.#writer === silentUrl) {
+      this.#writer = respondingUrl;
+      this.findPrimary();
+    }
   }
 
   /**
@@ -47,7 +80,7 @@ export class NodeSelector {
    * reads otherwise. Nothing changes if another call has already switched away from `url`.
    */
   leave(url: string, isWrite: boolean): void {
-    if (url !== this.urlFor(isWrite)) return;
+    if (url !== (isWrite ? this.#writer : this.#reader)) return;
     const next = this.urls[(this.urls.indexOf(url) + 1) % this.urls.length]!;
     if (isWrite) {
       this.#writer = next;
@@ -59,8 +92,10 @@ export class NodeSelector {
 
   /** Asks all nodes in the background whether they are the primary, and directs later writes to the primary. */
   findPrimary(): void {
+    if (this.urls.length === 1) return;
     const nowMs = this.#channel.timers.monotonicMs();
-    if (this.urls.length === 1 || nowMs - this.#searchedMs < SEARCH_MS) return;
+    this.#isSearchDue = nowMs - this.#searchedMs < SEARCH_MS;
+    if (this.#isSearchDue) return;
     this.#searchedMs = nowMs;
     // Ignore errors: the search simply skips a node that does not respond.
     for (const url of this.urls) this.#askWhetherPrimary(url).catch(() => {});

@@ -35,6 +35,7 @@ interface Attempt {
   readonly url: string;
   readonly token: string | undefined;
   readonly exchange: Exchange;
+  readonly startedMs: number;
 }
 
 /** The next attempt starts if a node sends no headers for this long. The time doubles with each silence. */
@@ -117,32 +118,67 @@ export class RetriedRequest<Result> {
     const token = tokens.current();
     const idleMs = Math.max(BODY_IDLE_MS, this.#silenceMs);
     const exchange = new Exchange(channel, url, { token, idleMs, signal: this.#deadline.signal });
-    const attempt = { url, token, exchange };
+    const attempt = { url, token, exchange, startedMs: channel.timers.monotonicMs() };
+    const waitMs = this.#waitMsFor(url);
     this.#latest = attempt;
     this.#attemptCount += 1;
     this.#running.add(attempt);
     if (this.#isWrite) this.#outcome.noteSent(attempt);
-    this.#nextAttempt.start(this.#silenceMs + (this.#request.body?.length ?? 0) / UPLOAD_CHARACTERS_PER_MS);
+    this.#nextAttempt.start(waitMs + (this.#request.body?.length ?? 0) / UPLOAD_CHARACTERS_PER_MS);
     try {
       await exchange.send(this.#request);
       if (!this.#running.has(attempt)) return;
-      if (exchange.status === 200) this.#keepOnly(attempt);
+      selector.noteIsolation(url, exchange.headers.get('shiplog-step') === 'alone');
+      if (exchange.status === 200) this.#noteWinner(attempt);
       const result = await this.#read(exchange);
       if (!this.#running.delete(attempt)) return;
       selector.confirm(url);
       if (this.#isWrite && exchange.url !== url) selector.notePrimary(exchange.url);
-      this.#keepOnly(undefined);
+      else if (this.#isWrite) selector.noteTakesWrites(url);
+      this.#noteWinner(attempt);
       this.#resolve(result);
     } catch (error) {
       if (this.#running.has(attempt)) await this.#onFailure(attempt, error);
     }
   }
 
+  /**
+   * Returns the URL for the next attempt. A node that has recently ignored this request is the last choice:
+   * while a replica takes over from a frozen primary, the request has to keep trying that replica.
+   */
   #chooseUrl(): string {
-    const { selector } = this.#context;
+    const { channel, selector } = this.#context;
     const preferred = selector.urlFor(this.#isWrite);
-    if (!this.#skippedUrls.has(preferred)) return preferred;
-    return selector.urls.find((url) => !this.#skippedUrls.has(url))!;
+    if (this.#running.size === 0 && !this.#skippedUrls.has(preferred)) return preferred;
+    const start = Math.max(0, selector.urls.indexOf(preferred));
+    const inTurn = [preferred, ...selector.urls.slice(start), ...selector.urls.slice(0, start)];
+    const usable = inTurn.filter((url) => !this.#skippedUrls.has(url));
+    const recentMs = channel.timers.monotonicMs() - this.#silenceMs;
+    return usable.find((url) => !this.#isAwaiting(url, recentMs)) ?? usable[0]!;
+  }
+
+  /**
+   * Returns how long an attempt at `url` runs before the next attempt starts. The wait is short if the node
+   * has already ignored this request, and another node has not.
+   */
+  #waitMsFor(url: string): number {
+    if (this.#running.size === 0 || !this.#isAwaiting(url)) return this.#silenceMs;
+    const { urls } = this.#context.selector;
+    const hasAlternative = urls.some((other) => !this.#skippedUrls.has(other) && !this.#isAwaiting(other));
+    return hasAlternative ? PAUSE_MS_MAX : this.#silenceMs;
+  }
+
+  /** Returns whether an attempt at `url` is still running that started after `afterMs`. */
+  #isAwaiting(url: string, afterMs = -Infinity): boolean {
+    return [...this.#running].some((attempt) => attempt.url === url && attempt.startedMs > afterMs);
+  }
+
+  /** Aborts the other attempts, and directs later requests away from nodes that were asked first in vain. */
+  #noteWinner(winner: Attempt): void {
+    for (const { url, startedMs } of this.#running) {
+      if (startedMs < winner.startedMs) this.#context.selector.noteOvertaken(url, winner.url);
+    }
+    this.#keepOnly(winner);
   }
 
   /** Aborts all running attempts except `winner`, and lets no further attempt start. */

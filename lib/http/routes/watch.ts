@@ -35,10 +35,13 @@ export function addWatchRoute(router: Router<HttpState>, options: RouteOptions):
     request.isVerified = asked.freshness.isSure;
     const watch = await node.watches.open(asked, streams.open(res));
     const format = watchFormatOf(req.headers.accept);
+    const hasArbiter = node.report.status().failover !== null;
+    const heartbeatMs = hasArbiter ? LIMITS.watchHeartbeatWithArbiterMs : LIMITS.watchHeartbeatMs;
+    if (hasArbiter) ctx.set('Shiplog-Heartbeat', String(heartbeatMs / 1_000));
     ctx.respond = false;
     res.writeHead(200, { 'Content-Type': format.contentType, ...UNBUFFERED });
     if (ctx.method !== 'HEAD') {
-      await new WatchAnswer(res, { ...options, asked, format, largePieces }).send(watch);
+      await new WatchAnswer(res, { ...options, asked, format, largePieces, heartbeatMs }).send(watch);
     }
     res.end();
   });
@@ -48,6 +51,7 @@ interface WatchAnswerOptions extends RouteOptions {
   readonly asked: WatchParameters;
   readonly format: WatchFormat;
   readonly largePieces: BodyBudget;
+  readonly heartbeatMs: number;
 }
 
 class WatchAnswer {
@@ -69,14 +73,12 @@ class WatchAnswer {
   }
 
   async send(watch: Watch): Promise<void> {
-    const { format, logger } = this.#options;
+    const { format, logger, heartbeatMs } = this.#options;
     try {
       // Use `then`, so that no local variable holds the events. Each event references a whole batch of
       // writes. A variable would keep those batches in memory during the wait for a slow client.
       while (!this.#isOver) {
-        await watch
-          .next(Math.min(LIMITS.watchHeartbeatMs, this.#quietLeftMs))
-          .then((events) => this.#write(events));
+        await watch.next(Math.min(heartbeatMs, this.#quietLeftMs)).then((events) => this.#write(events));
       }
     } catch (error) {
       if (this.#res.destroyed) return;
