@@ -51,6 +51,8 @@ export interface RoutingHost extends Pick<EngineSource, 'state' | 'engine'> {
   /** Returns the URL of the node that this node follows, or null if it follows none. */
   readonly upstreamUrl: () => string | null;
   readonly upstreamStatus: () => UpstreamLink['status'];
+  /** Returns true if a replica would take over by itself, should the primary be gone. */
+  readonly expectsFailover: () => boolean;
   /** Returns the error that explains why the node serves no requests in its current state. */
   readonly notReady: () => ShiplogError;
 }
@@ -73,6 +75,7 @@ export class WriteRouter implements WriteRouting {
       awaited,
       epochId: () => host.engine()?.history.current?.id,
       forwardsTo: (url) => this.#forwardsTo(url),
+      expectsFailover: host.expectsFailover,
       routeAfter: (formerUrl, epochId, sentMs) => this.#routeAfter(formerUrl, epochId, sentMs),
     });
   }

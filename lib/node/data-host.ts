@@ -60,6 +60,7 @@ export function dataHostOf(parts: DataHostParts): DataHost {
     members: () => members.all,
     upstreamUrl: () => upstreamAddress.url,
     upstreamStatus: () => upstream.status,
+    expectsFailover: () => node.arbiter !== undefined,
 
     triggers: [step.minAppliedChanges, role.changes],
     isInStep: () => step.isInStep,

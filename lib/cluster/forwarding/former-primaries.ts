@@ -4,6 +4,9 @@
  * - New writes go elsewhere. A node that still gets new writes counts as the primary, and might just be slow.
  * - The former primary does not respond to a probe request. After a switchover, it is alive and still answers
  *   the writes that it received. Giving up would needlessly leave their outcomes unknown.
+ *
+ * With automatic failover, the probes begin while the node still counts as the primary. Its silence is then
+ * known when a successor takes over, and the writes move on at once.
  */
 import { LIMITS } from '../../base/limits.ts';
 import { type Clock, type Timer, deadlineAfter, sleep } from '../../env/time/clock.ts';
@@ -16,6 +19,8 @@ export interface FormerPrimariesOptions {
   readonly awaitedUrls: () => ReadonlySet<string>;
   /** Returns true if a new write would be forwarded to this URL. */
   readonly forwardsTo: (url: string) => boolean;
+  /** Returns true if a write to this URL is overdue, and a replica would take over from a silent primary. */
+  readonly isSuspect: (url: string) => boolean;
   readonly onSilent: (url: string) => void;
 }
 
@@ -26,6 +31,8 @@ export class FormerPrimaries {
   readonly #options: FormerPrimariesOptions;
   /** The probes in progress, by URL. A probe is a request that tests whether a former primary is alive. */
   readonly #probes = new Map<string, AbortController>();
+  /** The URLs that ignored their last probe while they still got new writes. */
+  readonly #silentUrls = new Set<string>();
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -46,17 +53,20 @@ export class FormerPrimaries {
   }
 
   #check(): void {
-    const { awaitedUrls, forwardsTo } = this.#options;
+    const { awaitedUrls, forwardsTo, isSuspect, onSilent } = this.#options;
     this.#timer = undefined;
     const urls = awaitedUrls();
+    for (const url of this.#silentUrls) if (!urls.has(url)) this.#silentUrls.delete(url);
     for (const url of urls) {
-      if (!this.#probes.has(url) && !forwardsTo(url)) void this.#probe(url);
+      const isFormer = !forwardsTo(url);
+      if (isFormer && this.#silentUrls.delete(url)) onSilent(url);
+      else if (!this.#probes.has(url) && (isFormer || isSuspect(url))) void this.#probe(url);
     }
     if (urls.size > 0) this.startChecking();
   }
 
   async #probe(url: string): Promise<void> {
-    const { clock, forwardsTo, onSilent } = this.#options;
+    const { clock, forwardsTo, isSuspect, onSilent } = this.#options;
     const probe = new AbortController();
     this.#probes.set(url, probe);
     const deadline = deadlineAfter(clock, PROBE_TIMEOUT_MS, () => new Error('no answer'));
@@ -67,7 +77,10 @@ export class FormerPrimaries {
     if (!isAlive) await sleep(clock, PROBE_TIMEOUT_MS, signal).catch(() => {});
     deadline.cancel();
     this.#probes.delete(url);
-    if (!isAlive && !this.#isClosed && !forwardsTo(url)) onSilent(url);
+    this.#silentUrls.delete(url);
+    if (isAlive || this.#isClosed) return;
+    if (!forwardsTo(url)) onSilent(url);
+    else if (isSuspect(url)) this.#silentUrls.add(url);
   }
 
   async #answers(url: string, signal: AbortSignal): Promise<boolean> {

@@ -64,6 +64,8 @@ export interface ForwardingOptions {
   readonly epochId: () => string | undefined;
   /** Returns true if this node currently forwards its clients' writes to `url`. */
   readonly forwardsTo: (url: string) => boolean;
+  /** Returns true if a replica would take over by itself, should the primary be gone. */
+  readonly expectsFailover: () => boolean;
   /**
    * Waits for a new primary after the former primary did not execute a write. Resolves to the route for
    * resending the write, or to undefined if the wait times out.
@@ -82,6 +84,8 @@ export interface ForwardingOptions {
  * prevents a busy loop if the primary refuses the connection.
  */
 const CHANNEL_INTERVAL_MS = 1_000;
+/** A write that has had no answer for this long is a reason to check whether the primary is alive. */
+const OVERDUE_MS = 250;
 
 export class Forwarding {
   readonly options: ForwardingOptions;
@@ -110,6 +114,7 @@ export class Forwarding {
       transport: options.peerTransport,
       awaitedUrls: () => new Set(this.#unanswered().map((write) => write.primaryUrl)),
       forwardsTo: options.forwardsTo,
+      isSuspect: (url) => this.#hasOverdueWrite(url) && options.expectsFailover(),
       onSilent: (url) => {
         for (const write of this.#unanswered()) if (write.primaryUrl === url) write.abandon();
       },
@@ -133,6 +138,11 @@ export class Forwarding {
 
   #unanswered(): readonly WriteInFlight[] {
     return [...this.#inFlight].filter((write) => !write.isAnswered);
+  }
+
+  #hasOverdueWrite(primaryUrl: string): boolean {
+    const sentMsMax = this.options.clock.monotonicMs() - OVERDUE_MS;
+    return this.#unanswered().some((write) => write.primaryUrl === primaryUrl && write.sentMs <= sentMsMax);
   }
 
   /**
@@ -172,13 +182,13 @@ export class Forwarding {
 /** Tracks one forwarded write until its client can be answered. */
 class WriteInFlight implements ChannelListener, VisibilityWaiter {
   readonly primaryUrl: string;
+  readonly sentMs: number;
   readonly deadlineMs: number;
   awaited!: Position;
   readonly #forwarding: Forwarding;
   readonly #write: ForwardedWrite;
   readonly #timeoutMs: number;
   readonly #listener: ForwardListener;
-  readonly #sentMs: number;
   readonly #epochId: string | undefined;
   /**
    * The primary's response, or undefined until it arrives. For a successful put, the primary may send only
@@ -203,9 +213,9 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
     this.#write = write;
     this.#timeoutMs = timeoutMs;
     this.#listener = listener;
-    this.#sentMs = forwarding.options.clock.monotonicMs();
+    this.sentMs = forwarding.options.clock.monotonicMs();
     this.#epochId = forwarding.options.epochId();
-    this.deadlineMs = this.#sentMs + timeoutMs;
+    this.deadlineMs = this.sentMs + timeoutMs;
   }
 
   /** True if the primary has responded. Reads on this node may not see the write yet. */
@@ -302,12 +312,12 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   /**
    * Handles a forwarded write that got no answer. Normally the client gets an error. The write is resent to
    * the next primary only if both of these hold:
-   * - It was sent to a former primary that has stopped responding.
+   * - It was sent to a former primary that has stopped responding, or a replica is about to take over.
    * - It certainly never arrived there, so it cannot be executed twice.
    */
   #onNoAnswer(error: unknown): void {
-    const mayResend = this.#isAbandoned && error instanceof TransportError && !error.mayHaveArrived;
-    if (!mayResend) return this.#fail(error);
+    if (!(error instanceof TransportError) || error.mayHaveArrived) return this.#fail(error);
+    if (!this.#isAbandoned && !this.#forwarding.options.expectsFailover()) return this.#fail(error);
     const refuse = (): void => this.#listener.onFailed(this.#describe(error));
     if (this.#forwarding.end(this)) void this.#sendToNext(refuse);
   }
@@ -320,7 +330,7 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   async #sendToNext(refuse: () => void): Promise<void> {
     const forwarding = this.#forwarding;
     const listener = this.#listener;
-    const route = await forwarding.options.routeAfter(this.primaryUrl, this.#epochId, this.#sentMs);
+    const route = await forwarding.options.routeAfter(this.primaryUrl, this.#epochId, this.sentMs);
     if (route?.kind === 'local') return listener.onAnswer('local');
     if (route?.kind !== 'forward') return refuse();
     forwarding.forward(route.primaryUrl, this.#write, this.#timeoutMs, listener);
@@ -388,11 +398,13 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
         { cause: error },
       );
     }
+    const { expectsFailover, ownUrl } = this.#forwarding.options;
+    const advice = expectsFailover()
+      ? 'no replica has taken over yet: try again, or run shiplog status'
+      : `try again, or if the primary is gone for good, promote this replica: ${COMMANDS.promote} ${ownUrl}`;
     return new ShiplogError(
       'no-primary',
-      `nothing was written: the primary ${this.primaryUrl} can't be reached (${error.message}); ` +
-        'try again, or if the primary is gone for good, promote this replica: ' +
-        `${COMMANDS.promote} ${this.#forwarding.options.ownUrl}`,
+      `nothing was written: the primary ${this.primaryUrl} can't be reached (${error.message}); ${advice}`,
       { cause: error, retryAfterS: 1 },
     );
   }

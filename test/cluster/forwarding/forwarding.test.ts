@@ -26,6 +26,7 @@ function forwardingOver(transport: Transport, options: Partial<ForwardingOptions
     awaited: { add: (waiter) => waiter.onShown(), delete: () => {} },
     epochId: () => undefined,
     forwardsTo: () => true,
+    expectsFailover: () => false,
     routeAfter: async () => undefined,
     ...options,
   });
@@ -79,6 +80,42 @@ describe('a forwarded write', () => {
     expect(await abandon(false, next)).to.equal(200);
     expect(await abandon(false, { kind: 'local' })).to.equal('local');
     expect(await abandon(false, undefined)).to.equal('no-primary');
+  });
+
+  it('waits for the successor of a dead primary only if a replica will take over', async () => {
+    const outcomeOf = (expectsFailover: boolean, next: WriteRoute | undefined): Promise<unknown> => {
+      const refusing = () => Promise.reject(new TransportError('refused', { mayHaveArrived: false }));
+      const forwarding = forwardingOver(
+        { request: refusing, close: async () => {} },
+        { expectsFailover: () => expectsFailover, routeAfter: async () => next },
+      );
+      return told((listener) => forwarding.forward('http://dead', WRITE, 1_000, listener)).catch(String);
+    };
+    expect(await outcomeOf(true, { kind: 'local' })).to.equal('local');
+    expect(await outcomeOf(true, undefined)).to.include('no replica has taken over yet');
+    expect(await outcomeOf(false, { kind: 'local' })).to.include('promote this replica');
+  });
+
+  it('leaves a frozen primary as soon as a replica has taken over, but not before', async () => {
+    const clock = new FakeClock();
+    const takeOverMs = clock.monotonicMs() + 2_100;
+    const frozen: Transport['request'] = (_url, { signal }) =>
+      new Promise((_resolve, reject) => {
+        signal!.addEventListener('abort', () =>
+          reject(new TransportError('aborted', { mayHaveArrived: true })),
+        );
+      });
+    const transport = { request: frozen, close: async () => {} };
+    const forwarding = forwardingOver(transport, {
+      clock,
+      peerTransport: transport,
+      expectsFailover: () => true,
+      forwardsTo: () => clock.monotonicMs() < takeOverMs,
+    });
+    const leftMs = told((listener) => forwarding.forward('http://frozen', WRITE, 60_000, listener)).catch(
+      () => clock.monotonicMs(),
+    );
+    expect(await clock.until(leftMs)).to.be.within(takeOverMs, takeOverMs + 250);
   });
 
   it('is not executed by a node of another cluster at the URL of the primary', async () => {
