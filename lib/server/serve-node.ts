@@ -5,6 +5,7 @@
  */
 import type { Readable, Writable } from 'node:stream';
 import type { AccessToken } from '../protocol/access-token.ts';
+import { unlessAborted } from '../base/async/unless-aborted.ts';
 import { counted } from '../base/counted.ts';
 import { messageOf } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -19,6 +20,7 @@ import type { Environment } from '../env/environment.ts';
 import type { TlsCredentials } from '../env/network/tls-credentials.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import { type NodeLogger, createLogger } from '../env/observe/winston-logger.ts';
+import { deadlineAfter } from '../env/time/clock.ts';
 import type { NodeSignals } from './process/node-signals.ts';
 import type { ServeInput, ServedNode } from './served-node.ts';
 import { SystemdNotify } from './process/systemd-notify.ts';
@@ -53,6 +55,12 @@ export interface ServeOptions {
   /** A pipe from the parent process. If it is given, the node stops when the pipe closes. */
   readonly parentPipe?: Readable;
 }
+
+/**
+ * A stopping node waits at most this long for a replica to take over. Together with `LIMITS.cleanStopMs`,
+ * this stays below the 15 s after which the systemd unit kills the node.
+ */
+const HAND_OVER_MS_MAX = 4_000;
 
 export async function serveNode(context: ServeContext, options: ServeOptions): Promise<void> {
   const { environment, terminal } = context;
@@ -113,6 +121,9 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
       const end = await Promise.race([stopRequest, signals.killed, node.failed]);
       if (typeof end !== 'string') throw end;
       logger.info('stopping', { because: end });
+      // Only SIGTERM hands over. Ctrl-C and the end of the parent process stop all nodes of a local cluster
+      // at once, so no replica would be left to take over.
+      if (end === 'SIGTERM') await handOver(context, node);
     }
   } catch (error) {
     for (const line of messageOf(error).split('\n')) logger.error(line);
@@ -135,6 +146,12 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
     context.exitNow(failedWith ?? 'failed');
   });
   await stopAll(context, options, { systemd, reloaders, node, nodeLogger, failedWith });
+}
+
+async function handOver({ environment: { clock } }: ServeContext, node: ServedNode): Promise<void> {
+  const deadline = deadlineAfter(clock, HAND_OVER_MS_MAX, () => new Error('the hand-over takes too long'));
+  await unlessAborted(node.handOver(), deadline.signal);
+  deadline.cancel();
 }
 
 function createNodeLogger({ stderr }: ServeContext, config: Config, name: string): NodeLogger {

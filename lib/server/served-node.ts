@@ -16,6 +16,11 @@ export interface ServedNode {
   /** Replaces the certificates for new incoming connections. */
   applyTls(credentials: TlsCredentials): void;
   /**
+   * Lets a replica become the primary, if this node is a primary with an arbiter. The node keeps running.
+   * Never rejects.
+   */
+  handOver(): Promise<void>;
+  /**
    * Finishes the requests in flight, syncs the log and closes the node. Resolves when all of that is done.
    */
   stop(): Promise<void>;

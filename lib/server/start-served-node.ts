@@ -129,6 +129,7 @@ export async function startServedNode({
     url: localUrl,
     role: node.role,
     failed: node.failed,
+    handOver: () => node.admin.handOver(),
     proveAlive: () => node.proveAlive(),
     applyConfig: (changed) => {
       node.reconfigure(liveOptions(changed));

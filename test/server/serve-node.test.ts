@@ -38,6 +38,7 @@ describe('serveNode', () => {
       applyConfig: (config) => applied.push(config),
       applyTokens: (tokens) => appliedTokens.push(tokens),
       applyTls: (credentials) => appliedTls.push(credentials),
+      handOver: async () => void calls.push('hand over'),
       stop: async () => void calls.push('stop'),
       failed: failed.promise,
       proveAlive: () => Promise.resolve(),
@@ -64,14 +65,26 @@ describe('serveNode', () => {
 
   const isReady = (): boolean => context.said.stdout.includes('listens at http://127.0.0.1:4455\n');
 
-  it('says when the node is ready, and stops it once at a signal', async () => {
+  it('says when the node is ready, and at SIGTERM hands over and stops it once', async () => {
     const serving = serve({ name: 'n1' });
     await until(isReady);
     expect(context.said.stdout).to.equal('n1 listens at http://127.0.0.1:4455\n');
     context.signal();
     await serving;
-    expect(calls).to.deep.equal(['start', 'stop']);
+    expect(calls).to.deep.equal(['start', 'hand over', 'stop']);
     expect(context.exitCode).to.equal(undefined);
+  });
+
+  it('stops a node whose hand-over hangs', async () => {
+    const { clock } = context.environment;
+    const setTimer = clock.setTimer.bind(clock);
+    const handOver = (): Promise<void> => new Promise(() => {});
+    const serving = serve({}, { start: async (given) => ({ ...(await start(given)), handOver }) });
+    await until(isReady);
+    clock.setTimer = (delayMs, callback) => setTimer(delayMs < 5_000 ? 1 : delayMs, callback);
+    context.signal();
+    await serving;
+    expect(calls).to.deep.equal(['start', 'stop']);
   });
 
   it('names a node without a name after host and port', async () => {
