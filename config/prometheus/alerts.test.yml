@@ -14,7 +14,7 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: { job: shiplog, severity: critical }
-            exp_annotations: { summary: 'shiplog has no primary, so writes fail. If it is gone for good, run shiplog promote.' }
+            exp_annotations: { summary: 'shiplog has no primary, so writes fail. Run shiplog status. If the primary is gone for good, run shiplog promote.' }
 
   - interval: 1m
     input_series:
@@ -27,6 +27,26 @@ tests:
         exp_alerts:
           - exp_labels: { job: shiplog, severity: critical }
             exp_annotations: { summary: 'shiplog has more than one primary. The older one steps down once they can connect.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_failover_obstacle{job="shiplog", instance="a", kind="arbiter-down"}', values: _ _ 1 stale _ 1x5 }
+      - { series: 'shiplog_failover_obstacle{job="shiplog", instance="a", kind="paused"}', values: 1x70 }
+      - { series: 'shiplog_failover_obstacle{job="shiplog", instance="b", kind="paused"}', values: 1x70 }
+    alert_rule_test:
+      - { alertname: ShiplogFailoverImpossible, eval_time: 2m }
+      - { alertname: ShiplogFailoverImpossible, eval_time: 4m }
+      - alertname: ShiplogFailoverImpossible
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, kind: arbiter-down, severity: warning }
+            exp_annotations: { summary: 'a reports that no replica could take over (arbiter-down). Run shiplog status.' }
+      - { alertname: ShiplogFailoverPaused, eval_time: 50m }
+      - alertname: ShiplogFailoverPaused
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { job: shiplog, severity: warning }
+            exp_annotations: { summary: 'Automatic failover of shiplog has been paused for an hour. Run shiplog failover resume.' }
 
   - interval: 1m
     input_series:

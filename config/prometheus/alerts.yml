@@ -7,7 +7,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.job }} has no primary, so writes fail. If it is gone for good, run shiplog promote.'
+          summary: '{{ $labels.job }} has no primary, so writes fail. Run shiplog status. If the primary is gone for good, run shiplog promote.'
 
       - alert: ShiplogTwoPrimaries
         expr: sum by (job) (shiplog_primary) > 1
@@ -15,6 +15,20 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.job }} has more than one primary. The older one steps down once they can connect.'
+
+      - alert: ShiplogFailoverImpossible
+        expr: shiplog_failover_obstacle{kind!="paused"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} reports that no replica could take over ({{ $labels.kind }}). Run shiplog status.'
+
+      - alert: ShiplogFailoverPaused
+        expr: group by (job) (shiplog_failover_obstacle{kind="paused"} == 1)
+        for: 60m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Automatic failover of {{ $labels.job }} has been paused for an hour. Run shiplog failover resume.'
 
       - alert: ShiplogNodeDown
         expr: up{job=~"shiplog.*"} == 0

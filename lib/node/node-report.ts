@@ -295,6 +295,7 @@ export class NodeReport {
       segmentCount: engine?.wal.segments.length ?? 0,
       isTableSound: engine?.tableHealth.finding?.isSound ?? null,
       isInStep: keepsStep(live()) ? step.isInStep : null,
+      failover: this.status().failover,
       requestBodyBytes: node.requestBodyBytes?.() ?? 0,
       upstreamLagOperations: upstream?.lagOperations ?? null,
       upstreamLagSeconds: upstream?.lagMs == null ? null : upstream.lagMs / 1000,

@@ -101,11 +101,20 @@ export interface NodeGauges {
    * that mode.
    */
   readonly isInStep: boolean | null;
+  /** The state of automatic failover, or null if the node has no arbiter. */
+  readonly failover: FailoverGauges | null;
   /** How many operations this replica lags behind the primary, as of the primary's last heartbeat. */
   readonly upstreamLagOperations: number | null;
   readonly upstreamLagSeconds: number | null;
   /** The gauges of each follower. They are labelled by node name, so the number of series is bounded. */
   readonly followers: readonly FollowerGauges[];
+}
+
+export interface FailoverGauges {
+  readonly isPossible: boolean;
+  /** The kinds are safe to use as metric labels, because there are only a few of them. */
+  readonly obstacles: readonly { readonly kind: string }[];
+  readonly record: { readonly holders: readonly string[] } | null;
 }
 
 export interface FollowerGauges {

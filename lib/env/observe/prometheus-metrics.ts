@@ -238,6 +238,7 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
     'On a replica: seconds behind the primary, as its last heartbeat told. Absent while unknown.',
   );
   const fillFollowers = followerGauges(registry);
+  const fillFailover = failoverGauges(registry);
 
   return (node) => {
     isPrimary.set(node.isPrimary ? 1 : 0);
@@ -263,6 +264,7 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
     setOrRemove(upstreamLagOperations, node.upstreamLagOperations);
     setOrRemove(upstreamLagSeconds, node.upstreamLagSeconds);
     fillFollowers(node.followers);
+    fillFailover(node.failover);
   };
 }
 
@@ -332,6 +334,32 @@ function followerGauges(registry: Registry): (followers: NodeGauges['followers']
       if (follower.lagSeconds !== null) lagSeconds.set(labels, follower.lagSeconds);
       if (follower.isTableSound !== null) tableSound.set(labels, Number(follower.isTableSound));
     }
+  };
+}
+
+function failoverGauges(registry: Registry): (failover: NodeGauges['failover']) => void {
+  const possible = gauge(
+    registry,
+    'shiplog_failover_possible',
+    '1 while a replica could take over from the primary, else 0. Absent without an arbiter.',
+  );
+  const obstacle = new Gauge({
+    name: 'shiplog_failover_obstacle',
+    help: '1 for each kind of obstacle that prevents an automatic failover now.',
+    labelNames: ['kind'],
+    registers: [registry],
+  });
+  const holders = gauge(
+    registry,
+    'shiplog_failover_holders',
+    'Nodes that have every acknowledged write, including the primary. Absent while unknown.',
+  );
+
+  return (failover) => {
+    setOrRemove(possible, failover === null ? null : Number(failover.isPossible));
+    setOrRemove(holders, failover?.record?.holders.length ?? null);
+    obstacle.reset();
+    for (const { kind } of failover?.obstacles ?? []) obstacle.set({ kind }, 1);
   };
 }
 

@@ -25,6 +25,7 @@ const GAUGES: NodeGauges = {
   upstreamLagSeconds: null,
   isTableSound: true,
   isInStep: true,
+  failover: null,
   followers: [],
 };
 
@@ -195,6 +196,21 @@ describe('createMetrics', () => {
     gauges = GAUGES;
     expect(await valueOf(metrics, 'shiplog_upstream_lag_operations')).to.equal(undefined);
     expect(await valueOf(metrics, 'shiplog_upstream_lag_seconds')).to.equal(undefined);
+  });
+
+  it('says whether a failover could happen and why not, but only with an arbiter', async () => {
+    const metrics = create();
+    const samplesOf = async (failover: NodeGauges['failover']): Promise<readonly string[]> => {
+      metrics.readGaugesFrom(() => ({ ...GAUGES, failover }));
+      return (await metrics.text()).match(/^shiplog_failover_.*/gm) ?? [];
+    };
+    expect(
+      await samplesOf({ isPossible: false, obstacles: [{ kind: 'paused' }], record: null }),
+    ).to.deep.equal(['shiplog_failover_possible 0', 'shiplog_failover_obstacle{kind="paused"} 1']);
+    expect(
+      await samplesOf({ isPossible: true, obstacles: [], record: { holders: ['a', 'b'] } }),
+    ).to.deep.equal(['shiplog_failover_possible 1', 'shiplog_failover_holders 2']);
+    expect(await samplesOf(null)).to.deep.equal([]);
   });
 
   it('shows each follower by name, and forgets those that are gone', async () => {
