@@ -75,6 +75,7 @@ export async function createProgram(
     'Operations:': {
       status: async () => (await import('./commands/status.ts')).addStatusCommand(program, context),
       promote: async () => (await import('./commands/promote.ts')).addPromoteCommand(program, context),
+      failover: async () => (await import('./commands/failover.ts')).addFailoverCommand(program, context),
       rejoin: async () => (await import('./commands/rejoin.ts')).addRejoinCommand(program, context),
       forget: async () => (await import('./commands/forget.ts')).addForgetCommand(program, context),
       salvage: async () => (await import('./commands/salvage.ts')).addSalvageCommand(program, context),

@@ -4,6 +4,7 @@
  */
 export * from './index.ts';
 export { TransportError } from '../env/network/transport.ts';
+export type { FailoverPauseOutcome, FailoverStatus } from '../protocol/failover-document.ts';
 export { type Access, type AccessOptions, openAccess } from './admin/access.ts';
 export { ExportDownload, type ExportDownloadOptions } from './admin/export-download.ts';
 export { type FoundPrimary, findPrimary } from './admin/find-primary.ts';

@@ -33,6 +33,7 @@ import type { HotReads } from '../../lib/storage/hot-reads.ts';
 import type { KeyCount, KeyList, KeyListRequest, ReadResult, TableExport } from '../../lib/data/read-api.ts';
 import type { NodeApi, Verdict } from '../../lib/node/node-api.ts';
 import type { NodeRole, NodeStatus } from '../../lib/protocol/status-document.ts';
+import type { FailoverPauseOutcome } from '../../lib/protocol/failover-document.ts';
 import type { StepReadsApi } from '../../lib/cluster/step/step-reads-api.ts';
 import { Imports } from '../../lib/data/import/imports.ts';
 import { WriteIntake } from '../../lib/cluster/forwarding/write-intake.ts';
@@ -68,6 +69,7 @@ export class FakeNode implements NodeApi {
     notSure: () => new ShiplogError('not-in-step', 'behind'),
     untilEverywhere: () => undefined,
   };
+  failover: NodeStatus['failover'] = null;
   role: NodeRole = 'primary';
   ready = true;
   route: WriteRoute = { kind: 'local' };
@@ -414,7 +416,7 @@ export class FakeNode implements NodeApi {
     return Promise.reject(new ShiplogError('bad-request', 'this node needs no rejoin'));
   }
 
-  setFailoverPaused(): Promise<never> {
+  setFailoverPaused(_isPaused: boolean): Promise<FailoverPauseOutcome> {
     return Promise.reject(new ShiplogError('bad-request', 'this node has no arbiter'));
   }
 
@@ -447,7 +449,7 @@ export class FakeNode implements NodeApi {
         checkpointed: position,
       },
       inStep: this.inStep,
-      doubt: null,
+      doubt: this.step.doubt ?? null,
       uptimeMs: 1,
       upstream: null,
       members: [],
@@ -456,7 +458,7 @@ export class FakeNode implements NodeApi {
       promise: null,
       fence: null,
       table: { verdict: 'unchecked', position: null, reason: null },
-      failover: null,
+      failover: this.failover,
       salvage: [],
       log: { segments: 1, bytes: 0, firstLsn: 1 },
       disk: { usedBytes: 0, freeBytes: null },

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { DiskFullError } from '../../lib/base/errors.ts';
-import { TestServer, rawProblemOf } from './test-server.ts';
+import { TestServer, problemOf, rawProblemOf } from './test-server.ts';
 
 describe('POST /promote', () => {
   let server: TestServer;
@@ -63,5 +63,27 @@ describe('POST /forget', () => {
     );
     expect(rawProblemOf(answer, 404, 'not-found')['title']).not.to.contain('key');
     await server.stop();
+  });
+});
+
+describe('POST /admin/failover/pause and /admin/failover/resume', () => {
+  let server: TestServer;
+  beforeEach(async () => {
+    server = await TestServer.start();
+  });
+  afterEach(() => server.stop());
+
+  const post = (action: string): Promise<Response> =>
+    server.fetch(`/admin/failover/${action}`, { method: 'POST' });
+
+  it('answer with the new state and the members that were not reached', async () => {
+    server.node.setFailoverPaused = async (isPaused) => ({ isPaused, unreached: ['b'] });
+    expect(await (await post('pause')).json()).to.deep.equal({ isPaused: true, unreached: ['b'] });
+    expect(await (await post('resume')).json()).to.deep.equal({ isPaused: false, unreached: ['b'] });
+  });
+
+  it('refuse a parameter, and a node without an arbiter', async () => {
+    await problemOf(await post('pause?for=1h'), 400, 'unknown-parameter');
+    await problemOf(await post('pause'), 400, 'bad-request');
   });
 });

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 
+import { failoverStatus } from '../support/failover-status.ts';
 import { TestServer, problemOf } from './test-server.ts';
 
 describe('the routes for people, monitors and load balancers', () => {
@@ -55,6 +56,16 @@ describe('the routes for people, monitors and load balancers', () => {
     expect((await server.fetch('/primary')).status).to.equal(503);
     expect((await server.fetch('/replica?max_lag=2m')).status).to.equal(200);
     expect(server.node.askedLagMs).to.equal(120_000);
+  });
+
+  it('do not call a cut-off node the primary if it has an arbiter', async () => {
+    server.node.step = { ...server.node.step, doubt: 'alone' };
+    expect((await server.fetch('/primary')).status).to.equal(200);
+    server.node.failover = failoverStatus();
+    expect((await server.fetch('/primary')).status).to.equal(503);
+    expect((await server.fetch('/healthz')).status).to.equal(200);
+    server.node.step = { ...server.node.step, doubt: undefined };
+    expect((await server.fetch('/primary')).status).to.equal(200);
   });
 
   it('take a bound for the lag, and refuse what is none', async () => {

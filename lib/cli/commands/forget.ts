@@ -34,7 +34,7 @@ Exit code 3: no member has that name. Exit code 75: there is no primary that cou
         throw new ShiplogError(
           'no-primary',
           `none of the nodes that ${start.name} knows is the primary, ` +
-            'and only the primary can forget a node: start it again, or promote a replica first',
+            'and only the primary can forget a node: start it again, or run this after a failover',
         );
       }
       await primary.client.forget(node);

@@ -51,7 +51,10 @@ export function addPromoteCommand(program: Command, context: CommandContext): vo
         'which loses nothing. Otherwise it is a failover, which is ' +
         'refused if another node holds newer writes. ' +
         'Shows the plan and asks before it changes anything. To finish an interrupted promotion, ' +
-        'run it again.',
+        'run it again. ' +
+        'With an arbiter, failovers are automatic. Use this command for a switchover, or when ' +
+        '`shiplog status` says that no failover can happen. It then needs --force if the arbiter is down, ' +
+        'or if the replica may lack acknowledged writes.',
     )
     .argument(
       '[url]',

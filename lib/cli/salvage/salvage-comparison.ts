@@ -146,7 +146,7 @@ async function nodeToAsk(
   if (needsPrimary) {
     throw new ShiplogError(
       'no-primary',
-      `none of the nodes that ${start.name} knows is the primary: promote one first`,
+      `none of the nodes that ${start.name} knows is the primary: start it again, or run this after a failover`,
     );
   }
   return { client: first, name: start.name, isPrimary: false };

@@ -7,6 +7,7 @@ import { sleep } from '../../env/time/clock.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
 import { sparkline } from '../terminal/sparkline.ts';
+import { failoverReadiness } from './failover-remarks.ts';
 import type { NodeAnswer, StatusSurvey } from './status-survey.ts';
 import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
 import { readableDuration } from '../terminal/terminal.ts';
@@ -77,7 +78,7 @@ export class LiveStatus {
       ),
       [...STATUS_SPARE, 'role'],
     );
-    const remarks = remarksOn(answers, this.#options.isWhole).map((remark) => printable(remark));
+    const remarks = this.#remarksOn(answers).map((remark) => printable(remark));
     return [
       `${this.#time()}, every ${readableDuration(this.#options.intervalMs)}; Ctrl-C ends`,
       table.trimEnd(),
@@ -104,10 +105,15 @@ export class LiveStatus {
     const heading = this.#hasHeading ? [] : [['time', ...STATUS_HEADING]];
     this.#hasHeading = true;
     terminal.write([...heading, ...lines].map((row) => `${row.map(printable).join('\t')}\n`).join(''));
-    const remarks = remarksOn(answers, this.#options.isWhole);
+    const remarks = this.#remarksOn(answers);
     // Print the remarks only if they have changed since the last refresh.
     if (remarks.join('\n') !== this.#lastRemarks) for (const remark of remarks) terminal.warn(remark);
     this.#lastRemarks = remarks.join('\n');
+  }
+
+  #remarksOn(answers: readonly NodeAnswer[]): readonly string[] {
+    const readiness = failoverReadiness(answers);
+    return [...remarksOn(answers, this.#options.isWhole), ...(readiness === undefined ? [] : [readiness])];
   }
 
   #printJson(nodes: readonly NodeAnswer[]): void {

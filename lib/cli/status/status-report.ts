@@ -1,4 +1,5 @@
 import type { CommandContext } from '../command-context.ts';
+import { failoverReadiness } from './failover-remarks.ts';
 import type { NodeAnswer } from './status-survey.ts';
 import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
 import type { Terminal } from '../terminal/terminal.ts';
@@ -23,7 +24,7 @@ export class StatusReport {
    */
   showKnown(answers: readonly NodeAnswer[], slowUrls: readonly string[]): void {
     const placeholders = this.#terminal.isInteractive ? slowUrls.map((url) => ({ url, status: null })) : [];
-    this.show([...answers, ...placeholders], false);
+    this.#showRowsAndRemarks([...answers, ...placeholders], false);
   }
 
   /**
@@ -31,6 +32,12 @@ export class StatusReport {
    * @param isWhole True if every known member of the cluster has an entry in `answers`.
    */
   show(answers: readonly NodeAnswer[], isWhole: boolean): void {
+    this.#showRowsAndRemarks(answers, isWhole);
+    const readiness = failoverReadiness(answers);
+    if (readiness !== undefined) this.#terminal.success(readiness);
+  }
+
+  #showRowsAndRemarks(answers: readonly NodeAnswer[], isWhole: boolean): void {
     this.#showRows(answers);
     const remarks = remarksOn(answers, isWhole).filter((remark) => !this.#remarks.has(remark));
     for (const remark of remarks) {

@@ -4,6 +4,7 @@ import { epochTagOf } from '../../protocol/position.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
 import { commandLine } from '../terminal/command-line.ts';
+import { expectsFailover, remarksOnFailover } from './failover-remarks.ts';
 import { type NodeAnswer, lacksAccess } from './status-survey.ts';
 import { readableDuration } from '../terminal/terminal.ts';
 
@@ -47,6 +48,7 @@ export function remarksOn(answers: readonly NodeAnswer[], isWhole: boolean): rea
     ...answers.flatMap(({ url, error }) => (error === undefined ? [] : [`${url}: ${error}`])),
     ...answers.flatMap(({ url, status }) => (status === null ? [] : remarksOf(url, status))),
     ...remarksOnOutsiders(answers),
+    ...remarksOnFailover(answers),
     ...remarksOnPrimaries(answers, isWhole),
   ];
 }
@@ -87,8 +89,11 @@ function remarksOf(url: string, status: StatusDocument): string[] {
   }
   if (takesWrites(status) && status.doubt === 'alone') {
     remarks.push(
-      `${name} hears of no other member: if one of them was promoted meanwhile, ` +
-        `what is written to ${name} will be lost to the cluster`,
+      status.failover == null
+        ? `${name} hears of no other member: if one of them was promoted meanwhile, ` +
+            `what is written to ${name} will be lost to the cluster`
+        : `${name} is cut off from a replica that may have taken over: ` +
+            'it acknowledges no write until it reaches that replica or the arbiter',
     );
   }
   if (takesWrites(status)) remarks.push(...remarksOnMembers(url, status), ...remarksOnAddresses(status));
@@ -180,6 +185,11 @@ function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): s
   // bootstrapping does not know the members. So if only such nodes answered, members may have been missed.
   const isKnown = isWhole && statuses.some(({ state }) => state !== 'bootstrapping');
   if (!isKnown || primaries.length > 0) return [];
+  if (expectsFailover(answers)) {
+    return [
+      'none of these nodes is the primary; if the primary is gone, a replica takes over within seconds',
+    ];
+  }
   return [
     'none of these nodes is the primary, so writes fail; if the primary is gone for good, ' +
       `promote a replica: ${COMMANDS.promote} URL`,

@@ -4,6 +4,7 @@
  */
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { messageOf } from '../../base/errors.ts';
+import type { FailoverPauseOutcome } from '../../protocol/failover-document.ts';
 import type { PromoteEvent, PromoteOptions } from '../../protocol/promotion-document.ts';
 import type {
   Counted,
@@ -264,6 +265,29 @@ export class ShiplogClient {
    */
   async rejoin(): Promise<void> {
     await this.#command('/rejoin', REJOIN_TIMEOUT_MS);
+  }
+
+  /**
+   * Pauses automatic failover in the whole cluster. The result names the members that were not reached.
+   * @throws the same errors as `set`; `bad-request` if the node has no arbiter.
+   */
+  async pauseFailover(): Promise<FailoverPauseOutcome> {
+    return this.#changeFailover('/admin/failover/pause');
+  }
+
+  /**
+   * Ends a pause of automatic failover. The result names the members that were not reached.
+   * @throws the same errors as `pauseFailover`.
+   */
+  async resumeFailover(): Promise<FailoverPauseOutcome> {
+    return this.#changeFailover('/admin/failover/resume');
+  }
+
+  async #changeFailover(target: string): Promise<FailoverPauseOutcome> {
+    const call = { ...calls.document<FailoverPauseOutcome>(target), method: 'POST', isWrite: true } as const;
+    const outcome = await this.#run(call, this.#timeoutMs, 'it may have been carried out; run it again');
+    if (!Array.isArray(outcome?.unreached)) throw protocolError('the answer does not list the members');
+    return outcome;
   }
 
   async #command(target: string, timeoutMs: number): Promise<void> {

@@ -1,3 +1,5 @@
+import type { FailoverStatus } from '../../protocol/failover-document.ts';
+
 /**
  * The fields of a node's `GET /status` response that clients use. Log positions are strings such as
  * `1.c04d-42`.
@@ -65,6 +67,8 @@ export interface StatusDocument {
    * `isForeign` is true if the node is fenced because its upstream belongs to another cluster.
    */
   readonly fence: { readonly kind: string; readonly reason: string; readonly isForeign?: boolean } | null;
+  /** The state of automatic failover. It is null without an arbiter. Nodes up to version 0.14 omit it. */
+  readonly failover?: FailoverStatus | null;
   readonly table: {
     readonly verdict: string;
     readonly position: string | null;

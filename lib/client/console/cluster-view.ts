@@ -1,7 +1,7 @@
 import type { NodeStatus } from '../../protocol/status-document.ts';
 import type { Access } from './access.ts';
 import { Chart } from './chart.ts';
-import { type MemberRow, lagMsOf, memberRows, warningsOf } from './members.ts';
+import { type MemberRow, failoverReadinessOf, lagMsOf, memberRows, warningsOf } from './members.ts';
 import { byId, element, say } from './page.ts';
 
 /** Shows the cluster's members, lag and throughput. */
@@ -30,6 +30,7 @@ export class ClusterView {
         ? this.#members.map((member) => ({ ...member, role: 'unknown', lag: '–', tone: '' }))
         : memberRows(status),
     );
+    say(byId('p', 'failover'), status === undefined ? '' : failoverReadinessOf(status), 'good');
     this.#last = status;
     if (status === undefined) return;
     document.title = `${status.name} · Shiplog`;

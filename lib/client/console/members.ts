@@ -33,16 +33,25 @@ export function lagMsOf({ role, followers, upstream }: NodeStatus): number | nul
   return role === 'primary' ? Math.max(0, ...followers.map(({ lagMs }) => lagMs)) : (upstream?.lagMs ?? null);
 }
 
-export function warningsOf({ role, upstream, fence, table, salvage, doubt }: NodeStatus): readonly string[] {
+export function warningsOf(status: NodeStatus): readonly string[] {
+  const { role, upstream, fence, table, salvage, doubt, failover } = status;
+  const remedy =
+    failover?.isPossible === true
+      ? 'If the primary is gone, a replica takes over within seconds.'
+      : 'If the primary is gone for good, run shiplog promote.';
   return [
-    role === 'replica' &&
-      upstream?.connected === false &&
-      `No connection to ${upstream.url}. If the primary is gone for good, run shiplog promote.`,
+    role === 'replica' && upstream?.connected === false && `No connection to ${upstream.url}. ${remedy}`,
     doubt === 'alone' && 'This primary hears of no replica.',
+    ...(failover?.obstacles ?? []).map(({ reason }) => `No automatic failover now: ${reason}.`),
     fence !== null && `Out of service: ${fence.reason}`,
     table.verdict === 'damaged' && `The table is damaged: ${table.reason}`,
     salvage.length > 0 && 'A failover left writes behind: run shiplog salvage show.',
   ].filter((text) => text !== false);
+}
+
+/** Returns a sentence that says that automatic failover is ready, or an empty string if it is not. */
+export function failoverReadinessOf({ failover }: NodeStatus): string {
+  return failover?.isPossible === true ? `Automatic failover is ready. Arbiter: ${failover.arbiter}` : '';
 }
 
 function standingOf({ nodeId, url }: MemberStatus, status: NodeStatus): Lag & Pick<MemberRow, 'role'> {

@@ -48,6 +48,8 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'POST /promote': 'admin',
   'POST /forget': 'admin',
   'POST /rejoin': 'admin',
+  'POST /admin/failover/pause': 'admin',
+  'POST /admin/failover/resume': 'admin',
 };
 
 /** Returns the scope that a route needs, or undefined if there is no such route. */

@@ -1,4 +1,4 @@
-/** The routes with which an operator changes the cluster: promote, forget and rejoin. */
+/** The routes with which an operator changes the cluster, such as promote, forget and rejoin. */
 import type { Router } from '@koa/router';
 
 import { ShiplogError } from '../../base/errors.ts';
@@ -30,6 +30,18 @@ export function addOperationRoutes(router: Router<HttpState>, options: RouteOpti
     await admin.rejoin();
     ctx.body = 'OK';
   });
+
+  router.post('/admin/failover/pause', (ctx: HttpContext) => setFailoverPaused(ctx, admin, true));
+  router.post('/admin/failover/resume', (ctx: HttpContext) => setFailoverPaused(ctx, admin, false));
+}
+
+async function setFailoverPaused(ctx: HttpContext, admin: AdminApi, isPaused: boolean): Promise<void> {
+  if (ctx.state.target.search.length > 1) {
+    throw new ShiplogError('unknown-parameter', `${ctx.state.target.route} takes no parameters`);
+  }
+  const outcome = await admin.setFailoverPaused(isPaused);
+  ctx.set('Content-Type', 'application/json');
+  ctx.body = `${JSON.stringify(outcome)}\n`;
 }
 
 /**

@@ -19,7 +19,7 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
 
   router.get('/healthz', (ctx: HttpContext) => showVerdict(ctx, report.health()));
   router.get('/readyz', (ctx: HttpContext) => showVerdict(ctx, readiness(ctx)));
-  router.get('/primary', (ctx: HttpContext) => showVerdict(ctx, roleVerdict('primary', report.health())));
+  router.get('/primary', (ctx: HttpContext) => showVerdict(ctx, roleVerdict('primary', primaryHealth())));
   router.get('/replica', (ctx: HttpContext) => showVerdict(ctx, roleVerdict('replica', readiness(ctx))));
 
   router.get('/metrics', async (ctx: HttpContext) => {
@@ -27,6 +27,18 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
     ctx.set({ ...FRESH, 'Content-Type': contentType });
     ctx.body = text;
   });
+
+  /**
+   * With an arbiter, a primary that is cut off acknowledges no write, and may have been replaced. It fails the
+   * check, so that load balancers and clients turn to its successor.
+   */
+  function primaryHealth(): Verdict {
+    const health = report.health();
+    const { failover, doubt } = report.status();
+    return health.ok && failover !== null && doubt === 'alone'
+      ? { ok: false, reason: 'this primary is cut off, and another node may have taken over' }
+      : health;
+  }
 
   function readiness(ctx: HttpContext): Verdict {
     const { lagMsMax, mustBeInStep } = demandsOf(ctx);

@@ -45,6 +45,8 @@ describe('shiplog', () => {
       ['import'],
       ['status'],
       ['promote'],
+      ['failover', 'pause'],
+      ['failover', 'resume'],
       ['forget'],
       ['rejoin'],
       ['salvage', 'list'],

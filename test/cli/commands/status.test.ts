@@ -5,6 +5,7 @@ import { sparkline } from '../../../lib/cli/terminal/sparkline.ts';
 import { addStatusCommand } from '../../../lib/cli/commands/status.ts';
 import { Screen, Terminal } from '../../../lib/cli/terminal/terminal.ts';
 import { type FakeNode, type FakeRoute, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
+import { failoverStatus } from '../../support/failover-status.ts';
 import { shiplog, spawnShiplog } from '../shiplog-process.ts';
 import { type TestContext, createTestContext, until } from '../test-context.ts';
 
@@ -96,6 +97,45 @@ describe('status', () => {
       ['c', 'replica', 'following', '-'],
     ]);
     expect(context.said.stderr).to.equal('b is out of service (superseded): a holds epoch 12\n');
+  });
+
+  describe('with an arbiter', () => {
+    const DOWN = { kind: 'arbiter-down', reason: 'the arbiter refuses connections' } as const;
+    const PAUSED = { kind: 'paused', reason: 'an operator has paused it' } as const;
+    const primary = (failover: object): Promise<string> => {
+      const members = ['p', 'r', 'late'].map((name) => ({ nodeId: name, name, url: name, isSettled: true }));
+      return start(tableRoute({ name: 'p', status: { members, failover } }));
+    };
+    const replica = (failover: object | undefined): Promise<string> =>
+      start(tableRoute({ name: 'r', status: { ...FOLLOWING, failover } }));
+
+    it('says that a failover could happen, and which nodes have every write', async () => {
+      await run(await primary(failoverStatus()), await replica(failoverStatus()));
+      expect(context.said.stderr).to.equal(
+        '✓ automatic failover is ready: every acknowledged write is on p, r; the arbiter is etcd://arbiter/shop\n',
+      );
+    });
+
+    it('names each obstacle once, also one that only a replica sees', async () => {
+      await run(await primary(failoverStatus(PAUSED)), await replica(failoverStatus(PAUSED, DOWN)));
+      expect(context.said.stderr.trimEnd().split('\n')).to.deep.equal([
+        'no automatic failover now: an operator has paused it',
+        'no automatic failover, as r sees it: the arbiter refuses connections',
+        '  to end the pause: shiplog failover resume',
+      ]);
+    });
+
+    it('takes a node of an older release, which reports nothing about failover', async () => {
+      await run(await primary(failoverStatus(DOWN)), await replica(undefined));
+      expect(context.said.stderr).to.equal('no automatic failover now: the arbiter refuses connections\n');
+    });
+
+    it('advises a promotion only if no replica will take over', async () => {
+      await run(await replica(failoverStatus()));
+      expect(context.said.stderr).to.include('a replica takes over').and.not.include('promote');
+      await run(await replica(failoverStatus(DOWN)));
+      expect(context.said.stderr).to.include('promote a replica');
+    });
   });
 
   it('says which replicas are in step, and where a primary may have been replaced', async () => {

@@ -1,0 +1,86 @@
+/** `shiplog failover pause` and `resume` turn automatic failover off and on again, in the whole cluster. */
+import type { Command } from 'commander';
+import type { FailoverPauseOutcome } from '../../protocol/failover-document.ts';
+import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION } from '../arguments/common-options.ts';
+import type { CommandContext } from '../command-context.ts';
+import { clientOf } from '../connection/node-client.ts';
+
+interface Subcommand {
+  readonly name: 'pause' | 'resume';
+  readonly summary: string;
+  readonly description: string;
+  /** Says what it means for the operator that a member has not stored the change. */
+  readonly ifUnreached: string;
+}
+
+const SUBCOMMANDS: readonly Subcommand[] = [
+  {
+    name: 'pause',
+    summary: 'keep replicas from taking over by themselves',
+    description:
+      'Pauses automatic failover until you resume it. Each member stores the pause on its disk, ' +
+      'so the pause outlasts restarts. Pause before you restore the arbiter from a backup.',
+    ifUnreached: 'a member without the pause may still take over, so do not restore the arbiter yet',
+  },
+  {
+    name: 'resume',
+    summary: 'let replicas take over by themselves again',
+    description: 'Ends a pause of automatic failover. The command has to reach every member.',
+    ifUnreached: 'automatic failover stays paused until every member is reached',
+  },
+];
+
+export function addFailoverCommand(program: Command, context: CommandContext): void {
+  const failover = program
+    .command('failover')
+    .summary('pause or resume automatic failover')
+    .description(
+      'Pauses or resumes automatic failover in a cluster that has an arbiter. ' +
+        '`shiplog status` says whether a failover could happen now. ' +
+        'To change the primary by hand, use `shiplog promote`.',
+    );
+  for (const subcommand of SUBCOMMANDS) addSubcommand(failover, context, subcommand);
+}
+
+function addSubcommand(failover: Command, context: CommandContext, subcommand: Subcommand): void {
+  const { name, summary, description } = subcommand;
+  failover
+    .command(name)
+    .summary(summary)
+    .description(`${description} Any node takes the command.`)
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog failover ${name}
+  $ shiplog failover ${name} --url http://10.0.0.2:4455 --json
+
+Exit code 75: a member was not reached. It is safe to run the command again.`,
+    )
+    .action(async ({ url, json }: { url?: string; json?: boolean }) => {
+      const client = clientOf(context, url);
+      const outcome = await (name === 'pause' ? client.pauseFailover() : client.resumeFailover());
+      if (json === true) context.terminal.json(outcome);
+      else showOutcome(context, subcommand, outcome);
+      if (outcome.unreached.length > 0) context.exitWith('retryLater');
+    });
+}
+
+function showOutcome(
+  { terminal }: CommandContext,
+  { name, ifUnreached }: Subcommand,
+  { unreached }: FailoverPauseOutcome,
+): void {
+  if (unreached.length === 0) {
+    terminal.success(`automatic failover is ${name === 'pause' ? 'paused' : 'resumed'} on all members`);
+    return;
+  }
+  terminal.fail(`the ${name} has not reached ${unreached.join(', ')}: ${ifUnreached}`);
+  terminal.note(
+    'Run the command again when all members are back. If one is gone for good: shiplog forget NAME',
+  );
+}
