@@ -7,6 +7,7 @@
  * - Unsynced bytes may survive in any combination, whatever their write order. Where bytes were lost, the
  *   file may hold zeros or other data.
  */
+import { dirname } from 'node:path';
 import { DiskFullError } from '../../base/errors.ts';
 
 export interface Disk {
@@ -150,4 +151,17 @@ export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   } finally {
     await file.close();
   }
+}
+
+/**
+ * Creates a directory and its missing parents. Syncs the parent of every new directory, because a power cut
+ * could otherwise lose the new directory and the acknowledged writes in it.
+ */
+export async function makeDurableDirectory(disk: Disk, path: string): Promise<void> {
+  const parents: string[] = [];
+  for (let each = path; !(await disk.exists(each)) && dirname(each) !== each; each = dirname(each)) {
+    parents.push(dirname(each));
+  }
+  await disk.makeDirectory(path);
+  for (const parent of parents) await disk.syncDirectory(parent);
 }

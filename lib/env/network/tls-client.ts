@@ -35,6 +35,10 @@ const TLS_REASONS: Readonly<Record<string, string>> = {
   EPROTO: 'it speaks no known version of TLS, or plain HTTP (then its URL begins with http://)',
 };
 
+export function isUnknownCa(cause: unknown): boolean {
+  return reasonOf(cause) === UNKNOWN_CA;
+}
+
 /** Explains in plain words why a connection failed or was lost. */
 export function reasonOf(cause: unknown): string {
   const tlsReason = TLS_REASONS[(cause as NodeJS.ErrnoException | undefined)?.code ?? ''];

@@ -14,13 +14,12 @@
  * CURRENT at it. Overwriting the database in place would be unsafe: SQLite would silently apply the old -wal
  * file to the new database.
  */
-import { dirname } from 'node:path';
 import * as v from 'valibot';
 import { EpochHistory, type Epoch, type LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, messageOf, isDiskFull } from '../../base/errors.ts';
 import { validated } from '../../base/schema.ts';
 import { DurableJsonFile, readDurableJson, writeDurableJson } from '../../env/disk/durable-file.ts';
-import type { Disk, DiskLock } from '../../env/disk/disk.ts';
+import { type Disk, type DiskLock, makeDurableDirectory } from '../../env/disk/disk.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { NodeRole } from '../../protocol/status-document.ts';
 
@@ -388,19 +387,6 @@ export class DataDirectory {
     await this.#nodeFile.close();
     await this.#lock.release();
   }
-}
-
-/**
- * Creates a directory and its missing parents. Syncs the parent of every new directory, because a power cut
- * could otherwise lose the new directory and the acknowledged writes in it.
- */
-async function makeDurableDirectory(disk: Disk, path: string): Promise<void> {
-  const parents: string[] = [];
-  for (let each = path; !(await disk.exists(each)) && dirname(each) !== each; each = dirname(each)) {
-    parents.push(dirname(each));
-  }
-  await disk.makeDirectory(path);
-  for (const parent of parents) await disk.syncDirectory(parent);
 }
 
 export function generationNamed(path: string, name: string): Generation {
