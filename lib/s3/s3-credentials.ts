@@ -1,0 +1,78 @@
+/**
+ * Finds the access key for S3 in a file or in the variables of the AWS tools. It asks no network service,
+ * so instance roles, web identities and single sign-on are not supported. No message quotes a key.
+ */
+import { ShiplogError } from '../base/errors.ts';
+import { CredentialFile } from '../env/disk/credential-file.ts';
+import type { Disk } from '../env/disk/disk.ts';
+import { type Variables, variable } from '../env/variables.ts';
+
+export interface S3Credentials {
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  /** Only temporary credentials have a session token. */
+  readonly sessionToken: string | undefined;
+}
+
+/**
+ * Returns the current credentials. A file is read again for each call, so another program can renew it.
+ * @throws ShiplogError `bad-config` if they are unreadable or incomplete.
+ */
+export type S3CredentialSource = () => Promise<S3Credentials>;
+
+/**
+ * Chooses the first of these that is set: `path`, `AWS_ACCESS_KEY_ID`, `AWS_SHARED_CREDENTIALS_FILE`, and
+ * `~/.aws/credentials`.
+ * @throws ShiplogError `bad-config` if there is none.
+ */
+export async function findS3Credentials(
+  disk: Disk,
+  variables: Variables,
+  path: string | undefined,
+): Promise<S3CredentialSource> {
+  if (path === undefined && variable(variables, 'AWS_ACCESS_KEY_ID') !== undefined) {
+    return async () => credentialsOf('the environment', (name) => variable(variables, name));
+  }
+  const file = new CredentialFile(
+    disk,
+    path ?? variable(variables, 'AWS_SHARED_CREDENTIALS_FILE') ?? (await fileInHome(disk, variables)),
+  );
+  const profile = variable(variables, 'AWS_PROFILE') ?? 'default';
+  return async () => {
+    const settings = settingsOf(await file.read(), profile);
+    return credentialsOf(`${file.path}: the section [${profile}]`, (name) => settings.get(name));
+  };
+}
+
+async function fileInHome(disk: Disk, variables: Variables): Promise<string> {
+  const home = variable(variables, 'HOME');
+  const path = `${home}/.aws/credentials`;
+  if (home !== undefined && (await disk.exists(path))) return path;
+  throw new ShiplogError(
+    'bad-config',
+    'there are no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a file in ' +
+      'AWS_SHARED_CREDENTIALS_FILE (instance roles and web identities are not supported)',
+  );
+}
+
+/** Returns the settings in one section of an AWS credentials file, with names in upper case. */
+function settingsOf(text: string, profile: string): ReadonlyMap<string, string> {
+  const settings = new Map<string, string>();
+  let section: string | undefined;
+  for (const line of text.split('\n').map((each) => each.trim())) {
+    section = /^\[(.*?)\]/.exec(line)?.[1]?.trim() ?? section;
+    const setting = /^(\w+)\s*=\s*(.+)$/.exec(line);
+    if (setting !== null && section === profile) settings.set(setting[1]!.toUpperCase(), setting[2]!);
+  }
+  return settings;
+}
+
+function credentialsOf(place: string, valueOf: (name: string) => string | undefined): S3Credentials {
+  const accessKeyId = valueOf('AWS_ACCESS_KEY_ID');
+  const secretAccessKey = valueOf('AWS_SECRET_ACCESS_KEY');
+  if (accessKeyId === undefined || secretAccessKey === undefined) {
+    const missing = accessKeyId === undefined ? 'AWS_ACCESS_KEY_ID' : 'AWS_SECRET_ACCESS_KEY';
+    throw new ShiplogError('bad-config', `${place} has no ${missing}`);
+  }
+  return { accessKeyId, secretAccessKey, sessionToken: valueOf('AWS_SESSION_TOKEN') };
+}

@@ -1,0 +1,36 @@
+import { expect } from 'chai';
+import { signedHeaders } from '../../lib/s3/s3-signature.ts';
+
+/** The request "GET Object" among the examples in Amazon's description of the signature. */
+const REQUEST = {
+  method: 'GET',
+  path: '/test.txt',
+  headers: { range: 'bytes=0-9', host: 'examplebucket.s3.amazonaws.com' },
+  body: undefined,
+};
+const SIGNER = {
+  credentials: {
+    accessKeyId: 'example',
+    secretAccessKey: 'wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY',
+    sessionToken: undefined,
+  },
+  region: 'us-east-1',
+  wallMs: Date.parse('2013-05-24T00:00:00Z'),
+};
+
+describe('the signature for S3', () => {
+  it("equals that of Amazon's example", () => {
+    expect(signedHeaders(REQUEST, SIGNER)['authorization']).to.equal(
+      'AWS4-HMAC-SHA256 Credential=example/20130524/us-east-1/s3/aws4_request, ' +
+        'SignedHeaders=host;range;x-amz-content-sha256;x-amz-date, ' +
+        'Signature=f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41',
+    );
+  });
+
+  it('sends and covers a session token', () => {
+    const credentials = { ...SIGNER.credentials, sessionToken: 'session' };
+    const headers = signedHeaders(REQUEST, { ...SIGNER, credentials });
+    expect(headers['x-amz-security-token']).to.equal('session');
+    expect(headers['authorization']).to.include('x-amz-date;x-amz-security-token, ');
+  });
+});
