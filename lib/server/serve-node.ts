@@ -101,6 +101,7 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
       version: context.version,
       environment,
       logger,
+      variables: context.variables,
     });
     const started = await Promise.race([starting, stopRequest]);
     if (typeof started === 'string') {

@@ -1,6 +1,7 @@
 import type { Environment } from '../env/environment.ts';
 import type { TlsCredentials } from '../env/network/tls-credentials.ts';
 import type { Logger } from '../env/observe/logger.ts';
+import type { Variables } from '../env/variables.ts';
 import type { AccessToken } from '../protocol/access-token.ts';
 import type { Config } from './config/schema.ts';
 
@@ -42,4 +43,8 @@ export interface ServeInput {
   readonly version: string;
   readonly environment: Environment;
   readonly logger: Logger;
+  /** The environment variables of the process, which may hold the credentials for the arbiter. */
+  readonly variables: Variables;
+  /** If true, the node never becomes the primary by an automatic failover. */
+  readonly neverTakesOver?: boolean;
 }

@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import type { AccessToken } from '../protocol/access-token.ts';
 import { LIMITS } from '../base/limits.ts';
+import { openConfiguredArbiter } from './arbiter/configured-arbiter.ts';
 import { type Config, urlOf } from './config/schema.ts';
 import { expiryOf } from './config/tls-files.ts';
 import { DataCalls } from '../http/data/data-calls.ts';
@@ -27,8 +28,12 @@ export async function startServedNode({
   version,
   environment,
   logger,
+  variables,
+  neverTakesOver,
 }: ServeInput): Promise<ServedNode & { readonly node: Node }> {
   const { clock } = environment;
+  // The arbiter opens no connection before the node uses it, so a failed start has nothing to close.
+  const arbiter = await openConfiguredArbiter(config, environment, variables);
   // Determine and check the port before opening the data directory, for two reasons:
   // - Opening an empty directory can create a new cluster. That must not happen if the port is taken.
   // - The node needs its own URL to start, and port 0 ("any free port") must first become a real number.
@@ -54,6 +59,9 @@ export async function startServedNode({
     follow: config.follow,
     peers: config.peers,
     isNewCluster: config.newCluster,
+    arbiter,
+    failoverAfterMs: config.failoverAfterMs,
+    neverTakesOver,
     replicaWrites: config.replicaWrites,
     segmentBytes: config.segmentBytes,
     checkpointOperations: config.checkpointOperations,
@@ -114,7 +122,12 @@ export async function startServedNode({
   let identity = tls.identity;
   metrics.readCertificateExpiryFrom(() => (identity === undefined ? undefined : expiryOf(identity)));
   const stopNode = async (): Promise<void> => {
-    await node.stop().finally(() => metrics.close());
+    try {
+      await node.stop();
+    } finally {
+      metrics.close();
+      await arbiter?.close();
+    }
   };
   try {
     await listener.listen();

@@ -23,6 +23,7 @@ const GOOD: Json = {
   ackMinimum: 1,
   logLevel: 'info',
   newCluster: false,
+  arbiter: 'etcd://10.0.0.5:2379,10.0.0.6/shop',
 };
 
 const text = fc.oneof(

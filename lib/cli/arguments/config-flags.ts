@@ -13,6 +13,7 @@ import type { ConfigInput } from '../../server/config/load.ts';
 
 const HEADINGS: Readonly<Record<OptionGroup, string>> = {
   node: 'Options:',
+  failover: 'Automatic failover:',
   log: 'Log and database:',
   limits: 'Limits:',
 };
@@ -30,6 +31,11 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
   keyFile: 'file',
   caFile: 'file',
   clientCaFile: 'file',
+  arbiter: 'url',
+  arbiterCredentialsFile: 'file',
+  arbiterCaFile: 'file',
+  arbiterCertFile: 'file',
+  arbiterKeyFile: 'file',
   allowedHosts: 'host,host',
   replicaWrites: 'what',
   logLevel: 'level',

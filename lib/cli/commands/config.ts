@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { openConfiguredArbiter } from '../../server/arbiter/configured-arbiter.ts';
 import { IGNORED_VARIABLES_MESSAGE, loadConfig } from '../../server/config/load.ts';
 import { OPTION_NAMES, isLive, urlOf } from '../../server/config/schema.ts';
 import { expiryOf, isForUrl, namesInCertificate, readTls } from '../../server/config/tls-files.ts';
@@ -45,6 +46,9 @@ Exit code 78: the configuration is wrong, or other nodes will refuse the certifi
           ? undefined
           : await readTokens(context.environment.disk, values.tokenFile);
       const tls = await readTls(context.environment.disk, values);
+      // Opening the arbiter checks its credentials and certificates, and sends no request.
+      const arbiter = await openConfiguredArbiter(values, context.environment, context.variables);
+      await arbiter?.close();
       const { identity } = tls;
       const refusal =
         identity === undefined

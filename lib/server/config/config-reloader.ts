@@ -5,7 +5,7 @@ import type { Clock } from '../../env/time/clock.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { FileReloader, type Reading } from './file-reloader.ts';
 import { type ConfigInput, composeConfig } from './load.ts';
-import { type Config, OPTION_NAMES, type OptionName, isLive } from './schema.ts';
+import { type Config, OPTION_NAMES, type OptionName, contradictions, isLive } from './schema.ts';
 
 export interface ConfigChange {
   /** The configuration that is in effect from now on. */
@@ -88,12 +88,19 @@ export class ConfigReloader {
 
     const isChanged = (name: OptionName): boolean => !isDeepStrictEqual(loaded[name], this.#config[name]);
     const changed = OPTION_NAMES.filter(isChanged);
-    const applied = changed.filter(isLive);
-    const needsRestart = changed.filter((name) => !isLive(name));
+    const withValuesOf = (names: readonly OptionName[]): Config => ({
+      ...this.#config,
+      ...Object.fromEntries(names.map((name) => [name, loaded[name]])),
+    });
+    // The new values must fit the options that stay until a restart. For example, a file may drop the arbiter
+    // and lower `ackDefault`, but the running node still has its arbiter.
+    const live = changed.filter(isLive);
+    const applied = contradictions(withValuesOf(live)).length === 0 ? live : [];
+    const needsRestart = changed.filter((name) => !applied.includes(name));
     const isReportable = applied.length > 0 || !isDeepStrictEqual(needsRestart, this.#lastNeedsRestart);
     this.#lastNeedsRestart = needsRestart;
     if (!isReportable) return;
-    this.#config = { ...this.#config, ...Object.fromEntries(applied.map((name) => [name, loaded[name]])) };
+    this.#config = withValuesOf(applied);
     onChange({ config: this.#config, applied, needsRestart });
   }
 }

@@ -3,6 +3,7 @@
  * environment variables, so that one schema validates all three. A type also describes what it expects, for
  * error messages.
  */
+import { formatArbiterUrl, parseArbiterUrl, withoutSecrets } from '../../arbiter/arbiter-location.ts';
 import { ACK_LEVEL_EXPECTED, type AckLevel, parseAckLevel } from '../../protocol/ack-level.ts';
 import { DURATION_UNITS } from '../../base/duration.ts';
 import { GIB, KIB, MIB } from '../../base/limits.ts';
@@ -114,6 +115,17 @@ export function nodeUrl(): OptionType<string> {
   return optionType('a URL like "http://10.0.0.5:4455"', (raw) =>
     typeof raw === 'string' ? (parseNodeUrl(raw) ?? REFUSED) : REFUSED,
   );
+}
+
+/** Accepts the URL of an arbiter, and returns it in its normal form. */
+export function arbiterUrl(): OptionType<string> {
+  return (raw) => {
+    const url = typeof raw === 'string' ? raw : (JSON.stringify(raw) ?? '');
+    const location = parseArbiterUrl(url);
+    return typeof location === 'string'
+      ? new Refusal(location, withoutSecrets(url))
+      : formatArbiterUrl(location);
+  };
 }
 
 /** Accepts a JSON array or a comma-separated string. */

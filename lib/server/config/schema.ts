@@ -5,10 +5,12 @@
  * an environment variable (`SHIPLOG_DATA_DIR`) and a flag (`--data-dir`).
  */
 import { GIB, LIMITS, MIB } from '../../base/limits.ts';
+import { strongerAck } from '../../protocol/ack-level.ts';
 import { isLoopback } from '../../protocol/node-url.ts';
 import {
   type OptionType,
   ackLevel,
+  arbiterUrl,
   duration,
   flag,
   integer,
@@ -154,6 +156,44 @@ export const OPTIONS = {
     group: 'node',
     description: 'memory for rows that were read lately; 0 keeps none',
   }),
+
+  arbiter: optional({
+    type: arbiterUrl(),
+    group: 'failover',
+    description:
+      'turn automatic failover on, with this store as the arbiter: file:///DIRECTORY, ' +
+      'etcd://HOST,HOST/KEY, etcd+https://…, kubernetes://NAMESPACE/LEASE, s3://BUCKET/KEY?region=…, ' +
+      'or https://HOST:PORT/KEY of a Shiplog witness',
+  }),
+  failoverAfterMs: option({
+    type: duration(1_000, 600_000),
+    fallback: LIMITS.failoverAfterMs,
+    group: 'failover',
+    description: 'how long the primary may be silent before a replica takes over',
+  }),
+  arbiterCredentialsFile: optional({
+    type: filePath,
+    group: 'failover',
+    description:
+      'file with USER:PASSWORD for etcd, a token for Kubernetes or a witness, or AWS credentials ' +
+      '(default: the usual variables, or the service account)',
+  }),
+  arbiterCaFile: optional({
+    type: filePath,
+    group: 'failover',
+    description: "CAs to trust for the arbiter, in addition to the system's",
+  }),
+  arbiterCertFile: optional({
+    type: filePath,
+    group: 'failover',
+    description: 'client certificate to show the arbiter, PEM',
+  }),
+  arbiterKeyFile: optional({
+    type: filePath,
+    group: 'failover',
+    description: 'private key of that certificate, PEM, without a passphrase',
+  }),
+
   segmentBytes: option({
     type: size(LIMITS.segmentBytesMin, 1 * GIB),
     fallback: LIMITS.segmentBytes,
@@ -271,7 +311,7 @@ export const OPTIONS = {
 } as const;
 
 export type OptionName = keyof typeof OPTIONS;
-export type OptionGroup = 'node' | 'log' | 'limits';
+export type OptionGroup = 'node' | 'failover' | 'log' | 'limits';
 
 /** The values of all options. Sizes are in bytes, and durations are in milliseconds. */
 export type Config = { readonly [Name in OptionName]: ValueOf<(typeof OPTIONS)[Name]> };
@@ -330,6 +370,7 @@ export function contradictions(config: Config): readonly (readonly [OptionName, 
         'expected https://',
     ]);
   }
+  found.push(...arbiterContradictions(config));
   if (config.retentionBytesMin > config.retentionBytesMax) {
     found.push([
       'retentionBytesMin',
@@ -341,6 +382,25 @@ export function contradictions(config: Config): readonly (readonly [OptionName, 
       'retentionMsMin',
       `${config.retentionMsMin} ms is more than retentionMsMax, ${config.retentionMsMax} ms`,
     ]);
+  }
+  return found;
+}
+
+function arbiterContradictions(config: Config): readonly [OptionName, string][] {
+  const found: [OptionName, string][] = [];
+  const ack = strongerAck(config.ackDefault, config.ackMinimum);
+  if (config.arbiter !== undefined && strongerAck(ack, 'step') !== ack) {
+    found.push([
+      'arbiter',
+      `an automatic failover keeps only writes at the ack level step or more, but writes here get ${ack}: ` +
+        'set ackDefault or ackMinimum to step, for instance with --ack-default step',
+    ]);
+  }
+  if (config.arbiterCertFile !== undefined && config.arbiterKeyFile === undefined) {
+    found.push(['arbiterCertFile', 'a certificate and its key belong together: set arbiterKeyFile, too']);
+  }
+  if (config.arbiterKeyFile !== undefined && config.arbiterCertFile === undefined) {
+    found.push(['arbiterKeyFile', 'a certificate and its key belong together: set arbiterCertFile, too']);
   }
   return found;
 }

@@ -34,7 +34,18 @@ export async function startEmbeddedNode(config: Config, name: string, logger: Lo
   try {
     tls = await readTls(disk, config);
     const tokens = config.tokenFile === undefined ? undefined : await readTokens(disk, config.tokenFile);
-    const served = await startOnFreePort({ config, tokens, tls, name, version, environment, logger });
+    const served = await startOnFreePort({
+      config,
+      tokens,
+      tls,
+      name,
+      version,
+      environment,
+      logger,
+      variables: process.env,
+      // The replica stops with its program, and shares a thread with it. That makes it a poor primary.
+      neverTakesOver: true,
+    });
     let closing: Promise<void> | undefined;
     const stop = async (): Promise<void> => {
       try {

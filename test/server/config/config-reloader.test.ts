@@ -38,6 +38,17 @@ describe('ConfigReloader', () => {
     expect(watch.config).to.equal(config);
   });
 
+  it('does not lower the ack level below step while the running node has an arbiter', async () => {
+    await watch.close();
+    await writeFile(file, '{"arbiter": "file:///arbiter", "ackDefault": "step"}');
+    await startWatch({});
+    const changed = nextChange();
+    await writeFile(file, '{}');
+    const { needsRestart, config } = await changed;
+    expect(needsRestart).to.have.members(['arbiter', 'ackDefault']);
+    expect(config.ackDefault).to.equal('step');
+  });
+
   it('sees a file that another one replaces', async () => {
     for (const level of ['debug', 'warn', 'error']) {
       const changed = nextChange();
