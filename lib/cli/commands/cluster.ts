@@ -41,6 +41,13 @@ export interface ClusterCommandOptions {
   readonly workingDirectory: string;
 }
 
+interface ClusterFlags {
+  readonly replicas: number;
+  readonly port: number;
+  readonly dataDir?: string;
+  readonly autoFailover?: boolean;
+}
+
 /**
  * How long a node may take to stop before it is killed. This is longer than the node's own shutdown timeout,
  * so that the node can first report what delayed it.
@@ -86,20 +93,24 @@ export function addClusterCommand(
       `where the nodes' data directories are (default: ${options.defaultDataDirectory})`,
       parseDirectory,
     )
+    .option(
+      '--auto-failover',
+      'let a replica take over when the primary dies; the arbiter is a directory beside the data',
+    )
     .addHelpText(
       'after',
       `
 Examples:
   $ ${COMMANDS.startCluster}
   $ ${COMMANDS.startClusterWith} --replicas 3
+  $ ${COMMANDS.startClusterWith} --auto-failover
   $ shiplog cluster --port 5000 --data-dir /tmp/try`,
     )
-    .action(async ({ replicas, port, dataDir }: { replicas: number; port: number; dataDir?: string }) => {
+    .action(async ({ replicas, port, dataDir, autoFailover = false }: ClusterFlags) => {
       const dataDirectory =
         dataDir === undefined ? options.defaultDataDirectory : resolve(options.workingDirectory, dataDir);
-      await new LocalCluster(context, options, planCluster({ replicas, port, dataDirectory })).run(
-        dataDirectory,
-      );
+      const plans = planCluster({ replicas, port, dataDirectory, hasAutoFailover: autoFailover });
+      await new LocalCluster(context, options, plans).run(dataDirectory);
     });
 }
 

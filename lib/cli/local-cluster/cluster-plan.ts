@@ -3,6 +3,7 @@
  *
  * Nodes are named after their initial roles. After a promotion, the node named `primary` may be a replica.
  */
+import { pathToFileURL } from 'node:url';
 import { ShiplogError } from '../../base/errors.ts';
 
 export interface PlannedNode {
@@ -14,6 +15,8 @@ export interface PlannedNode {
   readonly logFile: string;
   /** The URL for `--follow`, or undefined if the node needs none. */
   readonly follow: string | undefined;
+  /** The URL for `--arbiter`, or undefined without automatic failover. */
+  readonly arbiter: string | undefined;
 }
 
 /** The state of a node's data directory before the node starts. */
@@ -41,6 +44,7 @@ export interface ClusterPlanInput {
   readonly replicas: number;
   readonly port: number;
   readonly dataDirectory: string;
+  readonly hasAutoFailover?: boolean;
 }
 
 const HOST = '127.0.0.1';
@@ -50,12 +54,20 @@ export const REPLICAS_MAX = 12;
 /**
  * Plans the nodes, with the primary first.
  * @throws ShiplogError `bad-config` if a port would exceed 65535.
+ * @throws ShiplogError `bad-flag` if automatic failover would have no replica.
  */
 export function planCluster({
   replicas,
   port,
   dataDirectory,
+  hasAutoFailover = false,
 }: ClusterPlanInput): readonly [PlannedNode, ...PlannedNode[]] {
+  if (hasAutoFailover && replicas === 0) {
+    throw new ShiplogError(
+      'bad-flag',
+      '--auto-failover needs a replica that can take over: drop --replicas 0',
+    );
+  }
   const lastPort = port + replicas * PORT_STEP;
   if (lastPort > 65_535) {
     throw new ShiplogError(
@@ -74,6 +86,7 @@ export function planCluster({
     // log file is written by `shiplog cluster`.
     logFile: `${dataDirectory}/${name}.log`,
     follow: index === 0 ? undefined : primaryUrl,
+    arbiter: hasAutoFailover ? pathToFileURL(`${dataDirectory}/arbiter`).href : undefined,
   });
   return [
     planNode('primary', 0),
@@ -137,6 +150,7 @@ export function serveFlags(node: PlannedNode): readonly string[] {
     ...['--host', HOST],
     ...['--port', String(node.port)],
     ...(node.follow === undefined ? [] : ['--follow', node.follow]),
+    ...(node.arbiter === undefined ? [] : ['--arbiter', node.arbiter]),
     ...['--log-format', 'json'],
     '--exit-with-parent',
   ];
@@ -156,12 +170,17 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
   'SHIPLOG_FOLLOW',
   'SHIPLOG_PEERS',
   'SHIPLOG_NEW_CLUSTER',
+  'SHIPLOG_ARBITER',
   // Do not inherit credentials either. If the user has set any, they are probably for another cluster.
   'SHIPLOG_TOKEN_FILE',
   'SHIPLOG_CERT_FILE',
   'SHIPLOG_KEY_FILE',
   'SHIPLOG_CA_FILE',
   'SHIPLOG_CLIENT_CA_FILE',
+  'SHIPLOG_ARBITER_CREDENTIALS_FILE',
+  'SHIPLOG_ARBITER_CA_FILE',
+  'SHIPLOG_ARBITER_CERT_FILE',
+  'SHIPLOG_ARBITER_KEY_FILE',
 ]);
 
 /**

@@ -39,6 +39,15 @@ describe('cluster', () => {
       expect(serveFlags(nodes[1]!).join(' ')).to.include('--follow http://127.0.0.1:4455');
     });
 
+    it('gives all nodes one arbiter beside their data, but only with --auto-failover', () => {
+      const input = { replicas: 1, port: 4455, dataDirectory: '/my data' };
+      expect(planCluster(input).flatMap(serveFlags)).to.not.include('--arbiter');
+      for (const node of planCluster({ ...input, hasAutoFailover: true })) {
+        expect(serveFlags(node).join(' ')).to.include('--arbiter file:///my%20data/arbiter');
+      }
+      expect(() => planCluster({ ...input, replicas: 0, hasAutoFailover: true })).to.throw('needs a replica');
+    });
+
     it('shows three calls that fit the nodes there are', () => {
       const linesOf = (replicas: number) =>
         curlLines(planCluster({ replicas, port: 4455, dataDirectory: '/d' })).map(
@@ -53,6 +62,7 @@ describe('cluster', () => {
         SHIPLOG_PORT: '1',
         SHIPLOG_CONFIG: 'x',
         SHIPLOG_TOKEN_FILE: 'mine',
+        SHIPLOG_ARBITER: 'etcd://production/shop',
         NOTIFY_SOCKET: '/run/x',
         SHIPLOG_LOG_LEVEL: 'debug',
         PATH: '/bin',
