@@ -12,11 +12,14 @@ const packageOf = {
   chromium: 'chromium',
   chrt: 'util-linux',
   curl: 'curl',
+  etcd: 'etcd-server',
   fish: 'fish',
   fsfreeze: 'util-linux',
   haproxy: 'haproxy',
   ip: 'iproute2',
+  'kube-apiserver': undefined,
   losetup: 'mount',
+  minio: undefined,
   'mkfs.btrfs': 'btrfs-progs',
   'mkfs.ext4': 'e2fsprogs',
   'mkfs.xfs': 'xfsprogs',
@@ -40,6 +43,13 @@ const packageOf = {
 } as const;
 
 export type Requirement = keyof typeof packageOf;
+
+/** Debian 12 lacks these programs. Each comes with the named package of conda-forge. */
+const condaPackageOf: Partial<Record<Requirement, string>> = {
+  actionlint: 'actionlint',
+  'kube-apiserver': 'kubernetes-server',
+  minio: 'minio-server',
+};
 
 /**
  * Call first in a test or a `before` hook: `requires(this, 'strace', 'root')`.
@@ -83,7 +93,8 @@ function testsUnder(context: Mocha.Context): readonly Mocha.Runnable[] {
 }
 
 function describeRequirement(requirement: Requirement): string {
-  if (requirement === 'actionlint') return 'actionlint (from conda-forge; Debian 12 has no package)';
+  const condaPackage = condaPackageOf[requirement];
+  if (condaPackage !== undefined) return `${requirement} (${condaPackage} from conda-forge)`;
   const debianPackage = packageOf[requirement];
   return debianPackage === undefined ? requirement : `${requirement} (apt-get install ${debianPackage})`;
 }
