@@ -20,7 +20,7 @@ export class NodeSelector {
   #reader: string;
   #writer: string;
   #searchedMs = -Infinity;
-  /** This is true if a search was asked for too soon after the previous one. A later write starts it. */
+  /** This is true if a search for the primary was put off. A later write starts that search. */
   #isSearchDue = false;
   /** The node whose last response said that it is a primary that may have been replaced. */
   #isolatedUrl: string | undefined;
@@ -71,7 +71,7 @@ export class NodeSelector {
     if (this.#reader === silentUrl) this.#reader = respondingUrl;
     if (this.#writer === silentUrl) {
       this.#writer = respondingUrl;
-      this.findPrimary();
+      this.#isSearchDue = true;
     }
   }
 
