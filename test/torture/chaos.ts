@@ -17,8 +17,8 @@ import { endOfPromotion } from './promotion.ts';
 import type { Row, RowContext, RowResult } from './row.ts';
 import { type RunningFault, SeatFaults } from './seat-faults.ts';
 import { SureReads } from './sure-reads.ts';
-import { type TrioRound, runTrioCampaign } from './trio-campaign.ts';
-import { type Seat, TortureTrio } from './trio.ts';
+import { type RovingRound, runRovingCampaign } from './roving-campaign.ts';
+import { type Seat, RovingCluster } from './roving-cluster.ts';
 
 const ACKNOWLEDGED_MIN = 700;
 const ACKNOWLEDGED_TIMEOUT_MS = 60_000;
@@ -58,21 +58,21 @@ async function runChaos(
 ): Promise<RowResult> {
   const { workbench, random, nodeEnvironment } = context;
   const clocks = new WallClocks(workbench);
-  const trio = await TortureTrio.start({
+  const cluster = await RovingCluster.start({
     workbench,
     nodeEnvironment: clocks.within(nodeEnvironment),
     hasLinks: true,
     hasDisks: true,
   });
-  const faults = new SeatFaults({ random, workbench, clocks, trio });
-  const chaos = new Chaos(random, trio, faults);
+  const faults = new SeatFaults({ random, workbench, clocks, cluster });
+  const chaos = new Chaos(random, cluster, faults);
   try {
-    return await runTrioCampaign(context, trio, {
+    return await runRovingCampaign(context, cluster, {
       ack,
       mayBeSetAside: false,
       mayBeAlone: ack === 'step',
       disturb: (round) => chaos.disturb(round),
-      ...(reads && { onAcknowledged: (write: WriteRecord) => reads.follow(write, trio.urls) }),
+      ...(reads && { onAcknowledged: (write: WriteRecord) => reads.follow(write, cluster.urls) }),
       judge: (round) => {
         chaos.requirePromotion();
         return reads?.judge(round) ?? [];
@@ -84,7 +84,7 @@ async function runChaos(
       ],
     });
   } finally {
-    await trio.closeLinks();
+    await cluster.closeLinks();
   }
 }
 
@@ -94,13 +94,13 @@ class Chaos {
   readonly #faults: SeatFaults;
   readonly promotions = new Tally();
 
-  constructor(random: SeededRandom, { seats }: TortureTrio, faults: SeatFaults) {
+  constructor(random: SeededRandom, { seats }: RovingCluster, faults: SeatFaults) {
     this.#random = random;
     this.#seats = seats;
     this.#faults = faults;
   }
 
-  async disturb({ load, settled: { primary, replicas } }: TrioRound): Promise<void> {
+  async disturb({ load, settled: { primary, replicas } }: RovingRound): Promise<void> {
     const random = this.#random;
     await load.acknowledged(ACKNOWLEDGED_MIN, ACKNOWLEDGED_TIMEOUT_MS);
     const running: RunningFault[] = [];

@@ -13,8 +13,8 @@ import type { Finding } from './history-check.ts';
 import type { WriteRecord } from './history.ts';
 import { type Promoted, promoteFurthest } from './promotion.ts';
 import type { RowContext, RowResult } from './row.ts';
-import { type TrioRound, runTrioCampaign } from './trio-campaign.ts';
-import { TortureTrio } from './trio.ts';
+import { type RovingRound, runRovingCampaign } from './roving-campaign.ts';
+import { RovingCluster } from './roving-cluster.ts';
 
 const ACKNOWLEDGED_MIN = 500;
 const ACKNOWLEDGED_MORE_MAX = 250;
@@ -42,7 +42,7 @@ export interface FailoverCampaign {
   /** What else has to hold after a round. */
   readonly judge?: (round: number) => readonly Finding[];
   /** Something else to break, when all has come to rest and before it is judged. */
-  readonly beforeJudging?: (trio: TortureTrio) => void;
+  readonly beforeJudging?: (cluster: RovingCluster) => void;
 }
 
 export async function runFailoverCampaign(
@@ -51,14 +51,14 @@ export async function runFailoverCampaign(
 ): Promise<RowResult> {
   const { workbench, nodeEnvironment } = context;
   const { ack, mayBeSetAside, isCutOff, onAcknowledged, judge, beforeJudging } = campaign;
-  const trio = await TortureTrio.start({ workbench, nodeEnvironment, hasLinks: true });
-  const failovers = new Failovers(context, campaign, trio);
+  const cluster = await RovingCluster.start({ workbench, nodeEnvironment, hasLinks: true });
+  const failovers = new Failovers(context, campaign, cluster);
   try {
-    return await runTrioCampaign(context, trio, {
+    return await runRovingCampaign(context, cluster, {
       ack,
       mayBeSetAside,
       disturb: (round) => failovers.next(round),
-      ...(onAcknowledged && { onAcknowledged: (write: WriteRecord) => onAcknowledged(write, trio.urls) }),
+      ...(onAcknowledged && { onAcknowledged: (write: WriteRecord) => onAcknowledged(write, cluster.urls) }),
       ...(beforeJudging && { beforeJudging }),
       judge: (round, { setAside }) => {
         if (isCutOff(round) && setAside === 0) {
@@ -73,24 +73,24 @@ export async function runFailoverCampaign(
       ],
     });
   } finally {
-    await trio.closeLinks();
+    await cluster.closeLinks();
   }
 }
 
 class Failovers {
   readonly #context: RowContext;
   readonly #campaign: FailoverCampaign;
-  readonly #trio: TortureTrio;
+  readonly #cluster: RovingCluster;
   readonly refusals = new Tally();
   cutOff = 0;
 
-  constructor(context: RowContext, campaign: FailoverCampaign, trio: TortureTrio) {
+  constructor(context: RowContext, campaign: FailoverCampaign, cluster: RovingCluster) {
     this.#context = context;
     this.#campaign = campaign;
-    this.#trio = trio;
+    this.#cluster = cluster;
   }
 
-  async next(round: TrioRound): Promise<{ readonly strikeMs: number }> {
+  async next(round: RovingRound): Promise<{ readonly strikeMs: number }> {
     const { random, nodeEnvironment } = this.#context;
     const {
       load,
@@ -105,13 +105,13 @@ class Failovers {
     this.#requireFailover(round.round, await promoteFurthest(random.pick(replicas).url, nodeEnvironment));
     load.ease();
     await sleep(random.uniform() * ABSENCE_MS_MAX);
-    this.#trio.restart(primary);
+    this.#cluster.restart(primary);
     await primary.process.ready();
     await load.acknowledged(load.counts.acknowledged + RETURNED_ACKNOWLEDGED, ACKNOWLEDGED_TIMEOUT_MS);
     return { strikeMs };
   }
 
-  async #cutOffPrimary({ round, load, workload, settled: { primary } }: TrioRound): Promise<void> {
+  async #cutOffPrimary({ round, load, workload, settled: { primary } }: RovingRound): Promise<void> {
     const { random } = this.#context;
     this.cutOff += 1;
     primary.link!.cut();

@@ -11,8 +11,8 @@ import { type CallFault, CallInjection } from './call-fault.ts';
 import { POWER_REQUIREMENTS, cutPower } from './power.ts';
 import { endOfPromotion } from './promotion.ts';
 import type { Row } from './row.ts';
-import { type TrioRound, runTrioCampaign } from './trio-campaign.ts';
-import { type Seat, TortureTrio } from './trio.ts';
+import { type RovingRound, runRovingCampaign } from './roving-campaign.ts';
+import { type Seat, RovingCluster } from './roving-cluster.ts';
 import type { Workbench } from './workbench.ts';
 
 interface Step extends Omit<CallFault, 'effect'> {
@@ -52,7 +52,7 @@ export const powerCutSteps: Row = {
   run: async (context) => {
     const { workbench, random, nodeEnvironment } = context;
     // strace counts for each thread: with one for all files, the second call is the second.
-    const trio = await TortureTrio.start({
+    const cluster = await RovingCluster.start({
       workbench,
       nodeEnvironment: { ...nodeEnvironment, UV_THREADPOOL_SIZE: '1' },
       hasLinks: false,
@@ -71,13 +71,13 @@ export const powerCutSteps: Row = {
     };
     const startAgain = async (seat: Seat): Promise<void> => {
       await seat.disk!.mountAgain();
-      trio.restart(seat);
+      cluster.restart(seat);
       await seat.process.ready();
     };
 
-    const duringInstall = async (step: Step, { settled }: TrioRound): Promise<void> => {
+    const duringInstall = async (step: Step, { settled }: RovingRound): Promise<void> => {
       // The first one is told to follow nobody: without data it would found a cluster.
-      const seat = random.pick(settled.replicas.filter((replica) => replica !== trio.seats[0]));
+      const seat = random.pick(settled.replicas.filter((replica) => replica !== cluster.seats[0]));
       await seat.process.stop();
       rmSync(seat.dataDirectory, { recursive: true });
       const { launcher, injection } = CallInjection.prepare(
@@ -85,11 +85,11 @@ export const powerCutSteps: Row = {
         [join(seat.dataDirectory, step.file)],
         workbench,
       );
-      trio.restart(seat, launcher);
+      cluster.restart(seat, launcher);
       await cutAtStep(seat, injection);
       await startAgain(seat);
     };
-    const duringSwitchover = async (step: Step, { settled }: TrioRound): Promise<void> => {
+    const duringSwitchover = async (step: Step, { settled }: RovingRound): Promise<void> => {
       const target = random.pick(settled.replicas);
       const seat = step.who === 'target' ? target : settled.primary;
       const injection = await attach(seat, step, workbench);
@@ -99,7 +99,7 @@ export const powerCutSteps: Row = {
       promotions.add(await promotion);
     };
 
-    return runTrioCampaign(context, trio, {
+    return runRovingCampaign(context, cluster, {
       ack: '1',
       mayBeSetAside: false,
       disturb: async (round) => {

@@ -11,7 +11,7 @@ import type { Direction } from './node-link.ts';
 import { cutPower } from './power.ts';
 import { SlowSyncs } from './slow-disk.ts';
 import { SlowReader } from './slow-reader.ts';
-import type { Seat, TortureTrio } from './trio.ts';
+import type { Seat, RovingCluster } from './roving-cluster.ts';
 import type { Workbench } from './workbench.ts';
 
 const DAYS_MAX = 10;
@@ -45,7 +45,7 @@ export interface SeatFaultsOptions {
   readonly random: SeededRandom;
   readonly workbench: Workbench;
   readonly clocks: WallClocks;
-  readonly trio: TortureTrio;
+  readonly cluster: RovingCluster;
 }
 
 export class SeatFaults {
@@ -182,7 +182,7 @@ export class SeatFaults {
 
   async #startAgain(seat: Seat): Promise<void> {
     await seat.disk!.mountAgain();
-    this.#options.trio.restart(seat);
+    this.#options.cluster.restart(seat);
     await seat.process.ready();
   }
 

@@ -13,8 +13,8 @@ import { ownBytes } from './process-memory.ts';
 import type { Row, RowContext } from './row.ts';
 import { SeatFaults } from './seat-faults.ts';
 import { type SessionRead, checkSessionReads } from './session-check.ts';
-import { type TrioRound, runTrioCampaign } from './trio-campaign.ts';
-import { type Seat, TortureTrio } from './trio.ts';
+import { type RovingRound, runRovingCampaign } from './roving-campaign.ts';
+import { type Seat, RovingCluster } from './roving-cluster.ts';
 import { WriteClient } from './write-client.ts';
 
 const ROUND_MS = 15_000;
@@ -51,10 +51,10 @@ export const soak: Row = {
     const clocks = new WallClocks(workbench);
     // A cache that fills up looks like a leak, until it is full.
     const environment = { ...clocks.within(nodeEnvironment), SHIPLOG_CACHE_BYTES: '1MiB' };
-    const trio = await TortureTrio.start({ workbench, nodeEnvironment: environment, hasLinks: true });
-    const endurance = new Endurance(context, trio, new SeatFaults({ random, workbench, clocks, trio }));
+    const cluster = await RovingCluster.start({ workbench, nodeEnvironment: environment, hasLinks: true });
+    const endurance = new Endurance(context, cluster, new SeatFaults({ random, workbench, clocks, cluster }));
     try {
-      return await runTrioCampaign(context, trio, {
+      return await runRovingCampaign(context, cluster, {
         ack: '1',
         mayBeSetAside: false,
         disturb: (round) => endurance.disturb(round),
@@ -64,7 +64,7 @@ export const soak: Row = {
       });
     } finally {
       endurance.close();
-      await trio.closeLinks();
+      await cluster.closeLinks();
     }
   },
 };
@@ -87,7 +87,7 @@ class Endurance {
   readonly #consumption: readonly Consumption[];
   #answered = 0;
 
-  constructor(context: RowContext, { seats, urls }: TortureTrio, faults: SeatFaults) {
+  constructor(context: RowContext, { seats, urls }: RovingCluster, faults: SeatFaults) {
     this.#context = context;
     this.#faults = faults;
     this.#seats = seats;
@@ -103,7 +103,7 @@ class Endurance {
     for (const { client } of this.#readers) client.close();
   }
 
-  async disturb({ load, settled: { primary } }: TrioRound): Promise<void> {
+  async disturb({ load, settled: { primary } }: RovingRound): Promise<void> {
     const { random } = this.#context;
     // What adds up is what faults leave behind, not writes: others may run beside it.
     load.ease();

@@ -11,8 +11,8 @@ import { postPromote } from './promotion.ts';
 import { RovingWorkload } from './roving-workload.ts';
 import type { Row, RowContext, RowResult } from './row.ts';
 import { type SessionRead, checkSessionReads } from './session-check.ts';
-import { TrioCheck } from './trio-check.ts';
-import { type Seat, TortureTrio } from './trio.ts';
+import { RovingCheck } from './roving-check.ts';
+import { type Seat, RovingCluster } from './roving-cluster.ts';
 import type { Load } from './workload.ts';
 import { longestGapMs, percentile } from './write-gap.ts';
 import { WriteClient } from './write-client.ts';
@@ -46,7 +46,7 @@ export const switchoverStorm: Row = {
     const { workbench, nodeEnvironment } = context;
     return new SwitchoverStorm(
       context,
-      await TortureTrio.start({ workbench, nodeEnvironment, hasLinks: false }),
+      await RovingCluster.start({ workbench, nodeEnvironment, hasLinks: false }),
     ).run();
   },
 };
@@ -58,28 +58,28 @@ interface Switchover {
 
 class SwitchoverStorm {
   readonly #context: RowContext;
-  readonly #trio: TortureTrio;
+  readonly #cluster: RovingCluster;
   readonly #history = new History(() => performance.now());
   readonly #reads: SessionRead[] = [];
   readonly #switchovers: Switchover[] = [];
   readonly #epochIds = new Set<string>();
   #refusals = 0;
 
-  constructor(context: RowContext, trio: TortureTrio) {
+  constructor(context: RowContext, cluster: RovingCluster) {
     this.#context = context;
-    this.#trio = trio;
+    this.#cluster = cluster;
   }
 
   async run(): Promise<RowResult> {
     const { random, rounds } = this.#context;
-    const before = await this.#trio.settled();
-    const check = new TrioCheck({ history: this.#history, random, mayBeSetAside: false }, before.visibleLsn);
-    const readers = this.#trio.urls.map((url) => ({
+    const before = await this.#cluster.settled();
+    const check = new RovingCheck({ history: this.#history, random, mayBeSetAside: false }, before.visibleLsn);
+    const readers = this.#cluster.urls.map((url) => ({
       url,
       client: new WriteClient(url, CONNECTIONS_PER_NODE),
     }));
     const workload = new RovingWorkload({
-      urls: this.#trio.urls,
+      urls: this.#cluster.urls,
       ack: 'local',
       history: this.#history,
       random,
@@ -98,8 +98,8 @@ class SwitchoverStorm {
     }
     this.#requireLoad(load);
 
-    const settled = await this.#trio.settled();
-    const judged = await check.judgeRound(ROUND, this.#trio, settled);
+    const settled = await this.#cluster.settled();
+    const judged = await check.judgeRound(ROUND, this.#cluster, settled);
     const session = checkSessionReads(this.#reads, (key) => this.#history.writesOf(key));
     if (session.answered < this.#reads.length * ANSWERED_SHARE_MIN || session.answered === 0) {
       throw new Error(
@@ -119,7 +119,7 @@ class SwitchoverStorm {
           ];
     const findings = [...judged.findings, ...leftBehind, ...session.findings, ...this.#late()];
     return this.#result(
-      [...findings, ...(findings.length > 0 ? [] : await check.finish(this.#trio, settled))],
+      [...findings, ...(findings.length > 0 ? [] : await check.finish(this.#cluster, settled))],
       session.answered,
       session.unanswered,
     );
@@ -127,7 +127,7 @@ class SwitchoverStorm {
 
   async #switchOver(round: number, primary: Seat, load: Load): Promise<Seat> {
     const { random } = this.#context;
-    const target = random.pick(this.#trio.seats.filter((seat) => seat !== primary));
+    const target = random.pick(this.#cluster.seats.filter((seat) => seat !== primary));
     const startMs = performance.now();
     const acknowledged = load.counts.acknowledged;
     for (;;) {

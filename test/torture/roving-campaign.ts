@@ -1,5 +1,5 @@
 /**
- * Rounds on three nodes, which live through all of them:
+ * Rounds on a cluster whose primary changes. The same cluster lives through all of them:
  *
  *   load → something breaks and is mended → all come to rest → judge
  *
@@ -9,20 +9,20 @@ import type { Finding } from './history-check.ts';
 import { History, type Outcome, type WriteRecord } from './history.ts';
 import { RovingWorkload } from './roving-workload.ts';
 import type { RowContext, RowResult } from './row.ts';
-import { type JudgedRound, TrioCheck } from './trio-check.ts';
-import type { SettledTrio, TortureTrio } from './trio.ts';
+import { type JudgedRound, RovingCheck } from './roving-check.ts';
+import type { SettledCluster, RovingCluster } from './roving-cluster.ts';
 import type { Load } from './workload.ts';
 
 const SUCCEEDED_SHARE_MIN = 0.8;
 
-export interface TrioRound {
+export interface RovingRound {
   readonly round: number;
-  readonly settled: SettledTrio;
+  readonly settled: SettledCluster;
   readonly load: Load;
   readonly workload: RovingWorkload;
 }
 
-export interface TrioCampaign {
+export interface RovingCampaign {
   /** What each write asks for. */
   readonly ack: '1' | 'local' | 'step';
   /** May writes that were acknowledged be left behind, as long as a salvage file has them? */
@@ -33,11 +33,11 @@ export interface TrioCampaign {
    * Breaks something while the load goes on, and mends it.
    * @returns when it struck, if the writes before that have to have succeeded.
    */
-  readonly disturb: (round: TrioRound) => Promise<{ readonly strikeMs: number } | void>;
+  readonly disturb: (round: RovingRound) => Promise<{ readonly strikeMs: number } | void>;
   /** After each put that was acknowledged; the writer waits for it. */
   readonly onAcknowledged?: (write: WriteRecord) => Promise<void>;
   /** Something else to break, when all has come to rest and before it is judged. */
-  readonly beforeJudging?: (trio: TortureTrio) => void;
+  readonly beforeJudging?: (cluster: RovingCluster) => void;
   /**
    * What else has to hold after a round without a finding.
    * @throws Error where the round proves nothing.
@@ -46,24 +46,24 @@ export interface TrioCampaign {
   readonly notes: (setAside: Pick<JudgedRound, 'setAside' | 'acknowledgedSetAside'>) => readonly string[];
 }
 
-export function runTrioCampaign(
+export function runRovingCampaign(
   context: RowContext,
-  trio: TortureTrio,
-  campaign: TrioCampaign,
+  cluster: RovingCluster,
+  campaign: RovingCampaign,
 ): Promise<RowResult> {
-  return new TrioRun(context, trio, campaign).run();
+  return new RovingRun(context, cluster, campaign).run();
 }
 
-class TrioRun {
+class RovingRun {
   readonly #context: RowContext;
-  readonly #trio: TortureTrio;
-  readonly #campaign: TrioCampaign;
+  readonly #cluster: RovingCluster;
+  readonly #campaign: RovingCampaign;
   readonly #history = new History(() => performance.now());
   readonly #setAside = { setAside: 0, acknowledgedSetAside: 0 };
 
-  constructor(context: RowContext, trio: TortureTrio, campaign: TrioCampaign) {
+  constructor(context: RowContext, cluster: RovingCluster, campaign: RovingCampaign) {
     this.#context = context;
-    this.#trio = trio;
+    this.#cluster = cluster;
     this.#campaign = campaign;
   }
 
@@ -71,10 +71,10 @@ class TrioRun {
     const { random, firstRound, rounds, onRound } = this.#context;
     const { ack, mayBeSetAside, mayBeAlone = false, onAcknowledged, beforeJudging, judge } = this.#campaign;
     const history = this.#history;
-    let settled = await this.#trio.settled();
-    const check = new TrioCheck({ history, random, mayBeSetAside }, settled.visibleLsn);
+    let settled = await this.#cluster.settled();
+    const check = new RovingCheck({ history, random, mayBeSetAside }, settled.visibleLsn);
     const workload = new RovingWorkload({
-      urls: this.#trio.urls,
+      urls: this.#cluster.urls,
       ack,
       mayBeAlone,
       history,
@@ -84,19 +84,19 @@ class TrioRun {
 
     for (let round = firstRound; round < firstRound + rounds; round += 1) {
       await this.#disturb({ round, settled, workload, load: workload.start(round) });
-      settled = await this.#trio.settled();
-      beforeJudging?.(this.#trio);
-      const judged = await check.judgeRound(round, this.#trio, settled);
+      settled = await this.#cluster.settled();
+      beforeJudging?.(this.#cluster);
+      const judged = await check.judgeRound(round, this.#cluster, settled);
       this.#setAside.setAside += judged.setAside;
       this.#setAside.acknowledgedSetAside += judged.acknowledgedSetAside;
       onRound({ round, ...countsOf(history.records.filter((write) => write.round === round)) });
       const findings = judged.findings.length > 0 ? judged.findings : (judge?.(round, judged, history) ?? []);
       if (findings.length > 0) return this.#result(round - firstRound + 1, findings);
     }
-    return this.#result(rounds, await check.finish(this.#trio, settled));
+    return this.#result(rounds, await check.finish(this.#cluster, settled));
   }
 
-  async #disturb(round: TrioRound): Promise<void> {
+  async #disturb(round: RovingRound): Promise<void> {
     let struck: { readonly strikeMs: number } | void;
     try {
       struck = await this.#campaign.disturb(round);
@@ -106,8 +106,8 @@ class TrioRun {
     if (struck !== undefined) this.#requireLoad(round, struck.strikeMs);
   }
 
-  /** A fault that strikes three nodes which are broken already proves nothing. */
-  #requireLoad({ round, load }: TrioRound, strikeMs: number): void {
+  /** A fault that strikes a cluster which is broken already proves nothing. */
+  #requireLoad({ round, load }: RovingRound, strikeMs: number): void {
     const undisturbed = this.#history.records.filter(
       (write) => write.round === round && write.endMs < strikeMs,
     );

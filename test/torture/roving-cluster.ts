@@ -1,6 +1,6 @@
 /**
- * Three nodes, each started again and again in the same place with the flags that it was first started
- * with, whatever its role is by then. Who is the primary, they say themselves.
+ * A cluster whose primary changes. Each node is started again and again in the same place and with the same
+ * flags, whatever its role is by then. The nodes' statuses tell which one is the primary.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -16,7 +16,7 @@ const DISK_SIZE = '1G';
 const SETTLED_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 20;
 
-/** One place of the three: the process in it changes. */
+/** The place of one node. Each restart puts a new process into it. */
 export interface Seat {
   readonly name: string;
   readonly dataDirectory: string;
@@ -28,8 +28,8 @@ export interface Seat {
   process: NodeProcess;
 }
 
-/** All three in one history, with nothing left to send. */
-export interface SettledTrio {
+/** All nodes share one history, and the primary has nothing left to send. */
+export interface SettledCluster {
   readonly primary: Seat;
   readonly replicas: readonly Seat[];
   readonly visibleLsn: number;
@@ -37,7 +37,7 @@ export interface SettledTrio {
   readonly epochTags: ReadonlyMap<number, string>;
 }
 
-export interface TrioOptions {
+export interface RovingClusterOptions {
   readonly workbench: Workbench;
   readonly nodeEnvironment: NodeJS.ProcessEnv;
   /** Do nodes reach each other on links that can be cut? */
@@ -46,7 +46,7 @@ export interface TrioOptions {
   readonly hasDisks?: boolean;
 }
 
-export class TortureTrio {
+export class RovingCluster {
   readonly seats: readonly Seat[];
   readonly #start: (seat: Omit<Seat, 'process'>, launcher?: readonly string[]) => NodeProcess;
 
@@ -58,13 +58,13 @@ export class TortureTrio {
     this.#start = start;
   }
 
-  /** Resolves when the first is the primary and both others follow it. */
+  /** Resolves when the first node is the primary and the others follow it. */
   static async start({
     workbench,
     nodeEnvironment,
     hasLinks,
     hasDisks = false,
-  }: TrioOptions): Promise<TortureTrio> {
+  }: RovingClusterOptions): Promise<RovingCluster> {
     const environment = withCompileCache(nodeEnvironment);
     const places: Omit<Seat, 'process'>[] = [];
     for (const name of NAMES) {
@@ -94,13 +94,13 @@ export class TortureTrio {
         ...(name === NAMES[0] ? {} : { followUrl: firstUrl }),
         ...(link === null ? {} : { advertiseUrl: link.url }),
       });
-    const trio = new TortureTrio(
+    const cluster = new RovingCluster(
       places.map((place) => ({ ...place, process: start(place) })),
       start,
     );
-    await Promise.all(trio.seats.map((seat) => seat.process.ready()));
-    await trio.settled();
-    return trio;
+    await Promise.all(cluster.seats.map((seat) => seat.process.ready()));
+    await cluster.settled();
+    return cluster;
   }
 
   get urls(): readonly string[] {
@@ -116,11 +116,11 @@ export class TortureTrio {
   }
 
   /**
-   * Resolves when one node is the primary, both others follow it, and all show the same position. To be
+   * Resolves when one node is the primary, the others follow it, and all show the same position. To be
    * called while nothing is written.
    * @throws Error with what they say, when it takes too long.
    */
-  async settled(): Promise<SettledTrio> {
+  async settled(): Promise<SettledCluster> {
     const deadlineMs = performance.now() + SETTLED_TIMEOUT_MS;
     for (;;) {
       const statuses = await Promise.all(
@@ -129,14 +129,14 @@ export class TortureTrio {
       const settled = this.#judge(statuses);
       if (typeof settled !== 'string') return settled;
       if (performance.now() > deadlineMs) {
-        throw new Error(`the three nodes did not agree within ${SETTLED_TIMEOUT_MS} ms: ${settled}`);
+        throw new Error(`the nodes did not agree within ${SETTLED_TIMEOUT_MS} ms: ${settled}`);
       }
       await sleep(POLL_INTERVAL_MS);
     }
   }
 
   /** @returns why not, where they have not settled. */
-  #judge(statuses: readonly (StatusShown | Error)[]): SettledTrio | string {
+  #judge(statuses: readonly (StatusShown | Error)[]): SettledCluster | string {
     const shown = statuses.map((status, index) =>
       status instanceof Error
         ? `${this.seats[index]!.name}: ${status.message}`
@@ -163,7 +163,7 @@ export class TortureTrio {
   }
 
   /** The replicas first: they take what the primary still has to send. */
-  async stop({ primary, replicas }: SettledTrio): Promise<void> {
+  async stop({ primary, replicas }: SettledCluster): Promise<void> {
     for (const seat of [...replicas, primary]) await seat.process.stop();
     await this.closeLinks();
   }

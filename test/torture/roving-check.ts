@@ -1,6 +1,6 @@
 /**
- * What has to hold when three nodes have come to rest, whatever happened before: every write has one
- * fate, all three show the same, and it is what was written.
+ * What has to hold when the nodes have come to rest, whatever happened before: every write has one
+ * fate, all nodes show the same, and it is what was written.
  */
 import { decodeLog, foldLog } from '../support/second-decoder.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
@@ -18,7 +18,7 @@ import { readLog, readSalvage } from './logged-operation.ts';
 import { readKeys } from './pipelined-reads.ts';
 import { RovingWorkload } from './roving-workload.ts';
 import { compareDigests } from './table-reader.ts';
-import type { Seat, SettledTrio, TortureTrio } from './trio.ts';
+import type { Seat, SettledCluster, RovingCluster } from './roving-cluster.ts';
 
 /**
  * Keys that are read one by one besides those of the round; on replicas, all that are. The digests have every
@@ -33,27 +33,27 @@ export interface JudgedRound {
   readonly acknowledgedSetAside: number;
 }
 
-export interface TrioCheckOptions {
+export interface RovingCheckOptions {
   readonly history: History;
   readonly random: SeededRandom;
   readonly mayBeSetAside: boolean;
 }
 
-export class TrioCheck {
-  readonly #options: TrioCheckOptions;
+export class RovingCheck {
+  readonly #options: RovingCheckOptions;
   /** Everything up to here has been judged. */
   #judgedLsn: number;
 
-  constructor(options: TrioCheckOptions, startLsn: number) {
+  constructor(options: RovingCheckOptions, startLsn: number) {
     this.#options = options;
     this.#judgedLsn = startLsn;
   }
 
   /** Judges all writes since the last time. To be called while nothing is written. */
-  async judgeRound(round: number, trio: TortureTrio, settled: SettledTrio): Promise<JudgedRound> {
+  async judgeRound(round: number, cluster: RovingCluster, settled: SettledCluster): Promise<JudgedRound> {
     const { history } = this.#options;
     const { visibleLsn } = settled;
-    const fates = this.#checkFates(round, trio, settled);
+    const fates = this.#checkFates(round, cluster, settled);
     this.#judgedLsn = visibleLsn;
     const judged = { setAside: fates.setAside, acknowledgedSetAside: fates.acknowledgedSetAside };
     if (fates.findings.length > 0) return { ...judged, findings: fates.findings };
@@ -75,7 +75,7 @@ export class TrioCheck {
   }
 
   /** Everything once more, from every side. The nodes are stopped at the end of it. */
-  async finish(trio: TortureTrio, settled: SettledTrio): Promise<readonly Finding[]> {
+  async finish(cluster: RovingCluster, settled: SettledCluster): Promise<readonly Finding[]> {
     const { history } = this.#options;
     const keys = [...new Set([...history.keys, ...RovingWorkload.sharedKeys])];
     const readings = await readKeys(settled.primary.url, keys);
@@ -83,13 +83,13 @@ export class TrioCheck {
       ...onNode(settled.primary, this.#judgeReadings(readings)),
       ...checkPositions(history.records),
       ...checkOneHistory(history.records),
-      ...(await verifyNodes(trio.urls)),
+      ...(await verifyNodes(cluster.urls)),
     ];
-    await trio.stop(settled);
-    return [...findings, ...compareLogs(trio.seats, readings)];
+    await cluster.stop(settled);
+    return [...findings, ...compareLogs(cluster.seats, readings)];
   }
 
-  #checkFates(round: number, trio: TortureTrio, { primary, visibleLsn, epochTags }: SettledTrio): Fates {
+  #checkFates(round: number, cluster: RovingCluster, { primary, visibleLsn, epochTags }: SettledCluster): Fates {
     const { history, mayBeSetAside } = this.#options;
     return checkFates({
       writes: history.records.filter((write) => write.round === round),
@@ -98,7 +98,7 @@ export class TrioCheck {
         throughLsn: visibleLsn,
         epochTags,
       }),
-      setAside: trio.seats.flatMap((seat) => readSalvage(seat.dataDirectory)),
+      setAside: cluster.seats.flatMap((seat) => readSalvage(seat.dataDirectory)),
       mayBeSetAside,
     });
   }
