@@ -3,15 +3,19 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePort } from './free-port.ts';
-import { ServerProcess } from './server-process.ts';
+import { ServerProcess, type ServerProcessOptions } from './server-process.ts';
 
 export interface EtcdServerOptions {
   /** The IPv4 address on which etcd takes clients. Default: 127.0.0.1. */
   readonly host?: string;
   /** Default: a free port. */
   readonly port?: number;
-  /** The network namespace to run in, as `ip netns` names it. Its loopback interface must be up. */
-  readonly namespace?: string;
+  /** A prefix for etcd's command, such as one that enters a network namespace. It must `exec` the command. */
+  readonly launcher?: readonly string[];
+  /** Where etcd keeps its data. Default: a new temporary directory. */
+  readonly directory?: string;
+  /** See `ServerProcessOptions`. */
+  readonly onSpawn?: ServerProcessOptions['onSpawn'];
   /** With these files etcd speaks HTTPS, and demands a client certificate from the CA. */
   readonly tls?: { readonly certFile: string; readonly keyFile: string; readonly caFile: string };
 }
@@ -25,15 +29,17 @@ export class EtcdServer {
   readonly url: string;
   readonly #directory: string;
   readonly #command: readonly string[];
+  readonly #onSpawn: ServerProcessOptions['onSpawn'];
   #process: ServerProcess | undefined;
 
   private constructor(options: EtcdServerOptions, directory: string, peerFlags: readonly string[]) {
-    const { host = '127.0.0.1', port, namespace, tls } = options;
+    const { host = '127.0.0.1', port, launcher = [], tls } = options;
     this.address = `${host}:${port}`;
     this.url = `${tls === undefined ? 'http' : 'https'}://${this.address}`;
     this.#directory = directory;
+    this.#onSpawn = options.onSpawn;
     this.#command = [
-      ...(namespace === undefined ? [] : ['ip', 'netns', 'exec', namespace]),
+      ...launcher,
       'etcd',
       `--data-dir=${directory}/data`,
       `--listen-client-urls=${this.url}`,
@@ -68,7 +74,7 @@ export class EtcdServer {
         `--initial-advertise-peer-urls=${peerUrls[index]}`,
         `--initial-cluster=${peerUrls.map((url, each) => `member-${each}=${url}`).join(',')}`,
       ];
-      const directory = await mkdtemp(join(tmpdir(), 'shiplog-etcd-'));
+      const directory = options.directory ?? (await mkdtemp(join(tmpdir(), 'shiplog-etcd-')));
       servers.push(
         new EtcdServer({ ...options, port: options.port ?? (await freePort()) }, directory, peerFlags),
       );
@@ -103,6 +109,7 @@ export class EtcdServer {
     await this.kill();
     this.#process = await ServerProcess.start({
       command: this.#command,
+      onSpawn: this.#onSpawn,
       isReady: (output) => READY.test(output),
     });
   }

@@ -10,6 +10,8 @@ export interface ServerProcessOptions {
   readonly command: readonly string[];
   /** The server gets these variables and `PATH`, so that no setting or credential of the user reaches it. */
   readonly variables?: Readonly<Record<string, string>>;
+  /** Gets the new process, for a caller that must kill it even if the test is interrupted. */
+  readonly onSpawn?: ((child: ChildProcess) => void) | undefined;
   /** Says whether the server is ready. A rejection counts as false. */
   readonly isReady: (output: string) => boolean | Promise<boolean>;
 }
@@ -40,6 +42,7 @@ export class ServerProcess {
   /** Resolves when the server is ready. */
   static async start(options: ServerProcessOptions): Promise<ServerProcess> {
     const server = new ServerProcess(options);
+    options.onSpawn?.(server.#child);
     const deadlineMs = performance.now() + READY_WITHIN_MS;
     while (!(await Promise.resolve(options.isReady(server.#output)).catch(() => false))) {
       if (server.#hasExited || performance.now() > deadlineMs) {
