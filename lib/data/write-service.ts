@@ -10,7 +10,7 @@
  */
 import { ShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { type AckLevel, type ReachedAck, strongerAck } from '../protocol/ack-level.ts';
+import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
@@ -264,8 +264,7 @@ export class WriteService implements Writes {
    * replicas for that.
    */
   #levelOf({ ack }: WriteDurability): AckLevel {
-    const { ackDefault, ackMinimum } = this.#host.settings();
-    return strongerAck(ack ?? ackDefault, ackMinimum);
+    return this.#host.ackPolicy.levelOf(ack, this.#host.settings());
   }
 
   /**

@@ -1,4 +1,4 @@
-/** Executes an operator's commands: promote, forget and rejoin. */
+/** Executes an operator's commands: promote, forget, rejoin, and those of automatic failover. */
 import { EventEmitter, on } from 'node:events';
 
 import { ShiplogError } from '../base/errors.ts';
@@ -20,6 +20,7 @@ export interface AdminServiceParts extends Pick<
   | 'epochs'
   | 'fencing'
   | 'failover'
+  | 'arbitration'
   | 'replacement'
   | 'dropMember'
 > {
@@ -37,12 +38,12 @@ export class AdminService implements AdminApi {
 
   async *promote(options: PromoteOptions): AsyncGenerator<PromoteEvent> {
     const { environment, logger } = this.#parts.node;
-    const { facts, following, epochs, failover } = this.#parts;
+    const { facts, following, epochs, failover, arbitration } = this.#parts;
     const progress = new EventEmitter();
     // `on` buffers the events, so the promotion runs to its end even if the caller reads slowly or stops
     // reading.
     const events = on(progress, 'event', { close: ['end'] });
-    const parts = { environment, logger, facts, following, epochs, failover };
+    const parts = { environment, logger, facts, following, epochs, failover, claims: arbitration?.claims };
     const promotion = new Promotion(parts, options, (event) => progress.emit('event', event));
     void promotion.run().then(() => progress.emit('end'));
     for await (const [event] of events) yield event as PromoteEvent;
@@ -67,6 +68,12 @@ export class AdminService implements AdminApi {
     if (facts.isStreamingTo(node.nodeId)) {
       throw new ShiplogError('bad-request', `${node.name} follows this node at this moment: stop it first`);
     }
+    if (facts.recordedIds?.includes(node.nodeId) === true) {
+      throw new ShiplogError(
+        'bad-request',
+        `the arbiter's record may still name ${node.name} as a holder: shiplog status says why it stays`,
+      );
+    }
     await dropMember(node.nodeId);
   }
 
@@ -86,9 +93,15 @@ export class AdminService implements AdminApi {
     failover.wake();
   }
 
-  async setFailoverPaused(_isPaused: boolean): Promise<FailoverPauseOutcome> {
-    throw new ShiplogError('bad-request', 'this node has no arbiter, so there is no automatic failover');
+  async setFailoverPaused(isPaused: boolean): Promise<FailoverPauseOutcome> {
+    const { arbitration } = this.#parts;
+    if (arbitration === undefined) {
+      throw new ShiplogError('bad-request', 'this node has no arbiter, so there is no automatic failover');
+    }
+    return arbitration.setPaused(isPaused);
   }
 
-  async handOver(): Promise<void> {}
+  async handOver(): Promise<void> {
+    await this.#parts.arbitration?.handOver();
+  }
 }

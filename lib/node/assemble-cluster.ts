@@ -5,6 +5,8 @@
  * that is created later, a part uses a callback. No callback runs until all parts exist.
  */
 import { Broadcast } from '../base/async/broadcast.ts';
+import { Arbitration } from '../cluster/arbitration/arbitration.ts';
+import type { FailoverFile } from '../cluster/arbitration/failover-file.ts';
 import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
 import { DeferredSaves } from '../cluster/deferred-saves.ts';
 import { EpochChanges } from '../cluster/failover/epoch-changes.ts';
@@ -34,6 +36,8 @@ export interface AssemblyOptions {
   readonly directory: DataDirectory;
   readonly members: MemberList;
   readonly book: VoteBook;
+  /** This is undefined if the node has no arbiter. */
+  readonly failoverFile: FailoverFile | undefined;
   readonly live: () => LiveNodeOptions;
   /**
    * Returns the free disk space in bytes. If space is low, this function first deletes unused snapshots.
@@ -62,13 +66,15 @@ export interface ClusterParts {
   readonly following: Following;
   readonly epochs: EpochChanges;
   readonly failover: Failover;
+  /** Runs automatic failover. It is undefined if the node has no arbiter. */
+  readonly arbitration: Arbitration | undefined;
   /** Removes a node from the member list and from the primary's followers. */
   readonly dropMember: (nodeId: string) => Promise<void>;
 }
 
 export function assembleCluster(options: AssemblyOptions): ClusterParts {
-  const { node, directory, members, book, live, freeBytes } = options;
-  const { logger } = node;
+  const { node, directory, members, book, failoverFile, live, freeBytes } = options;
+  const { logger, arbiter } = node;
   const { clock } = node.environment;
   const keepsStep = (): boolean => isStepConfigured(live());
   const minAppliedChanges = new Broadcast();
@@ -86,7 +92,9 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     'drop-followers': () => generation.dropFollowers('this node is not the primary any more'),
     bootstrap: () => replacement.begin(),
   });
-  for (const file of [directory, members, book]) file.onDiskFailed = (error) => role.fail(error);
+  for (const file of [directory, members, book, failoverFile]) {
+    if (file !== undefined) file.onDiskFailed = (error) => role.fail(error);
+  }
   const fullDisk = new FullDiskPolicy(node, role);
   const time = new ClusterTime({
     clock,
@@ -113,7 +121,14 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
       members.all
         .filter(({ nodeId }) => nodeId !== directory.identity.nodeId)
         .map(({ nodeId }) => ({ nodeId, durableLsn: null })),
-    minAppliedLsn: () => generation.downstream?.leases.minAppliedLsn ?? Number.POSITIVE_INFINITY,
+    // A node that is closing its log hears no confirmations any more, so holders can't get its last writes.
+    minAppliedLsn: () =>
+      generation.downstream?.leases.minAppliedLsn ??
+      (arbitration?.awaited.ids?.length ? -1 : Number.POSITIVE_INFINITY),
+    failover: arbiter && {
+      mayBeReplaced: () => facts.recordedIds !== null && !generation.downstream!.leases.isFollowed,
+      stallReason: () => arbitration?.stallReason,
+    },
   });
   const generation: GenerationSlot = new GenerationSlot({
     node,
@@ -127,6 +142,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     freeBytes,
     onConfirmed: () => minAppliedChanges.fire(),
     askMembers: () => failover.askBriefly(),
+    fence: () => arbitration?.awaited,
     lastHeartbeat: () => upstream.lastHeartbeat,
     queueBytesMax: () => live().queueBytesMax,
   });
@@ -146,7 +162,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     fencing,
     fullDisk,
   });
-  const facts = new NodeFacts({
+  const facts: NodeFacts = new NodeFacts({
     node,
     directory,
     members,
@@ -158,6 +174,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     upstreamAddress,
     replacement,
     keepsStep,
+    failoverReport: () => arbitration?.report(),
   });
   const following = new Following({
     node,
@@ -207,6 +224,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     epochs,
     replacement,
     dropMember,
+    claims: () => arbitration?.claims,
+    onPeerState: (peer) => arbitration?.notePeer(peer),
     onTick: () => deferredSaves.retry(),
     // Keys expire by the cluster time, a clock that all nodes share. If this node does not know that time
     // yet, take it from a peer. This machine's own clock may have been changed while the node was down.
@@ -235,6 +254,28 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
   const readGate = new ReadGate({ directory, role, generation, upstreamAddress, replacement });
   const step = new StepReads({ node, role, generation, upstream, keepsStep, minAppliedChanges });
 
+  // ——— automatic failover ———
+
+  const arbitration: Arbitration | undefined =
+    arbiter &&
+    new Arbitration({
+      arbiter,
+      file: failoverFile!,
+      node,
+      directory,
+      members,
+      role,
+      generation,
+      upstream,
+      step,
+      facts,
+      fencing,
+      following,
+      epochs,
+      failover,
+      dropMember,
+    });
+
   return {
     role,
     fullDisk,
@@ -251,6 +292,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     following,
     epochs,
     failover,
+    arbitration,
     dropMember,
   };
 }

@@ -1,5 +1,6 @@
 /** Produces a node's status for operators, its health for load balancers, and its gauges for Prometheus. */
 import { messageOf } from '../base/errors.ts';
+import type { Arbitration } from '../cluster/arbitration/arbitration.ts';
 import type { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
 import type { Failover } from '../cluster/failover/failover.ts';
 import type { VoteBook } from '../cluster/failover/vote-book.ts';
@@ -48,6 +49,7 @@ export interface NodeReportOptions {
   readonly step: Pick<StepReads, 'doubt' | 'isInStep'>;
   readonly replacement: Pick<DataReplacement, 'salvage' | 'listSalvage' | 'tasks' | 'snapshotFailure'>;
   readonly failover: Pick<Failover, 'failureReason'>;
+  readonly arbitration: Pick<Arbitration, 'status'> | undefined;
   readonly snapshots: Pick<SnapshotService, 'tasks'>;
 }
 
@@ -153,7 +155,7 @@ export class NodeReport {
       followers: this.#followers(),
       promise: book.latest,
       fence: directory.identity.fence,
-      failover: null,
+      failover: this.#options.arbitration?.status() ?? null,
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
       salvage: replacement.salvage,
       tasks: [...snapshots.tasks, ...replacement.tasks],

@@ -12,6 +12,7 @@
 import { closeInOrder } from '../base/async/close-in-order.ts';
 import { assert } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { FailoverFile } from '../cluster/arbitration/failover-file.ts';
 import { findClone } from '../cluster/failover/find-clone.ts';
 import { judgePeer } from '../cluster/failover/judge-peer.ts';
 import { VoteBook } from '../cluster/failover/vote-book.ts';
@@ -61,6 +62,7 @@ export class Node implements NodeApi {
   readonly #directory: DataDirectory;
   readonly #members: MemberList;
   readonly #book: VoteBook;
+  readonly #failoverFile: FailoverFile | undefined;
   readonly #cluster: ClusterParts;
   readonly #data: DataServices;
   readonly #snapshots: SnapshotService;
@@ -79,7 +81,13 @@ export class Node implements NodeApi {
   /** All calls of `stop` share this promise, so the node shuts down only once. */
   #stopped: Promise<void> | undefined;
 
-  private constructor(given: NodeOptions, directory: DataDirectory, members: MemberList, book: VoteBook) {
+  private constructor(
+    given: NodeOptions,
+    directory: DataDirectory,
+    members: MemberList,
+    book: VoteBook,
+    failoverFile: FailoverFile | undefined,
+  ) {
     const options = withPeerTokens(given);
     const { environment, logger, metrics } = options;
     const live = (): LiveNodeOptions => this.#live;
@@ -87,12 +95,14 @@ export class Node implements NodeApi {
     this.#directory = directory;
     this.#members = members;
     this.#book = book;
+    this.#failoverFile = failoverFile;
     this.#live = options.live;
     this.#cluster = assembleCluster({
       node: options,
       directory,
       members,
       book,
+      failoverFile,
       live,
       // When disk space is low, delete unused snapshots first, so that less of the log has to be deleted. A
       // replica that has just installed a snapshot needs the log records that are newer than the snapshot.
@@ -100,7 +110,7 @@ export class Node implements NodeApi {
       freeBytes: () => this.#snapshots.reclaimSpace(LIMITS.diskFreeBytesMin),
     });
     const { role, generation, upstream, upstreamAddress, readGate, step, acknowledgements } = this.#cluster;
-    const { replacement, idChange, facts, fencing, epochs, failover, fullDisk } = this.#cluster;
+    const { replacement, idChange, facts, fencing, epochs, failover, arbitration, fullDisk } = this.#cluster;
     this.#snapshots = new SnapshotService({
       store: () => generation.engine?.store,
       logStartLsn: () => generation.engine?.wal.start.lsn ?? 0,
@@ -142,6 +152,7 @@ export class Node implements NodeApi {
       generation,
       readGate,
       failover,
+      arbitration,
       clock: environment.clock,
       snapshots: this.#snapshots,
       routing: this.#data.routing,
@@ -185,6 +196,7 @@ export class Node implements NodeApi {
       step,
       replacement,
       failover,
+      arbitration,
       snapshots: this.#snapshots,
     });
     this.#writeProbe = new WriteProbe({
@@ -213,7 +225,7 @@ export class Node implements NodeApi {
    * @throws ShiplogError if the node can't start; no file is left open then.
    */
   static async start(options: NodeOptions): Promise<Node> {
-    const { environment, logger, dataDirectory, isNewCluster, follow, peers } = options;
+    const { environment, logger, dataDirectory, isNewCluster, follow, peers, arbiter } = options;
     // Do not create a new cluster if this node's data directory vanished during an earlier run. A marker file
     // (`LossMark`) records such a loss. Check the marker before creating the directory, because a new
     // directory would be in the way if an operator wants to move the old directory back.
@@ -234,10 +246,12 @@ export class Node implements NodeApi {
         directory,
         await MemberList.load(environment.disk, directory.path),
         await VoteBook.load(environment.disk, directory.path, directory.identity.nodeId),
+        arbiter && (await FailoverFile.load(environment.disk, directory.path, arbiter.url)),
       );
       await node.#snapshots.start();
       await node.#cluster.replacement.listSalvage();
       node.#firstEvent = await node.#recovery.run();
+      node.#cluster.arbitration?.resumeTerm();
       node.#directoryMonitor.start();
       return node;
     } catch (error) {
@@ -279,6 +293,7 @@ export class Node implements NodeApi {
       directory.own(this.#options.environment.clock.wallMs()),
     );
     failover.start();
+    this.#cluster.arbitration?.start();
     this.#restored.start();
   }
 
@@ -378,6 +393,7 @@ export class Node implements NodeApi {
       // First abort any commit that is waiting for disk space, so that it cannot block the stop.
       () => this.#cluster.generation.engine?.beginClose(),
       () => this.#restored.stop(),
+      () => this.#cluster.arbitration?.stop(),
       () => this.#cluster.failover.stop(),
       () => this.#cluster.replacement.stop(),
       () => this.#cluster.upstream.stop(),
@@ -391,6 +407,7 @@ export class Node implements NodeApi {
       // Close the vote file and the member file before unlocking the directory. An aborted promotion may
       // still be writing to them.
       () => this.#book.close(),
+      () => this.#failoverFile?.close(),
       () => this.#members.close(),
       () => this.#directory.close(),
     ]);

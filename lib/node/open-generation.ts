@@ -8,6 +8,7 @@ import type { MemberList } from '../cluster/membership/member-list.ts';
 import { Downstream } from '../cluster/replication/downstream.ts';
 import { neededAfterLsn } from '../cluster/replication/log-holder.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
+import type { HolderFence } from '../cluster/step/holder-fence.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { Engine } from '../storage/engine.ts';
 import type { ClusterTime } from '../storage/table/cluster-time.ts';
@@ -33,6 +34,8 @@ export interface OpenGenerationOptions {
   readonly onConfirmed: () => void;
   /** Sends this node's state to the other members and asks for theirs. It waits only briefly for answers. */
   readonly askMembers: () => Promise<void>;
+  /** Returns the demands of automatic failover on a primary, or undefined if this node has no arbiter. */
+  readonly fence: () => HolderFence | undefined;
   /** Returns the last heartbeat that this node received from its upstream. */
   readonly lastHeartbeat: () => HeartbeatFrame | undefined;
   /** Returns true if this node may append writes to the log's current epoch. */
@@ -162,6 +165,7 @@ export class OpenGeneration {
       primaryNeededAfterLsn: () =>
         directory.identity.role === 'replica' ? this.#options.lastHeartbeat()?.neededAfterLsn : undefined,
       askMembers,
+      fence: this.#options.fence,
     });
   }
 

@@ -4,6 +4,7 @@ import type { Position } from '../protocol/position.ts';
 import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';
 import type { Clock } from '../env/time/clock.ts';
 import { type SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
+import { SUCCEED_ROUTE } from '../cluster/arbitration/hand-over.ts';
 import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import { serveDigest } from '../cluster/replication/digest-route.ts';
 import type { WriteRouter } from '../data/write-router.ts';
@@ -12,7 +13,7 @@ import type { PeerApi } from './node-api.ts';
 
 export interface PeerServiceParts extends Pick<
   ClusterParts,
-  'role' | 'generation' | 'readGate' | 'failover'
+  'role' | 'generation' | 'readGate' | 'failover' | 'arbitration'
 > {
   readonly clock: Clock;
   readonly snapshots: Pick<SnapshotService, 'serve'>;
@@ -60,6 +61,8 @@ export class PeerService implements PeerApi {
     if (path === '/peer/digest' && request.method === 'GET') {
       return serveDigest(request, this.#parts.readGate.readableEngine(), this.#parts.clock);
     }
+    const { arbitration } = this.#parts;
+    if (path === SUCCEED_ROUTE && arbitration !== undefined) return arbitration.serveSucceed(request);
     const answer = path === undefined ? undefined : await this.#parts.failover.servePeer(path, request);
     if (answer !== undefined) return answer;
     throw new ShiplogError('no-such-route', `there is nothing at ${path}`);

@@ -3,6 +3,7 @@
  * decides which role the node starts in.
  */
 import { ShiplogError, messageOf, unreachable } from '../base/errors.ts';
+import { findCluster } from '../cluster/arbitration/find-cluster.ts';
 import { findNodeId, findUpstream, findUpstreamOfFirst } from '../cluster/bootstrap/peer-search.ts';
 import type { CurrentGeneration } from '../cluster/current-generation.ts';
 import type { EpochChanges } from '../cluster/failover/epoch-changes.ts';
@@ -218,9 +219,12 @@ export class Recovery {
 
   /**
    * Founds a new cluster. It makes the empty database durable first, and then points the file CURRENT at it.
+   * If the arbiter knows of a cluster, this node has only lost its data, and joins that cluster instead.
    */
   async #found(): Promise<RoleEvent> {
     const { node, directory } = this.#options;
+    const knownUrl = node.arbiter && !node.isNewCluster ? await findCluster(node, node.arbiter) : undefined;
+    if (knownUrl !== undefined) return this.#join(knownUrl, true);
     if (!node.isNewCluster) await this.#lossMark.refuseEmptyPlace();
     const clusterId = randomId(node.environment.random);
     const generation = await directory.newGeneration();

@@ -6,6 +6,8 @@ import type { ShiplogError } from '../base/errors.ts';
 import type { AckLevel } from '../protocol/ack-level.ts';
 
 export interface AckPolicy {
+  /** Returns the ack level that a write gets at the moment, without checking that it can be reached. */
+  levelOf(requested: AckLevel | undefined, settings: AckSettings): AckLevel;
   /**
    * Returns the ack level for a write, that is, which nodes must have it before the client is answered. Call
    * this before the write is stored.

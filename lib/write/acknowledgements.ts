@@ -7,7 +7,7 @@
  */
 import { type AckLevel, strongerAck } from '../protocol/ack-level.ts';
 import { counted } from '../base/counted.ts';
-import { ShiplogError } from '../base/errors.ts';
+import { ShiplogError, expectedError } from '../base/errors.ts';
 import type { Clock } from '../env/time/clock.ts';
 import { SharedTimer } from '../env/time/shared-timer.ts';
 import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from './ack-policy.ts';
@@ -37,6 +37,16 @@ export interface AcknowledgementsOptions {
    * every lease holder has applied the write. Reads from a lease holder therefore see every answered write.
    */
   readonly minAppliedLsn: () => number;
+  /** This is present if the node has an arbiter. */
+  readonly failover?: FailoverLimits | undefined;
+}
+
+/** The limits that automatic failover puts on the writes of a primary. */
+export interface FailoverLimits {
+  /** Returns true if another node may have taken over. A write must then not be answered by this node alone. */
+  readonly mayBeReplaced: () => boolean;
+  /** Says why no write can be acknowledged at the moment, if that is so. */
+  readonly stallReason: () => string | undefined;
 }
 
 const IN_USE_MS = 10_000;
@@ -71,6 +81,12 @@ export class Acknowledgements implements AckPolicy {
     return [...this.#waiting.values()].reduce((count, waiters) => count + waiters.length, 0);
   }
 
+  levelOf(requested: AckLevel | undefined, settings: AckSettings): AckLevel {
+    const level = strongerAck(requested ?? settings.ackDefault, settings.ackMinimum);
+    const isLocal = level === 'memory' || level === 'local';
+    return isLocal && this.#options.failover?.mayBeReplaced() === true ? 'step' : level;
+  }
+
   /**
    * Returns the ack level for a write, that is, which nodes must have it before the client is answered.
    * @throws ShiplogError `too-few-members` if the write asks for more replicas than the cluster has.
@@ -78,7 +94,10 @@ export class Acknowledgements implements AckPolicy {
    * (`ackMinimum`). This keeps an isolated primary from piling up writes that no other node has.
    */
   admit(requested: AckLevel | undefined, settings: AckSettings): AckLevel {
-    const level = strongerAck(requested ?? settings.ackDefault, settings.ackMinimum);
+    const level = this.levelOf(requested, settings);
+    const stallReason = this.#options.failover?.stallReason();
+    if (stallReason !== undefined)
+      throw expectedError('too-few-replicas', `nothing was written: ${stallReason}`);
     if (level === 'step' && !keepsStep(settings)) {
       throw new ShiplogError(
         'bad-request',

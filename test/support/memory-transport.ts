@@ -249,7 +249,9 @@ export class MemoryNetwork {
     await this.#passage(to, from);
     if (fault.delayMs !== undefined) await sleep(this.#clock, fault.delayMs);
     while (this.#dark.has(to)) await this.#changed.promise;
-    if (fault.refuse === true || !this.#handlers.has(to)) throw new Error('connection refused');
+    if (fault.refuse === true || !this.#handlers.has(to)) {
+      throw Object.assign(new Error('connection refused'), { code: 'ECONNREFUSED' });
+    }
   }
 
   async #passage(from: string, to: string): Promise<void> {

@@ -30,7 +30,10 @@ export interface EpochChangesOptions {
   readonly book: VoteBook;
   readonly time: Pick<ClusterTime, 'nowMs'>;
   readonly role: Role;
-  readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream' | 'untilIdle' | 'admitFollowers'>;
+  readonly generation: Pick<
+    CurrentGeneration,
+    'engine' | 'downstream' | 'untilIdle' | 'admitFollowers' | 'releaseWaiters'
+  >;
   readonly acknowledgements: Acknowledgements;
   readonly upstream: Pick<UpstreamLink, 'stop'>;
   readonly upstreamAddress: Pick<UpstreamAddress, 'url' | 'clear'>;
@@ -90,13 +93,17 @@ export class EpochChanges {
    * their progress to the new primary, so this node could never acknowledge the waiting writes.
    */
   async #untilVisibleInStep(lsn: number): Promise<void> {
-    const { acknowledgements, keepsStep } = this.#options;
+    const { acknowledgements, generation, keepsStep } = this.#options;
     if (!keepsStep()) return;
     // Ignore a timeout, because a slow replica must not block the handover to the new primary. The clients
-    // whose writes still wait for that replica get their response after the handover.
+    // whose writes still wait for that replica get their response after the handover. With an arbiter, those
+    // writes must fail now: the late replica is a holder, and could take over without them.
     await acknowledgements
       .reached(lsn, 'step', 2 * LEASE_MS, () => new ShiplogError('ack-timeout', 'a replica in step is late'))
-      .catch(() => {});
+      .catch(() => {
+        if (generation.downstream?.leases.recordedIds == null) return;
+        generation.releaseWaiters('ack-timeout', 'the primary is changing, and a holder lacks the write');
+      });
   }
 
   /**

@@ -6,6 +6,7 @@
  */
 import { isWithinReach } from '../../protocol/epoch-history.ts';
 import type { NodeFacts } from './node-facts.ts';
+import type { PeerState } from './peer-state.ts';
 import type { VoteBook } from './vote-book.ts';
 
 /**
@@ -30,4 +31,17 @@ export function highestEpochNumber(facts: NodeFacts, book: VoteBook): number {
 export function nextEpochNumber(facts: NodeFacts, book: VoteBook, reported: readonly number[]): number {
   const known = highestEpochNumber(facts, book);
   return 1 + Math.max(known, ...reported.filter((number) => isWithinReach(number, known)));
+}
+
+/**
+ * Collects the epoch numbers that the given nodes may have in use. If a primary ended epoch N to hand over,
+ * N + 1 counts too: its successor may have opened that epoch and be unreachable now.
+ */
+export function epochNumbersOf(peers: readonly PeerState[]): readonly number[] {
+  return peers.flatMap((peer) => [
+    (peer.history.current?.number ?? 0) + (peer.isEnded ? 1 : 0),
+    ...peer.promises.map(({ epoch }) => epoch.number),
+    peer.heard?.epoch.number ?? 0,
+    peer.failover?.record?.epoch.number ?? 0,
+  ]);
 }

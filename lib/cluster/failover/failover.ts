@@ -15,6 +15,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { type Timer, sleep } from '../../env/time/clock.ts';
+import type { EpochClaims } from '../arbitration/epoch-claims.ts';
 import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import { commitsWrites } from '../role-machine.ts';
 import { ChangeLock, type RoleChange } from './change-lock.ts';
@@ -49,6 +50,8 @@ export interface FailoverParts extends PeerQuestionsParts {
   readonly following: Following;
   readonly epochs: Pick<EpochChanges, 'endEpoch' | 'openEpoch'>;
   readonly replacement: Pick<DataReplacement, 'setAside'>;
+  /** Returns the part that puts a new epoch into the arbiter's record, or undefined without an arbiter. */
+  readonly claims: () => EpochClaims | undefined;
   /** Removes a node from the member list. Call it for a node that will never return. */
   readonly dropMember: (nodeId: string) => Promise<void>;
   /** Is called before each periodic poll of the peers, about once a second. */
@@ -190,6 +193,7 @@ export class Failover {
     };
     const { promise: enough, resolve } = Promise.withResolvers<void>();
     this.#stopAsking = resolve;
+    if (this.#hasNewPrimaryReported()) resolve();
     const asked = await this.peers.askAround(this.#reported, enough);
     const states = new Map([...this.#reported, ...asked]);
     this.#reported.clear();
@@ -204,6 +208,18 @@ export class Failover {
     await this.#replaced.remove(peers);
     await this.exclusively({ kind: 'search', activity: 'looking for the primary' }, () =>
       this.#search.run(peers, asked, before),
+    );
+  }
+
+  /**
+   * Returns true if the primary of a later epoch has reported to this node, and this node has an arbiter. The
+   * new primary's writes then wait for this node, so its poll must not wait for the dead primary.
+   */
+  #hasNewPrimaryReported(): boolean {
+    if (this.#parts.claims() === undefined) return false;
+    const own = this.#facts.peerState();
+    return [...this.#reported.values()].some(
+      (peer) => peer.state === 'primary' && judgePeer(own, peer).kind === 'superseded',
     );
   }
 
@@ -283,6 +299,7 @@ export class Failover {
   #receiveState(peer: PeerState): void {
     if (peer.nodeId === this.#facts.nodeId) this.#noteOwnId(peer);
     else {
+      this.#parts.onPeerState(peer);
       this.#recordState(peer);
       this.#judgeAsPrimary([peer]);
       // Poll at once, but only if the sender is a primary. Each poll sends this node's state to its peers. If

@@ -4,6 +4,7 @@ import type { EpochEndOperation } from '../../protocol/operation.ts';
 import { WRITE_KINDS } from '../../protocol/write-level.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ClusterTime } from '../../storage/table/cluster-time.ts';
+import type { FailoverReport } from '../arbitration/failover-report.ts';
 import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
@@ -29,6 +30,8 @@ export interface NodeFactsOptions {
   readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
   readonly replacement: Pick<DataReplacement, 'own'>;
   readonly keepsStep: () => boolean;
+  /** Returns this node's view of automatic failover, or undefined if it has no arbiter. */
+  readonly failoverReport: () => FailoverReport | undefined;
 }
 
 export class NodeFacts {
@@ -57,18 +60,24 @@ export class NodeFacts {
     return this.#options.role.state;
   }
 
+  get clusterId(): string | null {
+    const { replacement, generation } = this.#options;
+    return replacement.own?.clusterId ?? generation.engine?.clusterId ?? null;
+  }
+
   /** Returns the state that this node reports to its peers. */
   peerState(): PeerState {
     const { node, directory, members, book, time, generation, upstream, replacement } = this.#options;
     const { engine } = generation;
     const { own } = replacement;
     const copiedMs = directory.isCopy ? this.#startedMs : directory.identity.copiedMs;
+    const failover = this.#options.failoverReport();
     return {
       nodeId: this.nodeId,
       name: node.name,
       url: node.advertiseUrl,
       state: this.state,
-      clusterId: own?.clusterId ?? engine?.clusterId ?? null,
+      clusterId: this.clusterId,
       history: own?.history ?? engine?.history ?? EpochHistory.EMPTY,
       end: own?.end ?? engine?.wal.end ?? { lsn: 0, chain: 0 },
       isEnded: this.ended !== undefined,
@@ -83,6 +92,7 @@ export class NodeFacts {
       ...(engine !== undefined &&
         engine.table.writeLevel >= WRITE_KINDS.expiry.level &&
         time.isKnown && { timeMs: time.nowMs() }),
+      ...(failover !== undefined && { failover }),
     };
   }
 
@@ -182,6 +192,14 @@ export class NodeFacts {
   }
 
   // ——— the followers ———
+
+  /**
+   * Returns the ids of the replicas that the arbiter's record may name as holders. It is null unless this node is
+   * a primary that a record binds.
+   */
+  get recordedIds(): readonly string[] | null {
+    return this.#options.generation.downstream?.leases.recordedIds ?? null;
+  }
 
   isStreamingTo(nodeId: string): boolean {
     const follower = this.#follower(nodeId);

@@ -12,6 +12,8 @@ import type { NodeFacts } from './node-facts.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { messageOf } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { TransportError } from '../../env/network/transport.ts';
 import type { Member } from '../membership/member-list.ts';
 import { commitsWrites } from '../role-machine.ts';
 import { PeerCalls } from './peer-calls.ts';
@@ -51,6 +53,8 @@ export interface PeerQuestionsParts {
    * Is called with each peer's reading of the cluster's shared clock. That clock decides when keys expire.
    */
   readonly onPeerTime: (timeMs: number) => void;
+  /** Is called with each state that another node has sent or answered. */
+  readonly onPeerState: (peer: PeerState) => void;
 }
 
 export class PeerQuestions {
@@ -66,6 +70,7 @@ export class PeerQuestions {
    * promotion.
    */
   #silentUrls: Set<string> | undefined;
+  readonly #refusingUrls = new Set<string>();
 
   constructor(parts: PeerQuestionsParts) {
     this.#parts = parts;
@@ -247,7 +252,10 @@ export class PeerQuestions {
   async askStates(urls: readonly string[], enough?: Promise<void>): Promise<Map<string, PeerState>> {
     const { nodeId } = this.#facts;
     const others = await this.#othersAt(urls, enough);
-    for (const peer of others) if (peer.nodeId === nodeId) this.onOwnId(peer);
+    for (const peer of others) {
+      if (peer.nodeId === nodeId) this.onOwnId(peer);
+      else this.#parts.onPeerState(peer);
+    }
     return new Map(others.flatMap((peer) => (peer.nodeId === nodeId ? [] : [[peer.nodeId, peer] as const])));
   }
 
@@ -296,6 +304,11 @@ export class PeerQuestions {
     return answer !== undefined && isSameProcess(this.#facts.peerState(), answer);
   }
 
+  /** Returns true if the last request for a state found that nothing listens at `url`. */
+  isRefusing(url: string): boolean {
+    return this.#refusingUrls.has(url);
+  }
+
   async #ask(url: string, target: string, content: unknown, timeoutMsMax: number): Promise<unknown> {
     const { clock } = this.#parts.environment;
     const silent = this.#silentUrls;
@@ -317,10 +330,15 @@ export class PeerQuestions {
 
   async #askState(url: string): Promise<PeerState | undefined> {
     try {
-      return parsePeerState(
-        await this.#ask(url, '/peer/state', encodePeerState(this.#facts.peerState()), STATE_TIMEOUT_MS),
-      );
+      const own = encodePeerState(this.#facts.peerState());
+      const answer = await this.#ask(url, '/peer/state', own, STATE_TIMEOUT_MS);
+      this.#refusingUrls.delete(url);
+      return parsePeerState(answer);
     } catch (error) {
+      // The set needs a bound, because peers can name any number of URLs.
+      if (this.#refusingUrls.size >= LIMITS.membersMax) this.#refusingUrls.clear();
+      if (error instanceof TransportError && error.isRefused) this.#refusingUrls.add(url);
+      else this.#refusingUrls.delete(url);
       this.#parts.logger.debug('a member does not answer', { url, reason: messageOf(error) });
       return undefined;
     }

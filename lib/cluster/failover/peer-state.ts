@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import { ShiplogError } from '../../base/errors.ts';
 import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
 import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch-history.ts';
+import { FAILOVER_REPORT, type FailoverReport } from '../arbitration/failover-report.ts';
 import { MEMBERS, MEMBER_NAME, MEMBER_URL, type Member } from '../membership/member-list.ts';
 import { type RoleState, isRoleState } from '../role-machine.ts';
 import { ANNOUNCED_POSITION, EPOCH_REF, type AnnouncedPosition, VOTE, type Vote } from './vote-book.ts';
@@ -64,6 +65,8 @@ export interface PeerState {
    * expiry, or if the peer does not know the cluster's time.
    */
   readonly timeMs?: number;
+  /** The peer's view of automatic failover. It is absent if the peer has no arbiter. */
+  readonly failover?: FailoverReport;
 }
 
 const INTEGER = v.pipe(v.number(), v.safeInteger());
@@ -102,6 +105,7 @@ const PEER_STATE = v.object({
   startedMs: OPTIONAL_NUMBER,
   copiedMs: OPTIONAL_NUMBER,
   timeMs: OPTIONAL_NUMBER,
+  failover: v.fallback(v.optional(FAILOVER_REPORT), undefined),
 });
 
 /** Maps each field of a peer's state to its description in error messages. */
@@ -177,7 +181,7 @@ export function parsePeerState(value: unknown): PeerState {
     const field = result.issues[0].path?.[0].key;
     throw invalidState(field === undefined ? 'an object' : (FIELD_WORDS.get(field) ?? 'who it is'));
   }
-  const { state, history, promisedMax, startedMs, copiedMs, timeMs, ...rest } = result.output;
+  const { state, history, promisedMax, startedMs, copiedMs, timeMs, failover, ...rest } = result.output;
   return {
     ...rest,
     state: isRoleState(state) ? state : 'unknown',
@@ -186,6 +190,7 @@ export function parsePeerState(value: unknown): PeerState {
     ...(startedMs !== undefined && { startedMs }),
     ...(copiedMs !== undefined && { copiedMs }),
     ...(timeMs !== undefined && { timeMs }),
+    ...(failover !== undefined && { failover }),
   };
 }
 

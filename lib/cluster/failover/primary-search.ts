@@ -7,12 +7,14 @@
  *
  * This module also resolves the votes that interrupted promotions have left open.
  */
+import { isShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Environment } from '../../env/environment.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { randomId } from '../../env/random.ts';
 import type { Epoch, EpochRef } from '../../protocol/epoch-history.ts';
+import type { EpochClaims } from '../arbitration/epoch-claims.ts';
 import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { EpochChanges } from './epoch-changes.ts';
@@ -33,6 +35,8 @@ export interface PrimarySearchParts {
   readonly following: Following;
   readonly epochs: Pick<EpochChanges, 'openEpoch'>;
   readonly replacement: Pick<DataReplacement, 'setAside'>;
+  /** Returns the part that puts a new epoch into the arbiter's record, or undefined without an arbiter. */
+  readonly claims: () => EpochClaims | undefined;
   /** Fences this node, so that it acknowledges no more writes, and polls the peers again. */
   readonly fence: (kind: FenceKind, reason: string) => void;
   /** Sends this node's state to all members. */
@@ -57,12 +61,14 @@ export class PrimarySearch {
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
   readonly #addressFailure: LogOnce;
+  readonly #claimFailure: LogOnce;
 
   constructor(parts: PrimarySearchParts) {
     this.#parts = parts;
     this.#facts = parts.facts;
     this.#book = parts.book;
     this.#addressFailure = new LogOnce(parts.logger, 'the primary is out of reach');
+    this.#claimFailure = new LogOnce(parts.logger, 'this node can not open the epoch after a handover');
   }
 
   /**
@@ -141,7 +147,8 @@ export class PrimarySearch {
     if (
       (state === 'following' || state === 'promised') &&
       ended?.nextEpoch.id === vote.epoch.id &&
-      !this.#isOvertaken(peers)
+      !this.#isOvertaken(peers) &&
+      (this.#parts.claims() === undefined || (await this.#isClaimed(vote.epoch, peers)))
     ) {
       this.#parts.logger.warn('finishing a promotion of this node that was interrupted', {
         epoch: vote.epoch.number,
@@ -156,6 +163,19 @@ export class PrimarySearch {
       });
     }
     await this.giveUp(vote);
+  }
+
+  /** Puts the epoch that follows a handover into the arbiter's record. Returns false if that is refused. */
+  async #isClaimed(epoch: EpochRef, peers: readonly PeerState[]): Promise<boolean> {
+    try {
+      await this.#parts.claims()!.claim({ epoch, peers, isSwitchover: true, isForced: false });
+      this.#claimFailure.end();
+      return true;
+    } catch (error) {
+      if (!isShiplogError(error, 'promotion-refused')) throw error;
+      this.#claimFailure.note(error);
+      return false;
+    }
   }
 
   /**
@@ -367,16 +387,17 @@ export class PrimarySearch {
     // A failover may have happened meanwhile without this node's knowledge. The failover's epoch must win
     // over the epoch opened here, so it must have the higher number. That is guaranteed: the failover needed
     // the target's vote, and the target votes only for numbers above its assigned number.
-    const { number } = ended.nextEpoch;
+    //
+    // With an arbiter, the record decides between epochs instead, and the number must be higher than its own.
+    const claims = this.#parts.claims();
+    const number = Math.max(ended.nextEpoch.number, (claims?.recordedEpochNumber ?? 0) + 1);
+    const epoch = { number, id: randomId(this.#parts.environment.random) };
+    if (claims !== undefined && !(await this.#isClaimed(epoch, [...asked.values()]))) return;
     this.#parts.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,
       epoch: number,
     });
-    await this.#parts.epochs.openEpoch(
-      'switchover',
-      { number, id: randomId(this.#parts.environment.random) },
-      0,
-    );
+    await this.#parts.epochs.openEpoch('switchover', epoch, 0);
     void this.#parts.announce();
   }
 }

@@ -9,6 +9,7 @@ import { counted } from '../../base/counted.ts';
 import { unreachable } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
+import { type ClaimFacts, planClaim } from '../arbitration/claim-plan.ts';
 import type { Member } from '../membership/member-list.ts';
 import { isPrimary } from './find-clone.ts';
 import { judgePeer } from './judge-peer.ts';
@@ -40,6 +41,8 @@ export interface PromotionFacts {
   readonly tableDamage?: string | null;
   /** True if the node is configured for `ack=step`: writes wait for the replicas that hold a read lease. */
   readonly keepsStep: boolean;
+  /** What the arbiter holds. This is undefined if the node has no arbiter. */
+  readonly arbiter?: Pick<ClaimFacts, 'reading' | 'known'> | undefined;
   readonly options: PromoteOptions;
   /**
    * True if `answers` are the members' replies to the vote request. A member stops replicating when it votes.
@@ -101,7 +104,9 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       // Promoting the current primary normally does nothing. But a replica may be stuck: it paused
       // replication when it voted for another node, and that node has died. A vote ends when the voter
       // reaches a later epoch. So the primary opens a new epoch by running a failover to itself.
-      kind = hasLaterVote(facts) ? 'failover' : 'none';
+      // With `--force`, a primary also frees itself from holders that it can't remove from the arbiter's record.
+      kind =
+        hasLaterVote(facts) || (facts.options.force && own.failover?.isStuck === true) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
         warnings.push(
@@ -117,7 +122,7 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
     case 'diverged':
       if (primary !== undefined && !facts.haveVoted) {
         kind = 'switchover';
-        refusal = judgeSwitchover(facts, primary);
+        refusal = judgeSwitchover(facts, primary) ?? judgeRecordForSwitchover(facts, warnings);
       } else {
         refusal = judgeFailover(facts, announcedLsn, warnings);
         kind = 'failover';
@@ -218,6 +223,27 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
   return null;
 }
 
+function judgeRecordForSwitchover(facts: PromotionFacts, warnings: string[]): PromotionRefusal | null {
+  const { own, options } = facts;
+  const objection = recordObjection(facts, true);
+  if (objection === null) return null;
+  if (options.force && isAccepted('unknown', options.acceptLoss)) {
+    warnings.push(`overridden: ${objection}`);
+    return null;
+  }
+  return {
+    ...refuse('promotion-refused', objection),
+    command: `${COMMANDS.promote} ${own.url} --force --accept-loss unknown`,
+  };
+}
+
+/** Returns why the arbiter's record does not allow the promotion, or null if it does or there is no arbiter. */
+function recordObjection({ own, answers, arbiter }: PromotionFacts, isSwitchover: boolean): string | null {
+  if (arbiter === undefined) return null;
+  const plan = planClaim({ ...arbiter, own, peers: [...answers.values()], isSwitchover });
+  return plan.kind === 'objection' ? plan.reason : null;
+}
+
 /**
  * Returns a vote by `own` that keeps `own` from following the given primary, if there is such a vote. A node
  * that has voted for a failover must not replicate from the old primary as long as the vote stands.
@@ -312,7 +338,9 @@ function stillStreaming(facts: PromotionFacts): PeerState | undefined {
  * replica may hold any number of them. Returns null if the loss can be counted.
  */
 function whyUncounted(facts: PromotionFacts): string | null {
-  const { own, answers, members, primaryNodeId, fenceReason } = facts;
+  const { own, answers, members, primaryNodeId, fenceReason, arbiter } = facts;
+  const objection = recordObjection(facts, false);
+  if (objection !== null) return objection;
   if (!isListed(facts)) {
     return (
       `${own.name} has no list of members from the primary yet: ` +
@@ -332,8 +360,11 @@ function whyUncounted(facts: PromotionFacts): string | null {
   // on that replica's disk. A disk that was reset to an older state may have lost such writes. So if a reset
   // is suspected, the old primary must answer too.
   const isSure = rolledBackTargets([own, ...peers]).length === 0;
+  // A member that the arbiter's record does not name has no acknowledged write that the holders lack.
+  const holders = arbiter?.reading.kind === 'current' ? arbiter.reading.record.holders : undefined;
   const unreachableMembers = members.filter(
     (member) =>
+      (holders?.includes(member.nodeId) ?? true) &&
       member.nodeId !== own.nodeId &&
       !answers.has(member.nodeId) &&
       !(isSure && member.nodeId === primaryNodeId),

@@ -12,6 +12,8 @@
  * Each promotion has a new, random epoch id. The target saves its own vote for that id first. To cancel the
  * promotion, the target removes that vote from disk. The target can then never open this epoch, so the other
  * nodes can safely resume replication.
+ *
+ * With an arbiter, the target also swaps itself into the record before it opens the epoch.
  */
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -25,9 +27,10 @@ import { LIMITS } from '../../base/limits.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { deadlineAfter, sleep } from '../../env/time/clock.ts';
 import { randomId } from '../../env/random.ts';
+import type { EpochClaims } from '../arbitration/epoch-claims.ts';
 import type { Member } from '../membership/member-list.ts';
 import type { RoleChange } from './change-lock.ts';
-import { nextEpochNumber } from './epoch-numbers.ts';
+import { epochNumbersOf, nextEpochNumber } from './epoch-numbers.ts';
 import type { Failover } from './failover.ts';
 import { type PeerState, rolledBackTargets, parsePeerState } from './peer-state.ts';
 import type { Vote } from './vote-book.ts';
@@ -53,8 +56,8 @@ import {
  */
 const CATCH_UP_TIMEOUT_MS = 10_000;
 
-/** The result of a poll: the known members, their answers, and the nodes that have no data yet. */
-type Asked = Pick<PromotionFacts, 'members' | 'answers' | 'newcomers'>;
+/** The result of a poll: the known members, their answers, the nodes without data, and the arbiter's answer. */
+type Asked = Pick<PromotionFacts, 'members' | 'answers' | 'newcomers' | 'arbiter'>;
 
 const ASK_AGAIN_MS = 100;
 
@@ -75,6 +78,8 @@ export interface PromotionParts {
   readonly following: Pick<Following, 'pause'>;
   readonly epochs: Pick<EpochChanges, 'untilEnded' | 'openEpoch'>;
   readonly failover: Failover;
+  /** This is undefined if the node has no arbiter. */
+  readonly claims: EpochClaims | undefined;
 }
 
 export class Promotion {
@@ -147,6 +152,7 @@ export class Promotion {
   async #askEveryone(): Promise<Asked> {
     const { peerUrls, upstreamUrl, nodeId } = this.#facts;
     const peerState = this.#facts.peerState();
+    const reading = this.#parts.claims?.read();
     const members = new Map(peerState.members.map((member) => [member.nodeId, member]));
     members.set(peerState.nodeId, { nodeId: peerState.nodeId, name: peerState.name, url: peerState.url });
     for (const state of [peerState, ...this.#failover.strangers]) this.#addMembers(members, state);
@@ -187,6 +193,7 @@ export class Promotion {
       })),
       answers,
       newcomers: [...states.values()].filter(({ clusterId }) => clusterId === null),
+      arbiter: reading && (await reading),
     };
   }
 
@@ -259,7 +266,7 @@ export class Promotion {
       case 'failover':
       case 'forced':
         if (this.#ownEndedEpoch() !== undefined) {
-          return this.#open('switchover', this.#ownEndedEpoch()!, null, []);
+          return this.#open('switchover', this.#failover.book.own!, asked, null, []);
         }
         return this.#failOver(asked);
     }
@@ -277,7 +284,8 @@ export class Promotion {
       : undefined;
   }
 
-  async #switchOver(primary: PeerState, { members, answers }: Asked): Promise<void> {
+  async #switchOver(primary: PeerState, asked: Asked): Promise<void> {
+    const { members, answers } = asked;
     const vote = this.#newVote('switchover', answers);
     await this.#failover.book.cast(vote);
     this.#step('stopping-writes', `${primary.name} finishes the writes it has taken and ends its epoch`);
@@ -307,7 +315,7 @@ export class Promotion {
         command: `${COMMANDS.promote} ${this.#facts.peerState().url}`,
       });
     }
-    await this.#open('switchover', vote.epoch, null, []);
+    await this.#open('switchover', vote, asked, null, []);
   }
 
   async #isEndedInTime(epochId: string): Promise<boolean> {
@@ -326,14 +334,14 @@ export class Promotion {
     }
   }
 
-  async #failOver({ members: known, answers: before, newcomers }: Asked): Promise<void> {
+  async #failOver({ members: known, answers: before, newcomers, arbiter }: Asked): Promise<void> {
     const isPrimary = this.#facts.state === 'primary';
     const vote = this.#newVote('failover', before);
     await this.#failover.book.cast(vote);
     if (!isPrimary) await this.#parts.following.pause();
     this.#step('collecting-promises', 'the other replicas stop following and say where they are');
     const { members, answers, refusals, busy } = await this.#collect(known, vote);
-    const judged = this.#judge({ members, answers, newcomers }, true);
+    const judged = this.#judge({ members, answers, newcomers, arbiter }, true);
     const refusal = this.#refusalOf(judged, refusals);
     if (refusal !== null) {
       await this.#giveUp(vote, members);
@@ -354,7 +362,8 @@ export class Promotion {
       : null;
     await this.#open(
       judged.kind === 'forced' || refusals.length > 0 ? 'forced' : 'failover',
-      vote.epoch,
+      vote,
+      { members, answers },
       lost,
       judged.plan.warnings,
     );
@@ -467,14 +476,7 @@ export class Promotion {
 
   #newVote(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>): Vote {
     const own = this.#facts.peerState();
-    // Collect the epoch numbers that may be in use, so that the new epoch gets a higher one. If a primary
-    // ended epoch N to hand over, count N + 1 too: its successor may have opened that epoch and be
-    // unreachable now.
-    const numbers = [own, ...answers.values()].flatMap((peer) => [
-      (peer.history.current?.number ?? 0) + (peer.isEnded ? 1 : 0),
-      ...peer.promises.map(({ epoch }) => epoch.number),
-      peer.heard?.epoch.number ?? 0,
-    ]);
+    const numbers = epochNumbersOf([own, ...answers.values()]);
     const number = nextEpochNumber(this.#facts, this.#failover.book, numbers);
     return {
       kind,
@@ -494,13 +496,44 @@ export class Promotion {
     await Promise.all(others.map((member) => this.#failover.peers.askWithdraw(member, vote.epoch)));
   }
 
+  /**
+   * Puts the new epoch into the arbiter's record, and cancels the promotion if that fails.
+   * @returns the record's objection, if `--force` has overridden one.
+   */
+  async #claim(
+    claims: EpochClaims,
+    isSwitchover: boolean,
+    vote: Vote,
+    { members, answers }: Pick<Asked, 'members' | 'answers'>,
+  ): Promise<string | undefined> {
+    const { force, acceptLoss } = this.#options;
+    const isForced = force && isAccepted('unknown', acceptLoss);
+    try {
+      const peers = [...answers.values()];
+      const overridden = await claims.claim({ epoch: vote.epoch, peers, isSwitchover, isForced });
+      if (!isSwitchover) await claims.outwaitLeases();
+      return overridden;
+    } catch (error) {
+      await this.#giveUp(vote, members);
+      throw error;
+    }
+  }
+
   async #open(
-    kind: Exclude<PromotionKind, 'none'>,
-    epoch: EpochRef,
+    plannedKind: Exclude<PromotionKind, 'none'>,
+    vote: Vote,
+    asked: Pick<Asked, 'members' | 'answers'>,
     lost: PromotionOutcome['lost'],
-    warnings: readonly string[],
+    plannedWarnings: readonly string[],
   ): Promise<void> {
+    const { epoch } = vote;
+    const { claims } = this.#parts;
     this.#step('opening', `opening epoch ${epoch.number}`);
+    const overridden = claims && (await this.#claim(claims, plannedKind === 'switchover', vote, asked));
+    const kind = overridden === undefined ? plannedKind : 'forced';
+    const warnings = [
+      ...new Set([...plannedWarnings, ...(overridden === undefined ? [] : [`overridden: ${overridden}`])]),
+    ];
     const { acceptLoss } = this.#options;
     const afterLsn = this.#facts.peerState().end.lsn;
     // Log the warnings and the extent of any loss. If the operator's command has disconnected, this log

@@ -21,6 +21,11 @@ export interface MembershipOptions {
   readonly followers: Pick<FollowerTable, 'all' | 'get' | 'ofStream' | 'forget'>;
   /** Returns true if this node is the primary, and therefore owns the cluster's member list. */
   readonly isPrimary: () => boolean;
+  /**
+   * Returns the ids of the replicas that the arbiter's record may name, or null if no record binds this node.
+   * No other replica can become the primary unless an operator forces it.
+   */
+  readonly recordedIds: () => readonly string[] | null;
 }
 
 export class Membership {
@@ -49,10 +54,11 @@ export class Membership {
 
   /**
    * True if the cluster has other members, but none has followed this node since this node's start or
-   * promotion. This node may then be an old primary that cannot reach its successor.
+   * promotion. This node may then be an old primary that cannot reach its successor. With an arbiter, the
+   * record settles that question instead.
    */
   get isIsolated(): boolean {
-    return !this.#hasConfirmation && this.others.length > 0;
+    return !this.#hasConfirmation && this.others.length > 0 && this.#options.recordedIds() === null;
   }
 
   /**
@@ -125,12 +131,16 @@ export class Membership {
    * Is called whenever a follower reports its progress. The primary then checks whether all other members
    * have saved the current member list. If they have, the primary flags every member as known to all
    * (`isSettled`). Only members with that flag count toward acknowledging a write.
+   *
+   * With an arbiter, only the holders in its record must have saved the list.
    */
   noteConfirmation(): void {
     const { members, followers, isPrimary, logger } = this.#options;
     this.#hasConfirmation = true;
     if (!isPrimary() || members.all.every((member) => member.isSettled === true)) return;
-    if (!this.others.every((member) => followers.get(member.nodeId)?.members === members.all)) return;
+    const recordedIds = this.#options.recordedIds();
+    const candidates = this.others.filter(({ nodeId }) => recordedIds?.includes(nodeId) ?? true);
+    if (!candidates.every((member) => followers.get(member.nodeId)?.members === members.all)) return;
     // Flag every member as known to all replicas. If saving the flags fails, just log a warning. After a
     // restart, the replicas confirm the member list again, which restores the flags.
     members

@@ -26,7 +26,7 @@ export interface DownstreamOptions
   extends
     Omit<LogSenderOptions, 'members' | 'followers' | 'leases' | 'knownWrites'>,
     Pick<MembershipOptions, 'isPrimary'>,
-    Pick<LeaseGranterOptions, 'keepsStep' | 'askMembers' | 'onConfirmed'>,
+    Pick<LeaseGranterOptions, 'keepsStep' | 'askMembers' | 'onConfirmed' | 'fence'>,
     Pick<FollowerRetentionOptions, 'primaryNeededAfterLsn'> {
   readonly members: MemberList;
   /**
@@ -53,7 +53,7 @@ export class Downstream {
 
   constructor(options: DownstreamOptions) {
     const followers = new FollowerTable(options);
-    const membership = new Membership({ ...options, followers });
+    const membership = new Membership({ ...options, followers, recordedIds: () => this.leases.recordedIds });
     const knownWrites = new KnownWrites({
       levelInLog: options.visibleWriteLevel,
       readers: () => membership.readers,

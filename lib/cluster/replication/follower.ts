@@ -13,6 +13,8 @@ export interface FollowerIdentity {
    * `protocol/write-level`.
    */
   readonly writeLevel: number;
+  /** True if the follower never becomes the primary by an automatic failover, and so needs no arbiter. */
+  readonly neverTakesOver?: boolean | undefined;
 }
 
 export interface Follower extends FollowerIdentity {
@@ -58,6 +60,7 @@ export function connected(
     name: claim.name,
     url: claim.url,
     writeLevel: claim.writeLevel,
+    neverTakesOver: claim.neverTakesOver,
     streamId: claim.streamId,
     sentLsn: claim.afterLsn,
     durableLsn: claim.afterLsn,

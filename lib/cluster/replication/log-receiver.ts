@@ -16,6 +16,7 @@ import { LEASE_RENEWAL_MS } from '../step/step-lease.ts';
 import type { ControlFrame, HeartbeatFrame } from './stream-protocol.ts';
 import { SilenceTimer } from './silence-timer.ts';
 import { SinkFailure, StreamSession, type StreamSessionOptions, refuseOutOfReach } from './stream-session.ts';
+import { NEVER_TAKES_OVER_HEADERS } from './wal-request.ts';
 
 export interface LogReceiverOptions extends StreamSessionOptions {
   readonly random: Random;
@@ -24,10 +25,12 @@ export interface LogReceiverOptions extends StreamSessionOptions {
   readonly nodeId: string;
   readonly nodeName: string;
   readonly advertiseUrl: string;
+  readonly neverTakesOver?: boolean | undefined;
   readonly onMembers: (members: readonly Member[]) => void;
   /** Is called when the primary reports how far all replicas with a read lease have applied the log. */
   readonly onMinAppliedLsn?: () => void;
   readonly onHeartbeat?: (heartbeat: HeartbeatFrame) => void;
+  readonly onGrant?: () => void;
   /**
    * Returns true if this cluster's primary has answered at the upstream URL before. In that case, an answer
    * from another cluster at that URL counts as a temporary outage, and the receiver keeps retrying.
@@ -265,7 +268,10 @@ export class LogReceiver {
       const response = await transport.request(upstreamUrl, {
         method: 'GET',
         target: this.#target(),
-        headers: OWN_LEVEL_HEADERS,
+        headers: {
+          ...OWN_LEVEL_HEADERS,
+          ...(this.#options.neverTakesOver === true && NEVER_TAKES_OVER_HEADERS),
+        },
         signal: connection.signal,
         leavesUnread: true,
       });
@@ -376,7 +382,7 @@ export class LogReceiver {
         return this.#options.onMinAppliedLsn?.();
       case 'lease':
         this.#grantedMs = this.#options.clock.monotonicMs();
-        return;
+        return this.#options.onGrant?.();
       case 'salt':
         return;
     }

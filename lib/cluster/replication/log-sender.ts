@@ -43,7 +43,7 @@ export interface LogSenderOptions {
   readonly nodeName: string;
   readonly members: Pick<MemberList, 'all' | 'onChange'>;
   readonly followers: FollowerTable;
-  readonly leases: Pick<LeaseGranter, 'minAppliedLsn' | 'mustAnnounce' | 'revoke'>;
+  readonly leases: Pick<LeaseGranter, 'minAppliedLsn' | 'mustAnnounce' | 'revoke' | 'isMuted'>;
   readonly knownWrites: Pick<KnownWrites, 'refuseOutdated'>;
   /**
    * Builds the next heartbeat for a follower. The heartbeat says where the primary's log ends, as far as this
@@ -297,7 +297,7 @@ export class LogSender implements LogHolder {
         }
         if (clock.monotonicMs() >= heartbeatDueMs) {
           heartbeatDueMs = clock.monotonicMs() + LIMITS.heartbeatIntervalMs;
-          yield encodeControl(this.#options.heartbeat());
+          if (!leases.isMuted) yield encodeControl(this.#options.heartbeat());
         }
         if (stream.pendingGrant !== undefined) {
           const grant = stream.pendingGrant;

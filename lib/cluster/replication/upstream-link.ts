@@ -44,9 +44,12 @@ export class UpstreamLink {
    */
   #refusedMs = Number.NEGATIVE_INFINITY;
   #lastHeartbeat: HeartbeatFrame | undefined;
+  #grantedMs: number;
+  #primaryHeartbeatMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: UpstreamLinkOptions) {
     this.#options = options;
+    this.#grantedMs = this.#nowMs();
   }
 
   /** Opens a stream from `url`, unless a stream is already open or connecting. */
@@ -64,6 +67,8 @@ export class UpstreamLink {
       nodeId: nodeId(),
       nodeName: name,
       advertiseUrl,
+      neverTakesOver: node.neverTakesOver,
+      onGrant: () => (this.#grantedMs = this.#nowMs()),
       onMembers: (list) => listener().onMembers(list),
       onMinAppliedLsn: this.#options.onMinAppliedLsn,
       members,
@@ -122,6 +127,7 @@ export class UpstreamLink {
 
   #onHeartbeat(heartbeat: HeartbeatFrame): void {
     this.#lastHeartbeat = heartbeat;
+    if (heartbeat.path.length === 1) this.#primaryHeartbeatMs = this.#nowMs();
     this.#options.listener().onHeartbeat(heartbeat);
   }
 
@@ -145,6 +151,19 @@ export class UpstreamLink {
   /** Returns the last heartbeat from any upstream, even after its stream has ended. */
   get lastHeartbeat(): HeartbeatFrame | undefined {
     return this.#lastHeartbeat;
+  }
+
+  /**
+   * Returns the monotonic time of the last lease grant on any stream. Until there is one, it is the start of this
+   * process, because the previous process may have received a grant just before.
+   */
+  get grantedMs(): number {
+    return this.#grantedMs;
+  }
+
+  /** Returns the monotonic time of the last heartbeat or grant that came straight from a primary. */
+  get primaryContactMs(): number {
+    return Math.max(this.#primaryHeartbeatMs, this.#grantedMs);
   }
 
   /** Returns true if this replica has recently heard from the primary, directly or through other replicas. */

@@ -21,6 +21,10 @@ export interface WalRequest extends FollowerClaim {
 
 const KNOWN_PARAMETERS = new Set(['after', 'epoch', 'chain', 'cluster', 'node', 'name', 'advertise']);
 
+/** A follower that never takes over says so in a header, because earlier releases refuse unknown parameters. */
+const TAKEOVER_HEADER = 'shiplog-takeover';
+export const NEVER_TAKES_OVER_HEADERS = { [TAKEOVER_HEADER]: 'never' } as const;
+
 /** @throws ShiplogError `unknown-parameter` or `bad-request`. */
 export function parseWalRequest({ target, headers }: TransportRequest): WalRequest {
   const parameters = queryOf(target);
@@ -58,6 +62,7 @@ export function parseWalRequest({ target, headers }: TransportRequest): WalReque
             name: text('name', MEMBER_NAME) ?? nodeId.slice(0, 8),
             url: text('advertise', MEMBER_URL) ?? '',
             writeLevel: writeLevelIn(headers) ?? FIRST_WRITE_LEVEL,
+            neverTakesOver: headers[TAKEOVER_HEADER] === 'never',
           },
   };
 }

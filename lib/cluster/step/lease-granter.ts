@@ -8,7 +8,8 @@ import type { MemberList } from '../membership/member-list.ts';
 import type { Membership } from '../membership/membership.ts';
 import type { Confirmation } from '../replication/confirmation.ts';
 import type { FollowerTable } from '../replication/follower-table.ts';
-import { GrantedLeases, RELEASE_REQUEST, type StepGrant } from './step-lease.ts';
+import type { HolderFence } from './holder-fence.ts';
+import { GrantedLeases, RELEASE_REQUEST, type StepGrant, UNREACHABLE_LSN } from './step-lease.ts';
 import { STEP_LAG_MS_MAX, type StepPace } from './step-pace.ts';
 
 /** The part of a follower's log stream that carries lease messages. */
@@ -36,6 +37,10 @@ export interface LeaseGranterOptions {
   readonly askMembers: () => Promise<void>;
   /** Called after each progress report from a replica, and whenever the lease holders may have changed. */
   readonly onConfirmed: () => void;
+  /** Returns true if this node's stored role is that of the primary. */
+  readonly isPrimary: () => boolean;
+  /** Returns the demands of automatic failover, or undefined if this node has no arbiter. */
+  readonly fence?: () => HolderFence | undefined;
 }
 
 export class LeaseGranter {
@@ -52,14 +57,15 @@ export class LeaseGranter {
 
   constructor(options: LeaseGranterOptions) {
     this.#options = options;
-    this.#leases = new GrantedLeases(options.clock, () => this.#publish());
+    this.#leases = new GrantedLeases(options.clock, () => this.#noteEnded());
     this.presumeLeases();
   }
 
   /**
-   * The LSN through which every lease holder has applied the log. Special values:
+   * The LSN through which every lease holder has applied the log, and so has every holder in the arbiter's
+   * record. Special values:
    * - -1: the LSN is not known yet.
-   * - Infinity: no replica holds a lease.
+   * - Infinity: there is no replica to wait for.
    */
   get minAppliedLsn(): number {
     return this.#minAppliedLsn;
@@ -70,10 +76,29 @@ export class LeaseGranter {
    * - This node is the only member.
    * - A replica has recently confirmed a lease that this node granted.
    *
+   * With an arbiter, any holder in its record may take over. So each of them must have confirmed a lease.
+   *
    * If false, another node may have taken over and acknowledged writes.
    */
   get isFollowed(): boolean {
+    const { recordedIds } = this;
+    if (recordedIds !== null) return this.#areAllFollowing(recordedIds);
     return this.#options.members.all.length <= 1 || this.#leases.isFollowed;
+  }
+
+  /** The ids of the replicas that the arbiter's record may name as holders, or null if no record binds this node. */
+  get recordedIds(): readonly string[] | null {
+    const ids = this.#options.fence?.()?.ids ?? null;
+    return ids !== null && this.#options.isPrimary() ? ids : null;
+  }
+
+  /** True if this node must send neither heartbeats nor grants, so that a replica takes over. */
+  get isMuted(): boolean {
+    return this.recordedIds !== null && this.#options.fence!()!.isMuted;
+  }
+
+  isFollowedBy(nodeId: string): boolean {
+    return this.#leases.isFollowedBy(nodeId);
   }
 
   isInStep(nodeId: string): boolean {
@@ -107,8 +132,7 @@ export class LeaseGranter {
    */
   presumeLeases(): void {
     const { keepsStep, membership, followers } = this.#options;
-    if (!keepsStep()) return;
-    for (const { nodeId } of membership.others) {
+    for (const { nodeId } of keepsStep() ? membership.others : []) {
       if (followers.get(nodeId)?.streamId == null) this.#leases.presume(nodeId);
     }
     this.#updateMinAppliedLsn();
@@ -121,12 +145,28 @@ export class LeaseGranter {
   noteConfirmation(nodeId: string, stream: LeaseStream, { leaseRequest, receivedGrant }: Confirmation): void {
     if (receivedGrant !== undefined) this.#leases.noteReceived(nodeId, receivedGrant);
     if (leaseRequest !== undefined) this.#handleRequest(leaseRequest, nodeId, stream);
-    this.#publish();
+    this.publish();
+  }
+
+  /**
+   * Ends the lease of a replica that has connected again. A holder in the arbiter's record keeps its lease, so
+   * that it has time to renew it before it is removed from the record.
+   */
+  revoke(nodeId: string): void {
+    if (this.recordedIds?.includes(nodeId) !== true) this.#leases.end(nodeId);
   }
 
   /** Ends a replica's lease early. This is only safe if the replica has already stopped relying on it. */
-  revoke(nodeId: string): void {
+  end(nodeId: string): void {
     this.#leases.end(nodeId);
+    this.#noteEnded();
+  }
+
+  /** Recomputes `minAppliedLsn`, and passes the news on to the replicas' streams and to waiting writes. */
+  publish(): void {
+    this.#updateMinAppliedLsn();
+    for (const stream of this.#options.streams()) if (this.mustAnnounce(stream)) stream.wake();
+    this.#options.onConfirmed();
   }
 
   close(): void {
@@ -137,7 +177,8 @@ export class LeaseGranter {
   #handleRequest(request: number, nodeId: string, stream: LeaseStream): void {
     const { wal, clock, membership, followers, keepsStep } = this.#options;
     if (request === RELEASE_REQUEST) {
-      this.revoke(nodeId);
+      this.#leases.end(nodeId);
+      this.#options.fence?.()?.leaseEnds.fire();
       // Acknowledge that the replica has given up its lease. The replica waits for this reply before it
       // disconnects, to be sure that its message has arrived.
       stream.pendingGrant = { ask: request, lsn: 0 };
@@ -149,22 +190,30 @@ export class LeaseGranter {
     if (
       !keepsStep() ||
       !counts ||
+      this.isMuted ||
       !stream.pace.isSteady ||
       followers.lagMs(followers.get(nodeId)!) > STEP_LAG_MS_MAX
     ) {
       return;
     }
-    stream.pendingGrant = { ask: request, lsn: wal.end.lsn };
-    this.#leases.grant(nodeId, stream.pendingGrant);
+    const grant = { ask: request, lsn: wal.end.lsn };
+    this.#leases.grant(nodeId, grant);
+    // If another holder may have taken over, this replica must not serve up-to-date reads. It still gets a
+    // grant, because confirming one is how it proves that it follows this node.
+    const isUsable = this.#areAllFollowing(this.recordedIds?.filter((id) => id !== nodeId) ?? []);
+    stream.pendingGrant = isUsable ? grant : { ask: request, lsn: UNREACHABLE_LSN };
     stream.pace.noteGrant(clock.monotonicMs());
     stream.wake();
   }
 
-  /** Recomputes `minAppliedLsn`, and passes the news on to the replicas' streams and to waiting writes. */
-  #publish(): void {
-    this.#updateMinAppliedLsn();
-    for (const stream of this.#options.streams()) if (this.mustAnnounce(stream)) stream.wake();
-    this.#options.onConfirmed();
+  #areAllFollowing(nodeIds: readonly string[]): boolean {
+    for (const nodeId of nodeIds) if (!this.#leases.isFollowedBy(nodeId)) return false;
+    return true;
+  }
+
+  #noteEnded(): void {
+    this.publish();
+    this.#options.fence?.()?.leaseEnds.fire();
   }
 
   /**
@@ -177,10 +226,30 @@ export class LeaseGranter {
   #updateMinAppliedLsn(): void {
     const { followers, membership, keepsStep } = this.#options;
     const lsn = this.#leases.minAppliedLsn((nodeId) => followers.get(nodeId)?.appliedLsn ?? -1);
+    const { recordedIds } = this;
+    if (recordedIds !== null) {
+      this.#minAppliedLsn = Math.min(lsn, this.#heldLsn(recordedIds));
+      return;
+    }
     const isAlone = lsn === Number.POSITIVE_INFINITY && keepsStep() && membership.others.length > 0;
     this.#hasCheckedRole &&= isAlone;
     this.#minAppliedLsn = isAlone && !this.#hasCheckedRole ? -1 : lsn;
     if (isAlone && !this.#hasCheckedRole) void this.#checkRole();
+  }
+
+  /**
+   * Returns the LSN that every holder in the arbiter's record has synced and applied, with or without a lease.
+   * A holder that takes over confirms nothing more, so this fences the primary without any clock.
+   *
+   * The result is -1 while a holder may have taken over. An answer such as 412 rests on writes that were
+   * confirmed long ago, and must wait too.
+   */
+  #heldLsn(recordedIds: readonly string[]): number {
+    let lsn = this.#areAllFollowing(recordedIds) ? Number.POSITIVE_INFINITY : -1;
+    for (const nodeId of recordedIds) {
+      lsn = Math.min(lsn, this.#options.followers.get(nodeId)?.appliedLsn ?? -1);
+    }
+    return lsn;
   }
 
   async #checkRole(): Promise<void> {
@@ -189,6 +258,6 @@ export class LeaseGranter {
     await this.#options.askMembers();
     this.#isCheckingRole = false;
     this.#hasCheckedRole = true;
-    if (!this.#isClosed) this.#publish();
+    if (!this.#isClosed) this.publish();
   }
 }

@@ -30,6 +30,13 @@ export const LEASE_RENEWAL_MS = 150;
  * The margin is generous: a quartz clock drifts by about 0.01%.
  */
 const DRIFT_MAX = 0.01;
+/**
+ * A node that replaces the primary waits this long after the last grant that it has received. That grant lets
+ * the old primary go on for one lease, and a lease that it grants at the last moment lasts for another.
+ */
+export const SUCCESSOR_WAIT_MS = 2 * LEASE_MS * (1 + DRIFT_MAX);
+/** A replica confirms a grant with this LSN like any other, but never reaches it, and so never uses the lease. */
+export const UNREACHABLE_LSN = Number.MAX_SAFE_INTEGER;
 /** A replica gives up its lease by sending a lease request with this number. Real requests start at 1. */
 export const RELEASE_REQUEST = 0;
 
@@ -133,6 +140,11 @@ export class GrantedLeases {
   get isFollowed(): boolean {
     for (const { received } of this.#leases.values()) if (isRunning(received, this.#clock)) return true;
     return false;
+  }
+
+  /** True if this replica has confirmed receiving a lease from this node, and that lease has not expired. */
+  isFollowedBy(nodeId: string): boolean {
+    return isRunning(this.#leases.get(nodeId)?.received, this.#clock);
   }
 
   /**

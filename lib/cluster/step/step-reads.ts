@@ -25,6 +25,8 @@ import type { StepReadsApi } from './step-reads-api.ts';
  * replica that stays silent for that long has stopped serving such reads, and can be ignored.
  */
 const APPLY_TIMEOUT_MS = 1.1 * LEASE_MS;
+/** With an arbiter, a replica can stay in step for two leases after a late holder's last grant. */
+const HOLDERS_TIMEOUT_MS = 3 * LEASE_MS;
 const POLL_INTERVAL_MS = 10;
 
 export interface StepReadsOptions {
@@ -111,7 +113,7 @@ export class StepReads implements StepReadsApi {
   async #untilApplied(lsn: number): Promise<void> {
     const deadline = deadlineAfter(
       this.#options.node.environment.clock,
-      APPLY_TIMEOUT_MS,
+      this.#options.node.arbiter === undefined ? APPLY_TIMEOUT_MS : HOLDERS_TIMEOUT_MS,
       () => new Error('the leases of all late replicas have expired'),
     );
     try {

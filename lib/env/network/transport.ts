@@ -81,6 +81,11 @@ export class TransportError extends Error {
     this.mayHaveArrived = options.mayHaveArrived;
     this.involvesTls = options.involvesTls ?? false;
   }
+
+  /** True if the peer's machine has answered that nothing listens on the port. */
+  get isRefused(): boolean {
+    return (this.cause as { readonly code?: unknown } | undefined)?.code === 'ECONNREFUSED';
+  }
 }
 
 /** Parses the query of a request target. */

@@ -423,7 +423,7 @@ export async function readCurrent(disk: Disk, path: string): Promise<Current | u
  * that start with a dot.
  */
 const OWN_NAME =
-  /^(\..*|lost\+found|lock|snapshots|salvage|gen-\d{6}|(node\.json|CURRENT|members\.json|promises\.json)(\.tmp)?)$/;
+  /^(\..*|lost\+found|lock|snapshots|salvage|gen-\d{6}|(node\.json|CURRENT|members\.json|promises\.json|failover\.json)(\.tmp)?)$/;
 
 /** Refuses a directory with unrelated files, so that a mistyped path does not become a data directory. */
 async function refuseForeignContent(disk: Disk, path: string): Promise<void> {

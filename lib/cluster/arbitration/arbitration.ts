@@ -1,0 +1,303 @@
+/**
+ * Runs automatic failover on one node. It exists only if the node has an arbiter. ARCHITECTURE.md has the rules.
+ *
+ *   RecordRegister    reads and swaps the record
+ *   RecordKeeper      on the primary: keeps the record's holders true, and decides for whom writes wait
+ *   Takeover          on a replica: replaces a silent primary
+ *   EpochClaims       on any node: puts an epoch into the record before the node opens it
+ *   FailoverMonitor   says whether a failover could happen now
+ *
+ * A timer takes samples, which never waits. A loop does the work that waits for the arbiter.
+ */
+import type { Arbiter } from '../../arbiter/arbiter.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
+import { type Timer, nextTurn } from '../../env/time/clock.ts';
+import { Notifier } from '../../env/time/notifier.ts';
+import type { FailoverPauseOutcome, FailoverStatus } from '../../protocol/failover-document.ts';
+import type { PromoteEvent } from '../../protocol/promotion-document.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { EpochChanges } from '../failover/epoch-changes.ts';
+import type { Failover } from '../failover/failover.ts';
+import type { Fencing } from '../failover/fencing.ts';
+import type { Following } from '../failover/following.ts';
+import type { NodeFacts } from '../failover/node-facts.ts';
+import { peerAnswer, readPeerCall } from '../failover/peer-calls.ts';
+import type { PeerState } from '../failover/peer-state.ts';
+import { Promotion } from '../failover/promotion.ts';
+import type { MemberList } from '../membership/member-list.ts';
+import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { commitsWrites, isEnding } from '../role-machine.ts';
+import type { Role } from '../role.ts';
+import type { StepReadsApi } from '../step/step-reads-api.ts';
+import { AwaitedHolders } from './awaited-holders.ts';
+import { DiskWatch } from './disk-watch.ts';
+import { EpochClaims } from './epoch-claims.ts';
+import type { FailoverFile } from './failover-file.ts';
+import { FailoverMonitor } from './failover-monitor.ts';
+import type { FailoverReport } from './failover-report.ts';
+import { handOver } from './hand-over.ts';
+import { MemberReports } from './member-reports.ts';
+import { switchPause } from './pause-switch.ts';
+import { describeReading } from './reading.ts';
+import { RecordKeeper } from './record-keeper.ts';
+import { RecordRegister } from './record-register.ts';
+import { surveyReplicas } from './replica-survey.ts';
+import { Takeover } from './takeover.ts';
+import { WriteStall } from './write-stall.ts';
+
+const TICK_MS = 250;
+
+export interface ArbitrationParts {
+  readonly arbiter: Arbiter;
+  readonly file: FailoverFile;
+  readonly node: ClusterOptions;
+  readonly directory: Pick<DataDirectory, 'identity'>;
+  readonly members: Pick<MemberList, 'all'>;
+  readonly role: Pick<Role, 'changes'>;
+  readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream' | 'releaseWaiters'>;
+  readonly upstream: UpstreamLink;
+  readonly step: Pick<StepReadsApi, 'isSure'>;
+  readonly facts: NodeFacts;
+  readonly fencing: Fencing;
+  readonly following: Following;
+  readonly epochs: EpochChanges;
+  readonly failover: Failover;
+  readonly dropMember: (nodeId: string) => Promise<void>;
+}
+
+export class Arbitration {
+  readonly awaited: AwaitedHolders;
+  readonly claims: EpochClaims;
+  readonly #parts: ArbitrationParts & Pick<Arbitration, 'awaited'> & SharedParts;
+  readonly #keeper: RecordKeeper;
+  readonly #takeover: Takeover;
+  readonly #monitor: FailoverMonitor;
+  readonly #disk: DiskWatch;
+  readonly #stall: WriteStall;
+  readonly #stopping = new AbortController();
+  readonly #notifier: Notifier;
+  readonly #failure: LogOnce;
+  readonly #saveFailure: LogOnce;
+  #timer: Timer | undefined;
+  #running: Promise<void> = Promise.resolve();
+  /** True if something has happened since the current round began. */
+  #isWanted = false;
+  #reportDueMs = 0;
+
+  constructor(given: ArbitrationParts) {
+    const { arbiter, node, facts, generation, role } = given;
+    const { environment, logger } = node;
+    const { clock } = environment;
+    const basics = { ...given, environment, logger, clock, arbiterUrl: arbiter.url };
+    this.#disk = new DiskWatch(clock, node.failoverAfterMs ?? LIMITS.failoverAfterMs);
+    this.#stall = new WriteStall(clock);
+    // A primary falls silent if its disk hangs or its epoch has ended, so that a holder can replace it.
+    this.awaited = new AwaitedHolders(() => this.#disk.isHung || facts.ended !== undefined);
+    const parts = {
+      ...basics,
+      awaited: this.awaited,
+      register: new RecordRegister({ ...basics, stopping: this.#stopping.signal }),
+      reports: new MemberReports(basics),
+    };
+    const keeper = new RecordKeeper(parts);
+    const claims = new EpochClaims({ ...parts, keeper });
+    const takeover = new Takeover({ ...parts, claims });
+    this.#parts = parts;
+    this.#keeper = keeper;
+    this.claims = claims;
+    this.#takeover = takeover;
+    this.#monitor = new FailoverMonitor({ ...parts, keeper, takeover, stall: this.#stall });
+    this.#notifier = new Notifier(clock);
+    this.#failure = new LogOnce(logger, 'a step of automatic failover did not succeed; trying again');
+    this.#saveFailure = new LogOnce(logger, 'the state of automatic failover could not be saved');
+    this.awaited.changes.listen(() => generation.downstream?.leases.publish());
+    this.awaited.leaseEnds.listen(() => this.#wake());
+    role.changes.listen(() => this.#wake());
+  }
+
+  // ——— start and stop ———
+
+  /** Call this once the data is open, before the node takes up its role. */
+  resumeTerm(): void {
+    this.#keeper.resumeTerm();
+  }
+
+  start(): void {
+    this.#tick();
+    this.#running = this.#run();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort(new Error('this node is stopping'));
+    this.#timer?.cancel();
+    this.#notifier.close();
+    await this.#running;
+  }
+
+  // ——— what other parts ask ———
+
+  status(): FailoverStatus {
+    return this.#monitor.status();
+  }
+
+  report(): FailoverReport {
+    const { arbiter, register, file } = this.#parts;
+    return {
+      arbiter: arbiter.url,
+      reading: register.reading.kind,
+      record: register.known,
+      pause: file.savedPause,
+      mayTakeOver: this.#takeover.isAble,
+      isStuck: this.#disk.isHung || this.#stall.reason !== undefined,
+    };
+  }
+
+  /** Takes note of a state that a peer has sent or answered. */
+  notePeer(peer: PeerState): void {
+    this.#parts.reports.note(peer);
+    this.#saveInBackground();
+    if (commitsWrites(this.#parts.facts.state)) this.#wake();
+  }
+
+  /** Says why the primary refuses writes, or is undefined if it takes them. */
+  get stallReason(): string | undefined {
+    return this.#stall.reason;
+  }
+
+  setPaused(isPaused: boolean): Promise<FailoverPauseOutcome> {
+    return switchPause(this.#parts, isPaused);
+  }
+
+  handOver(): Promise<void> {
+    return handOver(this.#parts);
+  }
+
+  /**
+   * Serves the request of a stopping primary: promotes this node by a switchover.
+   * @throws ShiplogError `promotion-refused`.
+   */
+  async serveSucceed(request: TransportRequest): Promise<TransportResponse> {
+    const { node, facts } = this.#parts;
+    const { clusterId, nodeId } = await readPeerCall(request);
+    if (clusterId !== facts.clusterId || nodeId !== facts.nodeId || !this.#takeover.isAble) {
+      throw new ShiplogError(
+        'promotion-refused',
+        `${node.name} is not the node asked for, or can't take over`,
+      );
+    }
+    const events: PromoteEvent[] = [];
+    await new Promotion(
+      { ...this.#parts, environment: node.environment, logger: node.logger, claims: this.claims },
+      { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' },
+      (event) => events.push(event),
+    ).run();
+    const outcome = events.at(-1)!;
+    if (outcome.type === 'refused') throw new ShiplogError('promotion-refused', outcome.message);
+    return peerAnswer({});
+  }
+
+  // ——— the timer ———
+
+  #tick(): void {
+    const { node, facts, generation } = this.#parts;
+    if (isEnding(facts.state)) return;
+    this.#timer = node.environment.clock.setTimer(TICK_MS, () => this.#tick());
+    this.#disk.sample(commitsWrites(facts.state) ? generation.engine?.committer : undefined);
+    this.#sampleStall();
+    this.#takeover.sample();
+    this.#reportToPrimary();
+    this.#saveInBackground();
+    this.#monitor.logChange();
+  }
+
+  #sampleStall(): void {
+    const { facts, generation } = this.#parts;
+    this.#stall.sample(commitsWrites(facts.state) ? surveyReplicas(this.#parts) : [], () =>
+      this.#stallCause(),
+    );
+    if (this.#stall.reason !== undefined) generation.releaseWaiters('outcome-unknown', this.#stall.reason);
+  }
+
+  #stallCause(): string {
+    const { reading, swapFailure } = this.#parts.register;
+    if (this.#disk.isHung) return 'its disk hangs';
+    if (reading.kind !== 'current') return describeReading(reading);
+    return this.#keeper.waitReason ?? `the arbiter stores nothing: ${swapFailure ?? 'no answer yet'}`;
+  }
+
+  /** A member exchanges states with the primary once a second. That is how it announces its arbiter. */
+  #reportToPrimary(): void {
+    const { node, facts, members, upstream, failover } = this.#parts;
+    const nowMs = node.environment.clock.monotonicMs();
+    const isMember = members.all.some(({ nodeId }) => nodeId === facts.nodeId);
+    if (!isMember || !upstream.isFollowingPrimary || facts.upstreamUrl === null) {
+      this.#reportDueMs = 0;
+    } else if (nowMs >= this.#reportDueMs) {
+      this.#reportDueMs = nowMs + LIMITS.heartbeatIntervalMs;
+      void failover.peers.askStates([facts.upstreamUrl]);
+    }
+  }
+
+  /** A full disk is tried again at the next tick. Any other failure of the disk ends the node. */
+  #saveInBackground(): void {
+    const { file, facts } = this.#parts;
+    if (file.isSaved || isEnding(facts.state)) return;
+    file.save().then(
+      () => this.#saveFailure.end(),
+      (error: unknown) => this.#saveFailure.note(error),
+    );
+  }
+
+  // ——— the loop ———
+
+  #wake(): void {
+    this.#takeover.sample();
+    this.#isWanted = true;
+    this.#notifier.notify();
+  }
+
+  async #run(): Promise<void> {
+    const { node, facts } = this.#parts;
+    while (!isEnding(facts.state)) {
+      // After a stall of this process, timers fire before the sockets are read. Let waiting messages in first.
+      await nextTurn(node.environment.clock);
+      this.#isWanted = false;
+      let restMs = TICK_MS;
+      try {
+        restMs = await this.#round();
+        this.#failure.end();
+      } catch (error) {
+        if (!isEnding(facts.state)) this.#failure.note(error);
+      }
+      if (!this.#isWanted && restMs > 0 && !isEnding(facts.state)) await this.#notifier.next(restMs);
+    }
+  }
+
+  /** Does what the node's role calls for, and returns the time until the next round. */
+  async #round(): Promise<number> {
+    const { facts, register } = this.#parts;
+    if (!commitsWrites(facts.state)) {
+      const restMs = await this.#takeover.attempt();
+      register.refresh();
+      return restMs;
+    }
+    if (await this.#keeper.keep()) {
+      this.#saveInBackground();
+      this.#sampleStall();
+      return 0;
+    }
+    register.refresh();
+    await this.#keeper.dropReplacedMembers();
+    return TICK_MS;
+  }
+}
+
+interface SharedParts {
+  readonly register: RecordRegister;
+  readonly reports: MemberReports;
+}

@@ -1,0 +1,50 @@
+/**
+ * Decides whether the record lets a node open an epoch. A takeover and an operator's promotion obey the same
+ * rule. This module is pure.
+ */
+import type { PeerState } from '../failover/peer-state.ts';
+import type { FailoverRecord } from './failover-record.ts';
+import { type Reading, type VersionedReading, describeReading } from './reading.ts';
+
+export interface ClaimFacts {
+  readonly own: PeerState;
+  /** The states of the members that have answered. */
+  readonly peers: readonly PeerState[];
+  readonly reading: Reading;
+  /** The latest record that this node knows. */
+  readonly known: FailoverRecord | null;
+  /** True if the primary ends its epoch for this node, which then has the whole log. */
+  readonly isSwitchover: boolean;
+}
+
+export type ClaimPlan =
+  /** The node swaps itself in. `replicas` are the other holders of the new record. */
+  | { readonly kind: 'swap'; readonly judged: VersionedReading; readonly replicas: readonly string[] }
+  /** The cluster has never had a record and can't have one now, so the promotion needs none. */
+  | { readonly kind: 'unrecorded' }
+  | { readonly kind: 'objection'; readonly reason: string };
+
+export function planClaim({ own, peers, reading, known, isSwitchover }: ClaimFacts): ClaimPlan {
+  if (known === null && reading.kind === 'absent') {
+    // Make the first record now, so that it can't be made by the old primary at the same time.
+    const isAgreed = peers.every((peer) => peer.failover?.arbiter === own.failover?.arbiter);
+    return isAgreed ? { kind: 'swap', judged: reading, replicas: [] } : { kind: 'unrecorded' };
+  }
+  if (known === null && reading.kind !== 'down') return { kind: 'unrecorded' };
+  if (reading.kind !== 'current') return { kind: 'objection', reason: describeReading(reading) };
+  const { record } = reading;
+  const epoch = own.history.current;
+  const latestNumber = Math.max(epoch?.number ?? 0, own.heard?.epoch.number ?? 0);
+  if (latestNumber > record.epoch.number) {
+    const reason = `the arbiter's record is of epoch ${record.epoch.number}, but epoch ${latestNumber} has begun`;
+    return { kind: 'objection', reason };
+  }
+  const hasEveryWrite =
+    record.holders.includes(own.nodeId) || (isSwitchover && record.epoch.id === epoch?.id);
+  if (!hasEveryWrite) {
+    const reason = `the arbiter does not name ${own.name} as a holder, so it may lack acknowledged writes`;
+    return { kind: 'objection', reason };
+  }
+  // The holders stay as they are. The new primary removes the old one later, like any holder without a lease.
+  return { kind: 'swap', judged: reading, replicas: record.holders.filter((id) => id !== own.nodeId) };
+}

@@ -1,0 +1,107 @@
+/**
+ * Writes an epoch into the record before this node opens it. Of two nodes that want to become the primary,
+ * only one wins that swap. Only a forced promotion opens an epoch that the record does not name.
+ */
+import { ShiplogError } from '../../base/errors.ts';
+import { type Clock, sleep } from '../../env/time/clock.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
+import type { NodeFacts } from '../failover/node-facts.ts';
+import type { PeerState } from '../failover/peer-state.ts';
+import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { SUCCESSOR_WAIT_MS } from '../step/step-lease.ts';
+import { type ClaimFacts, planClaim } from './claim-plan.ts';
+import { type VersionedReading, hasVersion } from './reading.ts';
+import type { RecordKeeper } from './record-keeper.ts';
+import type { RecordRegister } from './record-register.ts';
+
+/** A swap that loses to the primary's change of the holders is judged anew, at most this often. */
+const ATTEMPTS_MAX = 3;
+
+export interface EpochClaimsParts {
+  readonly clock: Clock;
+  readonly facts: Pick<NodeFacts, 'peerState'>;
+  readonly upstream: Pick<UpstreamLink, 'stop' | 'grantedMs'>;
+  readonly register: RecordRegister;
+  readonly keeper: Pick<RecordKeeper, 'beginTerm'>;
+}
+
+export interface Claim {
+  readonly epoch: EpochRef;
+  /** The states of the members that have answered. */
+  readonly peers: readonly PeerState[];
+  readonly isSwitchover: boolean;
+  /** If true, the operator has accepted any loss, and the record's objections don't count. */
+  readonly isForced: boolean;
+}
+
+export class EpochClaims {
+  readonly #parts: EpochClaimsParts;
+
+  constructor(parts: EpochClaimsParts) {
+    this.#parts = parts;
+  }
+
+  /** Reads the arbiter, for the plan of a promotion. */
+  async read(): Promise<Pick<ClaimFacts, 'reading' | 'known'>> {
+    const { register } = this.#parts;
+    return { reading: await register.read(), known: register.known };
+  }
+
+  /** The number of the latest epoch that a record has named. A new epoch needs a higher one. */
+  get recordedEpochNumber(): number {
+    return this.#parts.register.known?.epoch.number ?? 0;
+  }
+
+  /**
+   * Claims the epoch of a promotion. Resolves when this node may open it.
+   * @returns the objection that `isForced` has overridden, if there was one.
+   * @throws ShiplogError `promotion-refused`.
+   */
+  async claim({ epoch, peers, isSwitchover, isForced }: Claim): Promise<string | undefined> {
+    const { facts, register, keeper } = this.#parts;
+    let objection = '';
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+      const { reading, known } = await this.read();
+      if (known !== null && known.epoch.id !== epoch.id && known.epoch.number >= epoch.number) {
+        throw refusal(`the arbiter has given epoch ${known.epoch.number} to another promotion meanwhile`);
+      }
+      const plan = planClaim({ own: facts.peerState(), peers, reading, known, isSwitchover });
+      if (plan.kind === 'unrecorded') return void (await keeper.beginTerm(null));
+      if (plan.kind === 'swap') {
+        if (await this.swapIn(plan.judged, epoch, plan.replicas)) return undefined;
+        objection = `the arbiter has not stored the new record: ${register.swapFailure ?? 'it keeps changing'}`;
+        continue;
+      }
+      objection = plan.reason;
+      if (!isForced || !hasVersion(reading)) break;
+      if (await this.swapIn(reading, epoch, [])) return objection;
+    }
+    if (!isForced) throw refusal(objection);
+    await keeper.beginTerm(null);
+    return objection;
+  }
+
+  /** Swaps this node in as the primary of `epoch`, on the version that was judged. Returns true if it has won. */
+  async swapIn(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
+    const { register, keeper } = this.#parts;
+    const record = await register.swap(judged, epoch, replicas);
+    if (record === undefined) return false;
+    await keeper.beginTerm(record);
+    return true;
+  }
+
+  /**
+   * Stops following, and waits until the old primary and its replicas have stopped serving up-to-date reads.
+   * A switchover needs no such wait, because the old primary grants no lease once it has ended its epoch.
+   */
+  async outwaitLeases(): Promise<void> {
+    const { clock, upstream } = this.#parts;
+    await upstream.stop();
+    const leftMs = upstream.grantedMs + SUCCESSOR_WAIT_MS - clock.monotonicMs();
+    if (leftMs > 0) await sleep(clock, leftMs);
+  }
+}
+
+function refusal(reason: string): ShiplogError {
+  return new ShiplogError('promotion-refused', reason);
+}

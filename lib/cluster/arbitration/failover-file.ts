@@ -1,0 +1,123 @@
+/**
+ * Stores in failover.json what this node knows about automatic failover: the latest record, the pause, and
+ * whether the record binds this node as the primary. Earlier releases ignore the file.
+ *
+ * A change takes effect in memory at once, and is durable after `save`.
+ */
+import * as v from 'valibot';
+import type { Disk } from '../../env/disk/disk.ts';
+import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.ts';
+import { FAILOVER_RECORD, type FailoverRecord, isNewer } from './failover-record.ts';
+import { NEVER_PAUSED, PAUSE, type Pause, isLaterPause } from './pause.ts';
+
+interface Content {
+  /** The URL of the arbiter that `record` and `binding` refer to. */
+  readonly arbiter: string;
+  readonly record: FailoverRecord | null;
+  readonly pause: Pause;
+  readonly binding: Binding | null;
+}
+
+/** Says that this node, whenever it is the primary, must wait for the holders before it acknowledges. */
+interface Binding {
+  /** The value of `Identity.copiedMs` at the time. Another value shows that the directory was copied since. */
+  readonly copiedMs: number | null;
+}
+
+const CONTENT = v.object({
+  arbiter: v.string(),
+  record: v.nullable(FAILOVER_RECORD),
+  pause: PAUSE,
+  binding: v.nullable(v.object({ copiedMs: v.nullable(v.number()) })),
+});
+
+const FILE_NAME = 'failover.json';
+
+export class FailoverFile {
+  readonly #file: DurableJsonFile;
+  #content: Content;
+  #saved: Content;
+  /** The queued save that has not started yet, if there is one. */
+  #nextSave: Promise<void> | undefined;
+
+  private constructor(file: DurableJsonFile, content: Content) {
+    this.#file = file;
+    this.#content = content;
+    this.#saved = content;
+  }
+
+  /** Reads the file. If it refers to another arbiter, only the pause is kept. */
+  static async load(disk: Disk, directory: string, arbiter: string): Promise<FailoverFile> {
+    const stored = await readValidatedJson(disk, directory, FILE_NAME, CONTENT);
+    const blank = { arbiter, record: null, pause: stored?.pause ?? NEVER_PAUSED, binding: null };
+    return new FailoverFile(
+      new DurableJsonFile(disk, directory, FILE_NAME),
+      stored?.arbiter === arbiter ? stored : blank,
+    );
+  }
+
+  /** Returns the latest record of the given cluster that this node has read, written or been told of. */
+  recordOf(clusterId: string | null): FailoverRecord | null {
+    const { record } = this.#content;
+    return record?.clusterId === clusterId ? record : null;
+  }
+
+  get pause(): Pause {
+    return this.#content.pause;
+  }
+
+  get savedPause(): Pause {
+    return this.#saved.pause;
+  }
+
+  get binding(): Binding | null {
+    return this.#content.binding;
+  }
+
+  get isBindingSaved(): boolean {
+    return this.#content.binding === this.#saved.binding;
+  }
+
+  get isSaved(): boolean {
+    return this.#content === this.#saved;
+  }
+
+  /** Keeps a record of this node's cluster, unless a newer one is known. */
+  noteRecord(record: FailoverRecord): void {
+    const known = this.recordOf(record.clusterId);
+    if (known === null || isNewer(record, known)) this.#content = { ...this.#content, record };
+    this.notePause(record.pause);
+  }
+
+  /** Keeps a pause or a resume, unless a later one is known. */
+  notePause(pause: Pause): void {
+    if (isLaterPause(pause, this.pause)) this.#content = { ...this.#content, pause };
+  }
+
+  setBinding(binding: Binding | null): void {
+    if (binding?.copiedMs !== this.binding?.copiedMs) this.#content = { ...this.#content, binding };
+  }
+
+  /** Writes the file if it is out of date. Changes that arrive during one write share the next write. */
+  save(): Promise<void> {
+    this.#nextSave ??= this.#file.write(
+      () => {
+        this.#nextSave = undefined;
+        return this.isSaved ? undefined : this.#content;
+      },
+      (content) => {
+        this.#saved = content;
+      },
+    );
+    return this.#nextSave;
+  }
+
+  set onDiskFailed(listener: DurableJsonFile['onDiskFailed']) {
+    this.#file.onDiskFailed = listener;
+  }
+
+  /** Closes the file: see `DurableJsonFile.close`. */
+  close(): Promise<void> {
+    return this.#file.close();
+  }
+}

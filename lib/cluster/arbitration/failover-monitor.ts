@@ -1,0 +1,97 @@
+/** Reports whether a failover could happen now, and logs each lasting change of that. */
+import type { FailoverStatus } from '../../protocol/failover-document.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { NodeFacts } from '../failover/node-facts.ts';
+import { commitsWrites } from '../role-machine.ts';
+import type { FailoverFile } from './failover-file.ts';
+import { type PrimaryView, type ReplicaView, findObstacles } from './failover-obstacles.ts';
+import type { RecordKeeper } from './record-keeper.ts';
+import type { RecordRegister } from './record-register.ts';
+import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
+import type { Takeover } from './takeover.ts';
+import type { WriteStall } from './write-stall.ts';
+
+/** A change is logged once it has lasted this long, so that each step of a start or a failover is not. */
+const LASTING_MS = 3_000;
+
+export interface FailoverMonitorParts extends ReplicaSurveyParts {
+  readonly arbiterUrl: string;
+  readonly node: Pick<ClusterOptions, 'environment' | 'logger'>;
+  readonly facts: NodeFacts;
+  readonly file: FailoverFile;
+  readonly register: RecordRegister;
+  readonly keeper: Pick<RecordKeeper, 'waitReason'>;
+  readonly takeover: Pick<Takeover, 'barrier'>;
+  readonly stall: Pick<WriteStall, 'reason'>;
+}
+
+export class FailoverMonitor {
+  readonly #parts: FailoverMonitorParts;
+  /** The kinds of the current obstacles, and the time since which they have been the same. */
+  #seen: { readonly kinds: string; readonly sinceMs: number } | undefined;
+  #loggedKinds: string | undefined;
+
+  constructor(parts: FailoverMonitorParts) {
+    this.#parts = parts;
+  }
+
+  status(): FailoverStatus {
+    const { arbiterUrl, facts, file, register } = this.#parts;
+    const { reading, known, swapFailure } = register;
+    const view = commitsWrites(facts.state) ? this.#primaryView() : this.#replicaView();
+    const obstacles = findObstacles({ reading, known, swapFailure, pause: file.pause, view });
+    return {
+      arbiter: arbiterUrl,
+      isPossible: obstacles.length === 0,
+      obstacles,
+      isPaused: file.pause.isPaused,
+      record: known && {
+        sequence: known.sequence,
+        epochNumber: known.epoch.number,
+        primaryNodeId: known.primary,
+        holders: known.holders,
+      },
+    };
+  }
+
+  logChange(): void {
+    const { environment, logger } = this.#parts.node;
+    const nowMs = environment.clock.monotonicMs();
+    const { obstacles } = this.status();
+    const kinds = obstacles.map(({ kind }) => kind).join(', ');
+    if (this.#seen?.kinds !== kinds) this.#seen = { kinds, sinceMs: nowMs };
+    if (kinds === this.#loggedKinds || nowMs - this.#seen.sinceMs < LASTING_MS) return;
+    this.#loggedKinds = kinds;
+    if (obstacles.length === 0) return logger.info('automatic failover is possible');
+    logger.warn('automatic failover is not possible now', {
+      obstacles: kinds,
+      reason: obstacles.map(({ reason }) => reason).join('; '),
+    });
+  }
+
+  #primaryView(): PrimaryView {
+    const { facts, keeper, stall } = this.#parts;
+    const replicas = surveyReplicas(this.#parts);
+    return {
+      role: 'primary',
+      replicas,
+      dissenters: replicas.filter(
+        ({ hasLease, nodeId, report, neverTakesOver }) =>
+          hasLease && facts.isStreamingTo(nodeId) && report === undefined && !neverTakesOver,
+      ),
+      waitReason: keeper.waitReason,
+      stallReason: stall.reason,
+    };
+  }
+
+  #replicaView(): ReplicaView {
+    const { facts, register, reports, takeover } = this.#parts;
+    const { known } = register;
+    return {
+      role: 'replica',
+      nodeId: facts.nodeId,
+      isRecordIgnored: known !== null && reports.differs(known.primary),
+      barrier: takeover.barrier,
+    };
+  }
+}

@@ -1,0 +1,117 @@
+/** Tells an operator why no node could take over now. This module is pure. */
+import type { FailoverStatus } from '../../protocol/failover-document.ts';
+import type { FailoverRecord } from './failover-record.ts';
+import { type ReplicaFacts, namesOf } from './holder-plan.ts';
+import { type Pause, forbidsTakeover } from './pause.ts';
+import { type Reading, describeReading } from './reading.ts';
+
+export type Obstacle = FailoverStatus['obstacles'][number];
+
+export interface ObstacleFacts {
+  readonly reading: Reading;
+  readonly known: FailoverRecord | null;
+  readonly pause: Pause;
+  readonly swapFailure: string | undefined;
+  readonly view: PrimaryView | ReplicaView;
+}
+
+export interface PrimaryView {
+  readonly role: 'primary';
+  readonly replicas: readonly ReplicaFacts[];
+  /** The replicas that follow the primary, but do not announce its arbiter. */
+  readonly dissenters: readonly ReplicaFacts[];
+  /** Says why the primary may not make a swap that the record needs. */
+  readonly waitReason: string | undefined;
+  /** Says why the primary refuses writes. */
+  readonly stallReason: string | undefined;
+}
+
+export interface ReplicaView {
+  readonly role: 'replica';
+  readonly nodeId: string;
+  readonly isRecordIgnored: boolean;
+  /** Says why this node does not take over although the primary is silent. */
+  readonly barrier: string | undefined;
+}
+
+const READING_OBSTACLES = {
+  down: 'arbiter-down',
+  unfit: 'arbiter-unfit',
+  absent: 'no-record',
+  foreign: 'record-refused',
+  outdated: 'record-refused',
+} as const;
+
+export function findObstacles(facts: ObstacleFacts): readonly Obstacle[] {
+  const { reading, view } = facts;
+  const obstacles = [pauseObstacle(facts), arbiterObstacle(facts)];
+  if (view.role === 'primary') obstacles.push(...obstaclesOnPrimary(view, reading));
+  else if (reading.kind === 'current') obstacles.push(obstacleOnReplica(view, reading.record, facts.pause));
+  return obstacles.filter((obstacle) => obstacle !== undefined);
+}
+
+function pauseObstacle({ pause, known }: ObstacleFacts): Obstacle | undefined {
+  if (pause.isPaused) {
+    return { kind: 'paused', reason: 'an operator has paused it; shiplog failover resume turns it on again' };
+  }
+  if (known === null || !forbidsTakeover(pause, known.pause)) return undefined;
+  return {
+    kind: 'paused',
+    reason: 'the pause ends once a primary has written that to the arbiter; if there is none, promote a node',
+  };
+}
+
+function arbiterObstacle({ reading, swapFailure, view }: ObstacleFacts): Obstacle | undefined {
+  if (swapFailure !== undefined && 'version' in reading) {
+    return { kind: 'arbiter-down', reason: `the arbiter answers reads, but stores nothing: ${swapFailure}` };
+  }
+  if (reading.kind === 'current') return undefined;
+  const waitReason = view.role === 'primary' ? view.waitReason : undefined;
+  return {
+    kind: READING_OBSTACLES[reading.kind],
+    reason: describeReading(reading) + (waitReason === undefined ? '' : `; ${waitReason}`),
+  };
+}
+
+function obstaclesOnPrimary(view: PrimaryView, reading: Reading): readonly Obstacle[] {
+  const { replicas, dissenters, stallReason } = view;
+  if (stallReason !== undefined)
+    return [{ kind: 'no-successor', reason: `writes are refused: ${stallReason}` }];
+  const differing: Obstacle = {
+    kind: 'arbiter-differs',
+    reason: `start ${namesOf(dissenters)} with this release and the same --arbiter as the primary`,
+  };
+  if (reading.kind === 'absent' && dissenters.length > 0) return [differing];
+  if (reading.kind !== 'current') return [];
+  const successors = replicas.filter(
+    ({ nodeId, hasLease, report }) =>
+      reading.record.holders.includes(nodeId) && hasLease && report?.mayTakeOver === true,
+  );
+  if (successors.some(({ report }) => report?.reading === 'current')) return [];
+  if (successors.length > 0) {
+    return [{ kind: 'arbiter-down', reason: `${namesOf(successors)} can't read the record in the arbiter` }];
+  }
+  if (dissenters.length > 0) return [differing];
+  const reasons = replicas.map((replica) => `${replica.name} ${whyNoSuccessor(replica)}`);
+  return [{ kind: 'no-successor', reason: reasons.join('; ') || 'the primary has no replica' }];
+}
+
+function whyNoSuccessor({ neverTakesOver, hasLease, report }: ReplicaFacts): string {
+  if (neverTakesOver) return 'never takes over';
+  if (!hasLease) return 'is not in step: it is down, cut off or behind';
+  return report?.mayTakeOver === false ? 'is unfit to take over: see its status' : 'is not a holder yet';
+}
+
+function obstacleOnReplica(view: ReplicaView, record: FailoverRecord, pause: Pause): Obstacle | undefined {
+  if (view.isRecordIgnored) {
+    return { kind: 'arbiter-differs', reason: 'the primary uses another arbiter, or none' };
+  }
+  const successors = record.holders.filter((nodeId) => nodeId !== record.primary);
+  if (successors.length === 0) {
+    return { kind: 'no-successor', reason: 'only the primary has every acknowledged write' };
+  }
+  const isOnlySuccessor = successors.every((nodeId) => nodeId === view.nodeId);
+  return isOnlySuccessor && view.barrier !== undefined && !forbidsTakeover(pause, record.pause)
+    ? { kind: 'no-successor', reason: view.barrier }
+    : undefined;
+}

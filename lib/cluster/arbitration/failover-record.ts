@@ -1,0 +1,72 @@
+/**
+ * Defines the record that the arbiter holds, and its text. Nothing in the record expires or is renewed. A node
+ * replaces it by compare-and-swap, and only when the primary, the holders or the pause change.
+ */
+import * as v from 'valibot';
+import { LIMITS } from '../../base/limits.ts';
+import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
+import { MEMBER_URL } from '../membership/member-list.ts';
+import { PAUSE, type Pause } from './pause.ts';
+
+export interface FailoverRecord {
+  readonly clusterId: string;
+  /** Rises with every swap, so that a node notices a record that was restored from a backup. */
+  readonly sequence: number;
+  /** A random id. It makes each text unique, because some stores keep the version of an unchanged text. */
+  readonly nonce: string;
+  /** The epoch that `primary` has opened, or is about to open. */
+  readonly epoch: EpochRef;
+  /** The node id of the primary. */
+  readonly primary: string;
+  /** The ids of the nodes that have every acknowledged write, including the primary. */
+  readonly holders: readonly string[];
+  readonly pause: Pause;
+  /** The URLs of some members. A node that has lost its data finds its cluster through them. */
+  readonly urls: readonly string[];
+}
+
+const FORMAT = 1;
+export const RECORD_URLS_MAX = 16;
+
+export const FAILOVER_RECORD: v.GenericSchema<unknown, FailoverRecord> = v.pipe(
+  v.object({
+    clusterId: ID,
+    sequence: WHOLE_NUMBER,
+    nonce: ID,
+    epoch: v.object({ number: WHOLE_NUMBER, id: ID }),
+    primary: ID,
+    holders: v.pipe(v.array(ID), v.maxLength(LIMITS.membersMax)),
+    pause: PAUSE,
+    urls: v.pipe(v.array(v.pipe(v.string(), v.regex(MEMBER_URL))), v.maxLength(RECORD_URLS_MAX)),
+  }),
+  v.check(({ primary, holders }) => holders.includes(primary) && new Set(holders).size === holders.length),
+);
+
+export function encodeRecord(record: FailoverRecord): string {
+  return JSON.stringify({ format: FORMAT, ...record });
+}
+
+/** Returns the record, or a phrase that says what the text is instead. The phrase quotes nothing from it. */
+export function parseRecord(text: string): FailoverRecord | string {
+  let content: unknown;
+  try {
+    content = JSON.parse(text);
+  } catch {
+    return 'a text that is not JSON';
+  }
+  const format = validated(v.object({ format: WHOLE_NUMBER }), content)?.format;
+  if (format === undefined) return 'a text that is not a record of Shiplog';
+  if (format !== FORMAT) return `a record of format ${format}, and this release reads format ${FORMAT}`;
+  return validated(FAILOVER_RECORD, content) ?? 'a damaged record';
+}
+
+/**
+ * Returns true if `record` comes after `other`. The epoch decides first, because a node that takes over on a
+ * restored record continues that record's low sequence number.
+ */
+export function isNewer(record: FailoverRecord, other: FailoverRecord): boolean {
+  return record.epoch.number === other.epoch.number
+    ? record.sequence > other.sequence
+    : record.epoch.number > other.epoch.number;
+}

@@ -1,0 +1,56 @@
+/**
+ * Keeps a node that has lost its data from founding a second cluster. If the arbiter holds a record, a cluster
+ * exists, and the node joins it.
+ */
+import type { Arbiter, StoredText } from '../../arbiter/arbiter.ts';
+import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { sleep } from '../../env/time/clock.ts';
+import { findUpstream } from '../bootstrap/peer-search.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import { callArbiter } from './call-arbiter.ts';
+import { parseRecord } from './failover-record.ts';
+
+/** The arbiter may be starting together with the nodes, so a node waits this long for it. */
+const WAIT_MS = 15_000;
+const READ_TIMEOUT_MS = 3_000;
+const RETRY_MS = 500;
+
+/**
+ * Returns the URL of a node to follow, or undefined if this node may found a cluster.
+ * @throws ShiplogError `no-primary` if the arbiter does not answer, or no node of its cluster does.
+ */
+export async function findCluster(node: ClusterOptions, arbiter: Arbiter): Promise<string | undefined> {
+  const stored = await readPatiently(node, arbiter);
+  const record = stored === null ? undefined : parseRecord(stored.text);
+  if (record === undefined || typeof record === 'string') return undefined;
+  const urls = record.urls.filter((url) => url !== node.advertiseUrl);
+  try {
+    return await findUpstream(urls, { ...node.environment, logger: node.logger });
+  } catch (error) {
+    if (!isShiplogError(error, 'no-primary')) throw error;
+    throw new ShiplogError(
+      'no-primary',
+      `this node has no data, and the arbiter ${arbiter.url} holds the record of cluster ${record.clusterId}, ` +
+        `whose nodes (${record.urls.join(', ')}) do not answer: start one that has its data, ` +
+        'or delete the record to found a new cluster',
+      { cause: error },
+    );
+  }
+}
+
+async function readPatiently({ environment }: ClusterOptions, arbiter: Arbiter): Promise<StoredText | null> {
+  const { clock } = environment;
+  for (const endMs = clock.monotonicMs() + WAIT_MS; ; await sleep(clock, RETRY_MS)) {
+    try {
+      return await callArbiter(clock, READ_TIMEOUT_MS, (signal) => arbiter.read(signal));
+    } catch (error) {
+      if (clock.monotonicMs() < endMs) continue;
+      throw new ShiplogError(
+        'no-primary',
+        `this node has no data, and can't ask the arbiter ${arbiter.url} whether its cluster exists: ` +
+          `${messageOf(error)}; repair that, or found a cluster with --new-cluster`,
+        { cause: error },
+      );
+    }
+  }
+}

@@ -1,0 +1,54 @@
+/** Lets a primary that is about to stop hand its role to a holder, so that writes need not wait for a timeout. */
+import { messageOf } from '../../base/errors.ts';
+import { deadlineAfter } from '../../env/time/clock.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { NodeFacts } from '../failover/node-facts.ts';
+import { PeerCalls } from '../failover/peer-calls.ts';
+import { isChanging } from '../role-machine.ts';
+import type { Role } from '../role.ts';
+import type { FailoverFile } from './failover-file.ts';
+import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
+
+/** The primary asks a holder on this route to promote itself by a switchover. */
+export const SUCCEED_ROUTE = '/peer/succeed';
+
+const SWITCHOVER_TIMEOUT_MS = 4_000;
+/** After the switchover, the node waits this long to become a replica, which forwards the writes it holds. */
+const FOLLOW_TIMEOUT_MS = 1_000;
+
+export interface HandOverParts extends ReplicaSurveyParts {
+  readonly node: Pick<ClusterOptions, 'environment' | 'logger'>;
+  readonly facts: NodeFacts;
+  readonly role: Pick<Role, 'changes'>;
+  readonly file: Pick<FailoverFile, 'pause'>;
+}
+
+/** Asks the holder with the longest log to take over. Never rejects. */
+export async function handOver(parts: HandOverParts): Promise<void> {
+  const { node, facts, members, role, file } = parts;
+  const { environment, logger } = node;
+  if (facts.state !== 'primary' || file.pause.isPaused) return;
+  const lsnOf = (nodeId: string): number => facts.confirmedLsn(nodeId) ?? 0;
+  const [best] = surveyReplicas(parts)
+    .filter(({ hasLease, report }) => hasLease && report?.mayTakeOver === true)
+    .toSorted((one, other) => lsnOf(other.nodeId) - lsnOf(one.nodeId));
+  const successor = members.all.find(({ nodeId }) => nodeId === best?.nodeId);
+  if (successor === undefined) return;
+
+  logger.info('handing over before the stop', { successor: successor.name });
+  try {
+    const content = { clusterId: facts.clusterId, nodeId: successor.nodeId };
+    await new PeerCalls(environment).ask(successor.url, SUCCEED_ROUTE, content, SWITCHOVER_TIMEOUT_MS);
+  } catch (error) {
+    return logger.warn('the handover did not succeed', {
+      successor: successor.name,
+      reason: messageOf(error),
+    });
+  }
+  const deadline = deadlineAfter(environment.clock, FOLLOW_TIMEOUT_MS, () => new Error('the deadline'));
+  while (isChanging(facts.state) && !deadline.signal.aborted) {
+    // A timeout only ends the wait. The node stops in any case.
+    await role.changes.next(deadline.signal).catch(() => {});
+  }
+  deadline.cancel();
+}

@@ -1,0 +1,117 @@
+/** Decides which replicas the primary waits for, and which record it writes. All functions are pure. */
+import type { EpochRef } from '../../protocol/epoch-history.ts';
+import type { FailoverRecord } from './failover-record.ts';
+import type { FailoverReport } from './failover-report.ts';
+import { type Pause, isLaterPause } from './pause.ts';
+import type { VersionedReading } from './reading.ts';
+
+/** What the primary knows about another member, or about a holder that is no member. */
+export interface ReplicaFacts {
+  readonly nodeId: string;
+  readonly name: string;
+  readonly isAwaited: boolean;
+  /** True if the replica is awaited, and has every write that was acknowledged without it. */
+  readonly hasCaughtUp: boolean;
+  readonly hasLease: boolean;
+  /** True if the replica has confirmed a recent grant, which proves that it has not taken over. */
+  readonly isFollowing: boolean;
+  /** True if the replica has saved the current list of members. */
+  readonly knowsMembers: boolean;
+  /** True if the replica is away, and another node now runs under its name. */
+  readonly isReplaced: boolean;
+  /** True if the replica said, when it connected, that it never takes over. It then needs no arbiter. */
+  readonly neverTakesOver: boolean;
+  /** The replica's recent report, if that names the primary's arbiter. */
+  readonly report: FailoverReport | undefined;
+}
+
+export interface HolderFacts {
+  readonly epoch: EpochRef;
+  readonly reading: VersionedReading;
+  /** The latest record that the primary knows. */
+  readonly known: FailoverRecord | null;
+  readonly pause: Pause;
+  readonly replicas: readonly ReplicaFacts[];
+  /** True if a swap of this node may still happen, or may have happened unnoticed. */
+  readonly isInDoubt: boolean;
+  /** True if the primary runs on a copy of a data directory, and has not swapped since. */
+  readonly isCopy: boolean;
+}
+
+export type HolderPlan =
+  | { readonly kind: 'rest' }
+  /** The record needs a swap, but the primary may not make it yet. */
+  | { readonly kind: 'wait'; readonly reason: string }
+  | { readonly kind: 'swap'; readonly replicas: readonly string[] };
+
+/**
+ * Returns the replicas to wait for while `record` is certainly in force: those that it names, and those that
+ * are on their way into it. The end of a lease releases no replica that the record names. Only a swap does.
+ */
+export function replicasToAwait(
+  record: FailoverRecord,
+  replicas: readonly ReplicaFacts[],
+  mayGrow: boolean,
+): readonly string[] {
+  const isNamed = ({ nodeId }: ReplicaFacts): boolean => record.holders.includes(nodeId);
+  const isJoining = (replica: ReplicaFacts): boolean => mayGrow && mayJoin(replica);
+  return replicas.filter((replica) => isNamed(replica) || isJoining(replica)).map(({ nodeId }) => nodeId);
+}
+
+export function planHolders(facts: HolderFacts): HolderPlan {
+  const { epoch, reading, pause, replicas, isInDoubt } = facts;
+  const reason = reasonToWait(facts);
+  if (reason !== undefined) return { kind: 'wait', reason };
+  // A swap on "absent" can take effect after any later deletion, so its record must stay true for good.
+  if (reading.kind === 'absent') return { kind: 'swap', replicas: [] };
+  const isOwn = reading.kind === 'current' && reading.record.epoch.id === epoch.id;
+  const named = isOwn ? reading.record.holders.filter((id) => id !== reading.record.primary) : [];
+  const stays = (replica: ReplicaFacts): boolean =>
+    named.includes(replica.nodeId) && replica.isAwaited && replica.hasLease;
+  const joins = (replica: ReplicaFacts): boolean => replica.hasCaughtUp && mayJoin(replica);
+  const wanted = replicas.filter((replica) => stays(replica) || joins(replica)).map(({ nodeId }) => nodeId);
+  const isUnchanged = wanted.length === named.length && wanted.every((id) => named.includes(id));
+  return isOwn && isUnchanged && !isInDoubt && !isLaterPause(pause, reading.record.pause)
+    ? { kind: 'rest' }
+    : { kind: 'swap', replicas: wanted };
+}
+
+function mayJoin({ hasLease, isFollowing, knowsMembers, report }: ReplicaFacts): boolean {
+  return hasLease && isFollowing && knowsMembers && report?.mayTakeOver === true;
+}
+
+/**
+ * Covers the cases in which winning a swap would not prove that this node is still the primary. The replicas
+ * have to prove it instead, by following this node.
+ */
+function reasonToWait({ reading, known, pause, replicas, isCopy }: HolderFacts): string | undefined {
+  const awaited = replicas.filter(({ isAwaited, isReplaced }) => isAwaited && !isReplaced);
+  const away = awaited.filter(({ isFollowing }) => !isFollowing);
+  if (isCopy && away.length > 0) {
+    return `the primary runs on a copied data directory, and waits until ${namesOf(away)} can follow it`;
+  }
+  if (reading.kind === 'outdated' && !pause.isPaused && away.length > 0) {
+    return `the primary replaces the record once ${namesOf(away)} can follow it`;
+  }
+  if (reading.kind !== 'absent') return undefined;
+  if (known === null) {
+    const unannounced = replicas.filter(
+      ({ report, neverTakesOver, isReplaced }) => report === undefined && !neverTakesOver && !isReplaced,
+    );
+    return unannounced.length === 0
+      ? undefined
+      : `the primary makes the first record once it has heard from ${namesOf(unannounced)} ` +
+          'that all members use this arbiter (shiplog forget removes a member that is gone)';
+  }
+  const unconvinced = awaited.filter(
+    ({ isFollowing, report, neverTakesOver }) =>
+      !isFollowing || (report?.reading !== 'absent' && !neverTakesOver),
+  );
+  return unconvinced.length === 0
+    ? undefined
+    : `the primary makes the record again once ${namesOf(unconvinced)} can follow it and find none either`;
+}
+
+export function namesOf(replicas: readonly Pick<ReplicaFacts, 'name'>[]): string {
+  return replicas.map(({ name }) => name).join(', ');
+}

@@ -1,0 +1,205 @@
+/**
+ * The primary's side of automatic failover: keeps the holders in the record true.
+ *
+ * - Shrink first: when a holder's lease ends, the primary swaps it out, and only then stops waiting for it.
+ * - Grow last: the primary waits for a replica, lets it catch up, and only then swaps it in.
+ * - Doubt: after a restart or a swap without an answer, the primary stops waiting for no replica until the
+ *   record's version has moved. No earlier swap can take effect after that.
+ */
+import type { Logger } from '../../env/observe/logger.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { RoleChange } from '../failover/change-lock.ts';
+import type { Fencing } from '../failover/fencing.ts';
+import type { NodeFacts } from '../failover/node-facts.ts';
+import { commitsWrites } from '../role-machine.ts';
+import type { FailoverFile } from './failover-file.ts';
+import { type FailoverRecord, isNewer } from './failover-record.ts';
+import { planHolders, replicasToAwait } from './holder-plan.ts';
+import { type VersionedReading, hasVersion } from './reading.ts';
+import type { RecordRegister } from './record-register.ts';
+import { type ReplicaSurveyParts, nameOf, surveyReplicas } from './replica-survey.ts';
+
+export interface RecordKeeperParts extends ReplicaSurveyParts {
+  readonly logger: Logger;
+  readonly directory: Pick<DataDirectory, 'identity'>;
+  readonly facts: NodeFacts;
+  readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
+  readonly file: FailoverFile;
+  readonly register: RecordRegister;
+  readonly fencing: Pick<Fencing, 'fence'>;
+  readonly failover: { readonly changeUnderWay: RoleChange | undefined; wake(): void };
+  readonly dropMember: (nodeId: string) => Promise<void>;
+}
+
+type Knowledge =
+  /** This node's own `record` is in force, and no other swap of this node can take effect. */
+  | { readonly kind: 'certain'; readonly record: FailoverRecord }
+  /** A swap on `version` may take effect. After a restart, the version is undefined until the first swap. */
+  | { readonly kind: 'doubt'; readonly version?: string | null };
+
+export class RecordKeeper {
+  readonly #parts: RecordKeeperParts;
+  #knowledge: Knowledge = { kind: 'doubt' };
+  #waitReason: string | undefined;
+
+  constructor(parts: RecordKeeperParts) {
+    this.#parts = parts;
+  }
+
+  /** Says why the primary may not make a swap that the record needs. */
+  get waitReason(): string | undefined {
+    return this.#waitReason;
+  }
+
+  /**
+   * Call this at the start, before the node takes writes. The previous process may have swapped any member
+   * into the record without saving that, so a bound primary waits for all of them.
+   */
+  resumeTerm(): void {
+    const { directory, facts, members, file, register, awaited } = this.#parts;
+    const { known } = register;
+    if (directory.identity.role !== 'primary' || file.binding === null || known === null) return;
+    const ids = new Set([...members.all.map(({ nodeId }) => nodeId), ...known.holders]);
+    ids.delete(facts.nodeId);
+    awaited.reset([...ids], this.#endLsn);
+  }
+
+  /**
+   * Prepares an epoch that this node is about to open. Resolves once a restart would continue in the same way.
+   * @param record the record that names the epoch, or null if the epoch begins without the arbiter. The
+   * primary then waits for no holder until it has written a record.
+   */
+  async beginTerm(record: FailoverRecord | null): Promise<void> {
+    const { file, awaited } = this.#parts;
+    this.#knowledge = record === null ? { kind: 'doubt' } : { kind: 'certain', record };
+    this.#waitReason = undefined;
+    awaited.reset(record === null ? null : replicasOf(record), this.#endLsn);
+    file.setBinding(record === null ? null : { copiedMs: this.#copiedMs });
+    await file.save();
+  }
+
+  /** Brings the record up to date, with at most one swap. Returns true if it has stored a record. */
+  async keep(): Promise<boolean> {
+    const { register, file } = this.#parts;
+    if (register.reading.kind === 'down' && this.#isUrgent) await register.read();
+    if (!this.#isInCharge) return false;
+    const epoch = this.#parts.generation.engine!.history.current!;
+    if (this.#stepDownIfReplaced(epoch)) return false;
+    this.#resolveDoubt(epoch);
+    this.#updateAwaited();
+    const { reading, known } = register;
+    this.#waitReason = undefined;
+    if (!hasVersion(reading)) return false;
+    const plan = planHolders({
+      epoch,
+      reading,
+      known,
+      pause: file.pause,
+      replicas: surveyReplicas(this.#parts),
+      isInDoubt: this.#knowledge.kind === 'doubt',
+      isCopy: file.binding !== null && file.binding.copiedMs !== this.#copiedMs,
+    });
+    if (plan.kind === 'wait') this.#waitReason = plan.reason;
+    return plan.kind === 'swap' && (await this.#swap(reading, epoch, plan.replicas));
+  }
+
+  /**
+   * Removes the members that have come back under a new id, once the record no longer names the old one. If
+   * the old disk returns, it is no holder, so it can't take over.
+   */
+  async dropReplacedMembers(): Promise<void> {
+    const { logger, dropMember } = this.#parts;
+    if (!this.#isInCharge || this.#knowledge.kind !== 'certain') return;
+    const replaced = surveyReplicas(this.#parts).find(
+      ({ isReplaced, isAwaited }) => isReplaced && !isAwaited,
+    );
+    if (replaced === undefined) return;
+    logger.info('a member has come back with a new node id: its former id is removed from the members', {
+      member: replaced.name,
+      formerNodeId: replaced.nodeId,
+    });
+    await dropMember(replaced.nodeId);
+  }
+
+  /** A primary leaves the record alone while it promotes itself, and while its disk hangs. */
+  get #isInCharge(): boolean {
+    const { facts, failover, awaited } = this.#parts;
+    return commitsWrites(facts.state) && failover.changeUnderWay?.kind !== 'promotion' && !awaited.isMuted;
+  }
+
+  /** True if writes may be waiting for a swap, so that the primary must notice at once when the arbiter is back. */
+  get #isUrgent(): boolean {
+    return surveyReplicas(this.#parts).some(({ isAwaited, hasLease }) => isAwaited && !hasLease);
+  }
+
+  /** Fences this node if a record shows that another node has taken over. An arbiter's failure never does. */
+  #stepDownIfReplaced(epoch: EpochRef): boolean {
+    const { register, members, fencing, failover } = this.#parts;
+    const { known } = register;
+    if (known === null) return false;
+    const isSuperseded = known.epoch.id !== epoch.id && known.epoch.number >= epoch.number;
+    const isCloned = this.#knowledge.kind === 'certain' && isNewer(known, this.#knowledge.record);
+    if (!isSuperseded && !isCloned) return false;
+    fencing.fence(
+      'superseded',
+      isSuperseded
+        ? `the arbiter names ${nameOf(known.primary, members)} as the primary of epoch ${known.epoch.number}`
+        : "another process with this node's id has written the arbiter's record",
+    );
+    failover.wake();
+    return true;
+  }
+
+  #resolveDoubt(epoch: EpochRef): void {
+    const { reading } = this.#parts.register;
+    const knowledge = this.#knowledge;
+    if (knowledge.kind !== 'doubt' || knowledge.version === undefined || reading.kind !== 'current') return;
+    const hasMoved = reading.version !== knowledge.version;
+    if (hasMoved && reading.record.epoch.id === epoch.id) this.#adopt(reading.record);
+  }
+
+  #updateAwaited(): void {
+    const { awaited, register, file } = this.#parts;
+    if (this.#knowledge.kind !== 'certain') return;
+    // The binding must be on disk before the record names a replica, or a restart would not wait for it.
+    const mayGrow = register.reading.kind === 'current' && file.isBindingSaved;
+    awaited.set(replicasToAwait(this.#knowledge.record, surveyReplicas(this.#parts), mayGrow), this.#endLsn);
+  }
+
+  async #swap(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
+    const doubt = { kind: 'doubt', version: judged.version } as const;
+    this.#knowledge = doubt;
+    const record = await this.#parts.register.swap(judged, epoch, replicas);
+    // A new term may have begun during the swap. Its knowledge must stay.
+    if (record === undefined || this.#knowledge !== doubt) return false;
+    this.#adopt(record);
+    return true;
+  }
+
+  /** Takes a record of this node as certain. This releases the writes that waited for a removed holder. */
+  #adopt(record: FailoverRecord): void {
+    const { logger, members, file, awaited } = this.#parts;
+    this.#knowledge = { kind: 'certain', record };
+    file.setBinding({ copiedMs: this.#copiedMs });
+    awaited.set(replicasOf(record), this.#endLsn);
+    logger.info("the arbiter's record has changed", {
+      sequence: record.sequence,
+      holders: record.holders.map((nodeId) => nameOf(nodeId, members)).join(', '),
+      isPaused: record.pause.isPaused,
+    });
+  }
+
+  get #endLsn(): number {
+    return this.#parts.generation.engine?.wal.end.lsn ?? Number.POSITIVE_INFINITY;
+  }
+
+  get #copiedMs(): number | null {
+    return this.#parts.directory.identity.copiedMs ?? null;
+  }
+}
+
+function replicasOf({ holders, primary }: FailoverRecord): readonly string[] {
+  return holders.filter((nodeId) => nodeId !== primary);
+}

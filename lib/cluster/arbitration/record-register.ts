@@ -1,0 +1,167 @@
+/**
+ * Reads and swaps the record in the arbiter. It verifies the arbiter before the first use, limits the time of
+ * each call, and keeps the latest record in `FailoverFile`. No method rejects: a failure becomes a `Reading`.
+ */
+import { type Arbiter, UnfitArbiterError } from '../../arbiter/arbiter.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Environment } from '../../env/environment.ts';
+import { randomId } from '../../env/random.ts';
+import type { NodeFacts } from '../failover/node-facts.ts';
+import type { MemberList } from '../membership/member-list.ts';
+import { callArbiter } from './call-arbiter.ts';
+import type { FailoverFile } from './failover-file.ts';
+import { type FailoverRecord, RECORD_URLS_MAX, encodeRecord } from './failover-record.ts';
+import { type Reading, type VersionedReading, judgeStored } from './reading.ts';
+
+const CALL_TIMEOUT_MS = 3_000;
+/** A verification takes several calls. */
+const VERIFY_TIMEOUT_MS = 10_000;
+/** Each node reads this often while nothing happens, so that its status shows a failed arbiter. */
+const REST_INTERVAL_MS = 2_000;
+/** An unfit arbiter is verified again this often, because an operator may have replaced the store. */
+const UNFIT_INTERVAL_MS = 30_000;
+
+export interface RecordRegisterOptions {
+  readonly arbiter: Arbiter;
+  readonly environment: Pick<Environment, 'clock' | 'random'>;
+  readonly file: FailoverFile;
+  readonly facts: Pick<NodeFacts, 'nodeId' | 'clusterId'>;
+  readonly members: Pick<MemberList, 'all'>;
+  /** Aborts when the node stops. */
+  readonly stopping: AbortSignal;
+}
+
+export class RecordRegister {
+  readonly #options: RecordRegisterOptions;
+  #reading: Reading = { kind: 'down', reason: 'it has not answered yet' };
+  #readMs = Number.NEGATIVE_INFINITY;
+  #isVerified = false;
+  #isRefreshing = false;
+  #failedSwap: { readonly version: string | null; readonly reason: string } | undefined;
+  /** Calls run one at a time, so that an older answer never replaces a newer one. */
+  #calls: Promise<unknown> = Promise.resolve();
+
+  constructor(options: RecordRegisterOptions) {
+    this.#options = options;
+  }
+
+  /** The result of the latest read or swap. */
+  get reading(): Reading {
+    return this.#reading;
+  }
+
+  /** The latest record that this node knows, from any source. */
+  get known(): FailoverRecord | null {
+    return this.#options.file.recordOf(this.#options.facts.clusterId);
+  }
+
+  /** Says why the last swap failed, as long as the record has not changed since. */
+  get swapFailure(): string | undefined {
+    return this.#failedSwap?.reason;
+  }
+
+  /** Starts a read if the latest reading is no longer recent. */
+  refresh(): void {
+    const ageMs = this.#options.environment.clock.monotonicMs() - this.#readMs;
+    const intervalMs = this.#reading.kind === 'unfit' ? UNFIT_INTERVAL_MS : REST_INTERVAL_MS;
+    if (this.#isRefreshing || ageMs < intervalMs) return;
+    this.#isRefreshing = true;
+    void this.read().then(() => (this.#isRefreshing = false));
+  }
+
+  read(): Promise<Reading> {
+    return this.#inTurn(() => this.#read());
+  }
+
+  /**
+   * Stores a record that names this node as the primary, if the arbiter still holds the version of `judged`.
+   * @param replicas the ids of the holders other than this node.
+   * @returns the new record, or undefined if the swap has lost or its outcome is unknown. In the second case
+   * the swap may still happen, until the arbiter's version has moved.
+   */
+  swap(
+    judged: VersionedReading,
+    epoch: FailoverRecord['epoch'],
+    replicas: readonly string[],
+  ): Promise<FailoverRecord | undefined> {
+    return this.#inTurn(async () => {
+      const { arbiter, file } = this.#options;
+      const record = this.#nextRecord(judged, epoch, replicas);
+      try {
+        const result = await this.#call(CALL_TIMEOUT_MS, (signal) =>
+          arbiter.compareAndSwap(judged.version, encodeRecord(record), signal),
+        );
+        if (result.kind === 'swapped') {
+          file.noteRecord(record);
+          this.#noteReading({ kind: 'current', record, version: result.version });
+          return record;
+        }
+      } catch (error) {
+        this.#failedSwap = { version: judged.version, reason: messageOf(error) };
+      }
+      // The swap may have happened although its answer was lost. The nonce shows that.
+      const reading = await this.#read();
+      return reading.kind === 'current' && reading.record.nonce === record.nonce ? record : undefined;
+    });
+  }
+
+  #nextRecord(
+    judged: VersionedReading,
+    { number, id }: FailoverRecord['epoch'],
+    replicas: readonly string[],
+  ): FailoverRecord {
+    const { environment, file, facts, members } = this.#options;
+    const replacedSequence = judged.kind === 'absent' ? 0 : judged.record.sequence;
+    const holders = [facts.nodeId, ...replicas];
+    const holdersFirst = members.all.toSorted(
+      (one, other) => Number(holders.includes(other.nodeId)) - Number(holders.includes(one.nodeId)),
+    );
+    return {
+      clusterId: facts.clusterId!,
+      sequence: Math.max(replacedSequence, this.known?.sequence ?? 0) + 1,
+      nonce: randomId(environment.random),
+      epoch: { number, id },
+      primary: facts.nodeId,
+      holders,
+      pause: file.pause,
+      urls: holdersFirst.slice(0, RECORD_URLS_MAX).map(({ url }) => url),
+    };
+  }
+
+  async #read(): Promise<Reading> {
+    const { arbiter, file, facts } = this.#options;
+    const { clusterId } = facts;
+    if (clusterId === null) return this.#reading;
+    try {
+      if (!this.#isVerified) await this.#call(VERIFY_TIMEOUT_MS, (signal) => arbiter.verify(signal));
+      this.#isVerified = true;
+      // Take the known record before the read. A peer may report a later one while the answer is under way.
+      const { known } = this;
+      const stored = await this.#call(CALL_TIMEOUT_MS, (signal) => arbiter.read(signal));
+      const reading = judgeStored(stored, clusterId, known);
+      if (reading.kind === 'current') file.noteRecord(reading.record);
+      this.#noteReading(reading);
+    } catch (error) {
+      const kind = error instanceof UnfitArbiterError ? 'unfit' : 'down';
+      this.#noteReading({ kind, reason: messageOf(error) });
+    }
+    return this.#reading;
+  }
+
+  #noteReading(reading: Reading): void {
+    this.#reading = reading;
+    this.#readMs = this.#options.environment.clock.monotonicMs();
+    if ('version' in reading && reading.version !== this.#failedSwap?.version) this.#failedSwap = undefined;
+  }
+
+  #call<Result>(timeoutMs: number, call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    const { environment, stopping } = this.#options;
+    return callArbiter(environment.clock, timeoutMs, call, stopping);
+  }
+
+  #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.#calls.then(work);
+    this.#calls = result;
+    return result;
+  }
+}

@@ -1,0 +1,206 @@
+/**
+ * A replica's side of automatic failover: watches the primary's silence, and takes over. The steps:
+ *
+ *   read the record and ask the members ▶ vote for itself ▶ swap itself in ▶ stop following
+ *   ▶ wait out the old leases ▶ open the epoch
+ *
+ * The vote lets a restart finish or cancel the takeover. It also proves that the disk works before the record
+ * names this node.
+ */
+import { LIMITS } from '../../base/limits.ts';
+import { randomId } from '../../env/random.ts';
+import { sleep } from '../../env/time/clock.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { EpochChanges } from '../failover/epoch-changes.ts';
+import { epochNumbersOf, nextEpochNumber } from '../failover/epoch-numbers.ts';
+import type { Failover } from '../failover/failover.ts';
+import type { Fencing } from '../failover/fencing.ts';
+import type { Following } from '../failover/following.ts';
+import type { NodeFacts } from '../failover/node-facts.ts';
+import type { PeerState } from '../failover/peer-state.ts';
+import type { Vote } from '../failover/vote-book.ts';
+import type { MemberList } from '../membership/member-list.ts';
+import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { SUCCESSOR_WAIT_MS } from '../step/step-lease.ts';
+import type { StepReadsApi } from '../step/step-reads-api.ts';
+import type { EpochClaims } from './epoch-claims.ts';
+import type { FailoverFile } from './failover-file.ts';
+import type { FailoverRecord } from './failover-record.ts';
+import type { MemberReports } from './member-reports.ts';
+import type { RecordRegister } from './record-register.ts';
+import { type TakeoverPlan, planTakeover } from './takeover-plan.ts';
+
+/** The members have at least this long to answer, and attempts are at most this far apart. */
+const ASK_MS = 250;
+
+export interface TakeoverParts {
+  readonly node: ClusterOptions;
+  readonly directory: Pick<DataDirectory, 'identity'>;
+  readonly facts: NodeFacts;
+  readonly members: Pick<MemberList, 'all'>;
+  readonly generation: Pick<CurrentGeneration, 'downstream'>;
+  readonly upstream: Pick<UpstreamLink, 'primaryContactMs'>;
+  readonly step: Pick<StepReadsApi, 'isSure'>;
+  readonly fencing: Pick<Fencing, 'untilIdle'>;
+  readonly following: Pick<Following, 'pause'>;
+  readonly epochs: Pick<EpochChanges, 'openEpoch'>;
+  readonly failover: Failover;
+  readonly file: FailoverFile;
+  readonly register: RecordRegister;
+  readonly reports: MemberReports;
+  readonly claims: EpochClaims;
+}
+
+export class Takeover {
+  readonly #parts: TakeoverParts;
+  readonly #failoverAfterMs: number;
+  #hasBeenInStep = false;
+  /** The last time at which this node was in no state to take over. Silence counts from then. */
+  #unableMs: number;
+  /** The epoch of the latest record, and when this node first saw it. */
+  #recorded: { readonly epochId: string; readonly seenMs: number } | undefined;
+  #barrier: { readonly reason: string; readonly foundMs: number } | undefined;
+
+  constructor(parts: TakeoverParts) {
+    this.#parts = parts;
+    this.#failoverAfterMs = parts.node.failoverAfterMs ?? LIMITS.failoverAfterMs;
+    this.#unableMs = this.#nowMs();
+  }
+
+  /** True if this node's options, state and table would let it take over. */
+  get isAble(): boolean {
+    const { node, directory, facts } = this.#parts;
+    if (node.neverTakesOver === true || facts.tableDamage !== null) return false;
+    const { state } = facts;
+    if (state === 'fenced') return directory.identity.fence?.kind === 'superseded';
+    return state === 'following' || state === 'promised' || state === 'handed-over';
+  }
+
+  /** Says why this node does not take over although the primary is silent. */
+  get barrier(): string | undefined {
+    return this.#barrier?.reason;
+  }
+
+  /** Notes the node's state. Call it several times a second, and whenever the role changes. */
+  sample(): void {
+    this.#hasBeenInStep ||= this.#parts.step.isSure;
+    if (!this.isAble) this.#unableMs = this.#nowMs();
+  }
+
+  /** Takes over if the primary is gone and the record allows it. Returns the time until the next call is due. */
+  async attempt(): Promise<number> {
+    const { register, facts, members } = this.#parts;
+    const isMember = members.all.some(({ nodeId }) => nodeId === facts.nodeId);
+    const untilSuspectedMs = this.#shortTimeoutMs - this.#silentMs();
+    if (!this.isAble || !isMember || register.known === null || untilSuspectedMs > 0) {
+      this.#barrier = undefined;
+      return untilSuspectedMs > 0 ? untilSuspectedMs : ASK_MS;
+    }
+    const barredMs = this.#nowMs() - (this.#barrier?.foundMs ?? Number.NEGATIVE_INFINITY);
+    if (barredMs < LIMITS.heartbeatIntervalMs) return ASK_MS;
+    const [reading, peers] = await Promise.all([register.read(), this.#askMembers()]);
+    const record = reading.kind === 'current' ? reading.record : register.known;
+    const plan = planTakeover({
+      own: facts.peerState(),
+      peers,
+      reading,
+      pause: this.#parts.file.pause,
+      hasBeenInStep: this.#hasBeenInStep,
+      isRecordIgnored: this.#parts.reports.differs(record.primary),
+      silentMs: Math.min(this.#silentMs(), this.#sinceClaimMs(record)),
+      timeoutMs: this.#isRefusing(record.primary) ? this.#shortTimeoutMs : this.#failoverAfterMs,
+    });
+    this.#barrier = plan.kind === 'barred' ? { reason: plan.reason, foundMs: this.#nowMs() } : undefined;
+    if (plan.kind === 'take-over') await this.#takeOver(plan, peers);
+    const leftMs = this.#failoverAfterMs - this.#silentMs();
+    return leftMs > 0 ? Math.min(leftMs, ASK_MS) : ASK_MS;
+  }
+
+  /** The timeout for a primary whose port refuses connections. Its process is gone, so only leases matter. */
+  get #shortTimeoutMs(): number {
+    return Math.min(this.#failoverAfterMs, SUCCESSOR_WAIT_MS);
+  }
+
+  #silentMs(): number {
+    return this.#nowMs() - Math.max(this.#parts.upstream.primaryContactMs, this.#unableMs);
+  }
+
+  /** A node that has just swapped itself in gets a whole timeout to open its epoch and be heard. */
+  #sinceClaimMs({ epoch, primary }: FailoverRecord): number {
+    const own = this.#parts.facts.peerState();
+    if (this.#recorded?.epochId !== epoch.id) this.#recorded = { epochId: epoch.id, seenMs: this.#nowMs() };
+    const isNews = primary !== own.nodeId && own.history.find(epoch.id) === undefined;
+    return isNews ? this.#nowMs() - this.#recorded.seenMs : Number.POSITIVE_INFINITY;
+  }
+
+  #isRefusing(nodeId: string): boolean {
+    const { members, failover } = this.#parts;
+    return members.all.some((member) => member.nodeId === nodeId && failover.peers.isRefusing(member.url));
+  }
+
+  async #askMembers(): Promise<readonly PeerState[]> {
+    const { node, facts, members, failover } = this.#parts;
+    const urls = members.all.filter(({ nodeId }) => nodeId !== facts.nodeId).map(({ url }) => url);
+    // A silent primary uses up the whole wait. So the last wait before the timeout is made to end with it.
+    const leftMs = this.#failoverAfterMs - this.#silentMs();
+    const waitMs = leftMs < 2 * ASK_MS ? Math.max(leftMs, ASK_MS) : ASK_MS;
+    const answers = await failover.peers.askStates(urls, sleep(node.environment.clock, waitMs));
+    return [...answers.values()].filter(({ clusterId }) => clusterId === facts.clusterId);
+  }
+
+  async #takeOver(plan: TakeoverPlan & { kind: 'take-over' }, peers: readonly PeerState[]): Promise<void> {
+    const { node, facts, failover, claims } = this.#parts;
+    await failover.exclusivelySoon({ kind: 'promotion', activity: 'taking over' }, async () => {
+      if (!this.isAble || this.#silentMs() < this.#shortTimeoutMs) return;
+      const own = facts.peerState();
+      const numbers = epochNumbersOf([own, ...peers]);
+      const vote: Vote = {
+        kind: 'failover',
+        epoch: {
+          number: nextEpochNumber(facts, failover.book, numbers),
+          id: randomId(node.environment.random),
+        },
+        targetNodeId: own.nodeId,
+        targetUrl: own.url,
+      };
+      await failover.book.cast(vote);
+      const isOpened =
+        (await claims.swapIn(plan.judged, vote.epoch, plan.replicas)) && (await this.#open(vote, peers));
+      if (!isOpened) await failover.giveUp(vote);
+    });
+  }
+
+  /** Opens the epoch that the record now names. Returns false if this node can no longer do that. */
+  async #open({ epoch }: Vote, peers: readonly PeerState[]): Promise<boolean> {
+    const { node, facts, members, generation, fencing, following, epochs, failover, claims } = this.#parts;
+    node.logger.warn('the primary is gone: this node takes over', { silentMs: Math.round(this.#silentMs()) });
+    await following.pause();
+    await fencing.untilIdle();
+    await claims.outwaitLeases();
+    const { history, end } = facts.peerState();
+    // If the swap's answer took long, another node may have taken over since, and this log may have its epoch.
+    if (!this.isAble || history.current!.number >= epoch.number) return false;
+    node.logger.info('opening an epoch', {
+      kind: 'failover',
+      epoch: epoch.number,
+      epochId: epoch.id,
+      afterLsn: end.lsn,
+      announcedLsn: end.lsn,
+      warnings: '',
+    });
+    await epochs.openEpoch('failover', epoch, 0);
+    // All old leases have run out. Only the members that are about to follow get the time of one more lease.
+    for (const { nodeId } of members.all) {
+      const isExpected = peers.some((peer) => peer.nodeId === nodeId && peer.failover?.mayTakeOver === true);
+      if (!isExpected) generation.downstream?.leases.end(nodeId);
+    }
+    void failover.announce();
+    return true;
+  }
+
+  #nowMs(): number {
+    return this.#parts.node.environment.clock.monotonicMs();
+  }
+}

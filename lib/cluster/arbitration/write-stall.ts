@@ -1,0 +1,36 @@
+/**
+ * Notices that the primary can't acknowledge writes, because a holder is gone and the record still names it.
+ * Clients then get an error that says why, instead of waiting for their timeouts.
+ */
+import type { Clock } from '../../env/time/clock.ts';
+import { type ReplicaFacts, namesOf } from './holder-plan.ts';
+
+/** A swap may take this long before writes are refused. */
+const STALLED_AFTER_MS = 1_500;
+
+export class WriteStall {
+  readonly #clock: Clock;
+  #sinceMs: number | undefined;
+  #reason: string | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Says why writes are refused, or is undefined if they are taken. */
+  get reason(): string | undefined {
+    return this.#reason;
+  }
+
+  /** @param cause returns what keeps the primary from changing the record. */
+  sample(replicas: readonly ReplicaFacts[], cause: () => string): void {
+    const nowMs = this.#clock.monotonicMs();
+    const gone = replicas.filter(({ isAwaited, hasLease }) => isAwaited && !hasLease);
+    this.#sinceMs = gone.length === 0 ? undefined : (this.#sinceMs ?? nowMs);
+    this.#reason =
+      this.#sinceMs === undefined || nowMs - this.#sinceMs < STALLED_AFTER_MS
+        ? undefined
+        : `the primary can't go on without ${namesOf(gone)} until it has changed the arbiter's record, ` +
+          `but ${cause()}`;
+  }
+}
