@@ -86,13 +86,16 @@ export class S3Bucket {
     const { clock, transport, location } = this.#options;
     const credentials = await this.#options.credentials();
     const path = `/${location.bucket}/${key}`;
+    const signed = signedHeaders(
+      { method, path, headers: { ...headers, host: new URL(this.#origin).host }, body },
+      { credentials, region: location.region, wallMs: clock.wallMs() },
+    );
+    // If a condition fails, MinIO closes the connection without saying so. The next request on it would fail.
+    const isConditional = 'if-match' in headers || 'if-none-match' in headers;
     const response = await requestWhole(transport, this.#origin, {
       method,
       target: path,
-      headers: signedHeaders(
-        { method, path, headers: { ...headers, host: new URL(this.#origin).host }, body },
-        { credentials, region: location.region, wallMs: clock.wallMs() },
-      ),
+      headers: isConditional ? { ...signed, connection: 'close' } : signed,
       ...(body !== undefined && { body }),
       signal,
     });
