@@ -75,7 +75,7 @@ export class WitnessStore implements ConditionalStore<string> {
       ...request,
       headers: { ...request.headers, ...(token !== undefined && { authorization: `Bearer ${token}` }) },
     });
-    if (response.status === 200 && 'shiplog-position' in response.headers) return response;
+    if (response.status === 200) return response;
     const problem = validated(PROBLEM, jsonOf(response));
     if (problem === undefined) throw this.#notShiplog(response);
     if (problem.code === expectedCode) return null;
