@@ -66,6 +66,8 @@ const PRIMARY_TIMEOUT_MS = 3_000;
  */
 const STEP_TIMEOUT_MS = 10_000;
 const PRIMARY_INTERVAL_MS = 100;
+/** With automatic failover, a killed node starts again after this long. By then a replica has taken over. */
+const RESTART_AFTER_MS = 5_000;
 
 export function addClusterCommand(
   program: Command,
@@ -225,6 +227,14 @@ class LocalCluster {
   #onExit(node: ClusterNode, exit: NodeExit): void {
     if (this.#phase === 'stopping') return;
     const error = new NodeEndedError(node.plan, exit);
+    const wasKilledOrStopped = exit.signal !== null || exit.code === 0;
+    if (this.#phase === 'running' && node.plan.arbiter !== undefined && wasKilledOrStopped) {
+      this.#context.terminal.note(
+        `${node.plan.name} has ended, and starts again in ${RESTART_AFTER_MS / 1_000} s`,
+      );
+      this.#environment.clock.setTimer(RESTART_AFTER_MS, () => void this.#restart(node.plan));
+      return;
+    }
     const isLast = this.#nodes.every((each) => each.hasExited);
     if (this.#phase === 'starting' || isLast) {
       this.#failed.reject(error);
@@ -237,18 +247,35 @@ class LocalCluster {
     this.#context.exitWith(error.exitCode);
   }
 
+  async #restart(plan: PlannedNode): Promise<void> {
+    try {
+      await this.#startNode(plan);
+      if (!this.#isStopping()) {
+        this.#context.terminal.note(`${plan.name} runs again, as process ${this.#nodeOf(plan)?.pid}`);
+      }
+    } catch (error) {
+      // `#onExit` reports a node that ends.
+      if (!(error instanceof NodeEndedError)) this.#failed.reject(error);
+    }
+  }
+
+  /** Returns the latest process of a node. */
+  #nodeOf({ name }: PlannedNode): ClusterNode | undefined {
+    return this.#nodes.findLast((node) => node.plan.name === name);
+  }
+
   /**
    * Waits a limited time until there is a primary and its replicas have caught up. Returns the status of each
    * node, in the order of `#plans`.
    */
   async #statuses(): Promise<readonly (StatusDocument | undefined)[]> {
     const { clock } = this.#environment;
-    const nodes = this.#plans.map((plan) => this.#nodes.find((node) => node.plan.name === plan.name));
+    const nodes = this.#plans.map((plan) => this.#nodeOf(plan));
     const beganMs = clock.monotonicMs();
     for (;;) {
       const statuses = await Promise.all(nodes.map(async (node) => node?.status()));
       const hasPrimary = statuses.some((status) => status !== undefined && takesWrites(status));
-      if (hasPrimary && !isFallingIntoStep(statuses)) return statuses;
+      if (hasPrimary && !isFallingIntoStep(statuses) && !isPreparingFailover(statuses)) return statuses;
       const timeoutMs = hasPrimary ? STEP_TIMEOUT_MS : PRIMARY_TIMEOUT_MS;
       if (clock.monotonicMs() - beganMs >= timeoutMs) return statuses;
       if (this.#isStopping() || this.#nodes.some((node) => node.hasExited)) return statuses;
@@ -269,7 +296,8 @@ class LocalCluster {
       ]),
       ['role'],
     );
-    const lines = curlLines(this.#plans).map((line) => `  ${terminal.colors.cyan(line)}`);
+    const commands = [...curlLines(this.#plans), ...this.#failoverLines(statuses)];
+    const lines = commands.map((line) => `  ${terminal.colors.cyan(line)}`);
     terminal.note(
       [
         '',
@@ -290,6 +318,13 @@ class LocalCluster {
     terminal.success(
       `${this.#plans.length === 1 ? 'the node is' : `all ${this.#plans.length} nodes are`} ready`,
     );
+  }
+
+  /** Returns the command with which the user can try an automatic failover, if that is on. */
+  #failoverLines(statuses: readonly (StatusDocument | undefined)[]): readonly string[] {
+    const primary = this.#plans[statuses.findIndex((status) => status !== undefined && takesWrites(status))];
+    if (primary?.arbiter === undefined) return [];
+    return [`kill -9 ${this.#nodeOf(primary)?.pid}    # a replica takes over, and this node returns`];
   }
 
   #shortPath(path: string): string {
@@ -408,6 +443,11 @@ function isFallingIntoStep(statuses: readonly (StatusDocument | undefined)[]): b
   return (
     primary?.doubt === 'alone' && answers.some(({ role, fence }) => role === 'replica' && fence === null)
   );
+}
+
+/** Returns true if a node has an arbiter, but could not fail over yet. A pause does not end by waiting. */
+function isPreparingFailover(statuses: readonly (StatusDocument | undefined)[]): boolean {
+  return statuses.some((status) => status?.failover?.isPossible === false && !status.failover.isPaused);
 }
 
 /** Returns the node's current role. After a promotion, the node named `primary` may be a replica. */

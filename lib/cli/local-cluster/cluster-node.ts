@@ -65,6 +65,10 @@ export class ClusterNode {
     return new ClusterNode(options, child, log);
   }
 
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
   get hasExited(): boolean {
     return this.#hasExited;
   }

@@ -207,14 +207,16 @@ describe('cluster', () => {
       return runIn(context);
     }
 
-    function runIn(context: TestContext): Promise<unknown> {
+    function runIn(context: TestContext, ...flags: string[]): Promise<unknown> {
       const program = new Command().exitOverride();
       addClusterCommand(program, context, {
         self: [process.execPath, join(import.meta.dirname, './fake-serve.ts')],
         defaultDataDirectory: join(directory, 'data'),
         workingDirectory: directory,
       });
-      return program.parseAsync(['cluster', '--port', String(port), '--replicas', '2'], { from: 'user' });
+      return program.parseAsync(['cluster', '--port', String(port), '--replicas', '2', ...flags], {
+        from: 'user',
+      });
     }
 
     const areReady = (): boolean => context.said.stderr.includes('all 3 nodes are ready');
@@ -354,6 +356,19 @@ describe('cluster', () => {
       await run({ FAKE_FAIL: 'primary' });
       expect(context.exitCode).to.equal(66);
       expect(await readdir(join(directory, 'data'))).to.deep.equal(['primary.log']);
+    });
+
+    it('shows how to kill the primary with --auto-failover, and starts it again (slow)', async () => {
+      context = createTestContext({ PATH: process.env['PATH'] ?? '' });
+      const running = runIn(context, '--auto-failover');
+      await until(areReady);
+      process.kill(Number(/kill -9 (\d+)/.exec(context.said.stderr)![1]), 'SIGKILL');
+      await until(() => context.said.stderr.includes('primary runs again'));
+      expect(await isAnswering(port)).to.equal(true);
+      context.signal();
+      await running;
+      expect(context.exitCode).to.equal(undefined);
+      expect(await isAnswering(port)).to.equal(false);
     });
 
     it('goes on without a node that is killed later, and says so in the end', async () => {

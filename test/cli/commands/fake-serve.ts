@@ -16,6 +16,7 @@ const { values } = parseArgs({
     host: { type: 'string' },
     port: { type: 'string' },
     follow: { type: 'string' },
+    arbiter: { type: 'string' },
     'log-format': { type: 'string' },
     'exit-with-parent': { type: 'boolean' },
   },
