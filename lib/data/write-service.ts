@@ -18,6 +18,7 @@ import { type ByteRange, textOf } from '../protocol/operation-codec.ts';
 import { type RequestedOperation, setsDeadline } from '../protocol/requested-operation.ts';
 import { type Clock, deadlineAfter } from '../env/time/clock.ts';
 import type { Engine } from '../storage/engine.ts';
+import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import {
   type AckPolicy,
   type AckSettings,
@@ -72,6 +73,7 @@ export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'> {
 export interface WriteTarget {
   readonly engine: Engine;
   readonly groupCommit: Pick<GroupCommit, 'execute'>;
+  readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;
 }
 
 type RoleSettling = Pick<WriteRouter, 'isPrimaryChanging' | 'untilRoleSettled'>;
@@ -135,13 +137,15 @@ export class WriteService implements Writes {
     } catch (error) {
       return write.listener.onFailed(error);
     }
+    if (level === 'local') target.ackBoundKeeper.noteLocalWrite();
     target.groupCommit.execute(level === 'local' ? write : new ReplicatedSet(host, level, write));
   }
 
   /** Executes a write of one key at `ack=local` on the primary. For speed, it uses no promises. */
   #executeSingleLocally({ operation, condition, request, onResult, onFailed }: SingleWrite): void {
     try {
-      const { engine, groupCommit } = this.#writable([operation], request);
+      const { engine, groupCommit, ackBoundKeeper } = this.#writable([operation], request);
+      ackBoundKeeper.noteLocalWrite();
       groupCommit.execute({
         kind: 'single',
         operation,
@@ -162,7 +166,7 @@ export class WriteService implements Writes {
   async #executeSingle({ operation, condition, durability, request }: SingleWrite): Promise<WriteResult> {
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
     const { engine, groupCommit } = this.#writable([operation], request);
-    const level = this.#host.ackPolicy.admit(durability.ack, this.#host.settings());
+    const level = this.#admit(durability.ack);
     const result = await new Promise<CommitOutcome>((onResult, onFailed) =>
       groupCommit.execute({
         kind: 'single',
@@ -198,9 +202,7 @@ export class WriteService implements Writes {
       writes.map((write) => write.operation),
       request,
     );
-    const level = awaitsSync
-      ? this.#admitSynced(durability)
-      : this.#host.ackPolicy.admit(durability.ack, this.#host.settings());
+    const level = awaitsSync ? this.#admitSynced(durability) : this.#admit(durability.ack);
     const operations = writes.map(({ operation, condition }) => ({
       operation,
       condition: commitCondition(condition, engine),
@@ -287,8 +289,14 @@ export class WriteService implements Writes {
    * level. The progress that these operations report must be on disk, so `memory` is raised to `local`.
    */
   #admitSynced({ ack }: WriteDurability): AckLevel {
-    const settings = this.#host.settings();
-    return this.#host.ackPolicy.admit((ack ?? settings.ackDefault) === 'memory' ? 'local' : ack, settings);
+    return this.#admit((ack ?? this.#host.settings().ackDefault) === 'memory' ? 'local' : ack);
+  }
+
+  /** Returns the ack level for a write that is about to be queued. It throws as `AckPolicy.admit` does. */
+  #admit(requested: AckLevel | undefined): AckLevel {
+    const level = this.#host.ackPolicy.admit(requested, this.#host.settings());
+    if (level === 'memory' || level === 'local') this.#host.target()?.ackBoundKeeper.noteLocalWrite();
+    return level;
   }
 
   /**

@@ -129,6 +129,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
       mayBeReplaced: () => facts.recordedIds !== null && !generation.downstream!.leases.isFollowed,
       stallReason: () => arbitration?.stallReason,
     },
+    mayAcknowledge: (lsn, isReplicated) =>
+      generation.current?.ackBoundKeeper.mayAcknowledge(lsn, isReplicated) ?? true,
   });
   const generation: GenerationSlot = new GenerationSlot({
     node,

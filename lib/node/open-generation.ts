@@ -9,10 +9,12 @@ import { Downstream } from '../cluster/replication/downstream.ts';
 import { neededAfterLsn } from '../cluster/replication/log-holder.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
 import type { HolderFence } from '../cluster/step/holder-fence.ts';
+import type { EpochRef } from '../protocol/epoch-history.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { Engine } from '../storage/engine.ts';
 import type { ClusterTime } from '../storage/table/cluster-time.ts';
 import type { LogNeeds } from '../storage/wal/retention.ts';
+import { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { Acknowledgements } from '../write/acknowledgements.ts';
 import { Expirer } from '../write/expirer.ts';
 import { GroupCommit } from '../write/group-commit.ts';
@@ -65,6 +67,7 @@ const KEEP_ALL: LogNeeds = { neededAfterLsn: 0, readAfterLsn: null };
 export class OpenGeneration {
   readonly engine: Engine;
   readonly groupCommit: GroupCommit;
+  readonly ackBoundKeeper: AckBoundKeeper;
   readonly #options: OpenGenerationOptions;
   readonly #expirer: Expirer;
   #downstream: Downstream | undefined;
@@ -74,15 +77,26 @@ export class OpenGeneration {
     this.#options = options;
     this.engine = engine;
     this.#downstream = this.#newDownstream();
+    const writableEpoch = (): EpochRef | undefined =>
+      options.mayCommit() ? engine.history.current : undefined;
     this.groupCommit = new GroupCommit({
       committer: engine.committer,
       table: engine.table,
       clock: environment.clock,
       metrics,
       logger,
-      writableEpoch: () => (options.mayCommit() ? engine.history.current : undefined),
+      writableEpoch,
       queueBytesMax: options.queueBytesMax,
       refusalOfPuts: () => engine.diskReserve.refusal(),
+    });
+    this.ackBoundKeeper = new AckBoundKeeper({
+      clock: environment.clock,
+      file: engine.ackBound,
+      wal: engine.wal,
+      groupCommit: this.groupCommit,
+      writableEpoch,
+      awaitsReplicas: () => options.keepsStep() || options.acknowledgements.isInUse,
+      onWithdrawn: () => options.acknowledgements.noteChange(),
     });
     this.#expirer = new Expirer({
       table: engine.table,
@@ -152,6 +166,9 @@ export class OpenGeneration {
       nodeName: node.name,
       members,
       heartbeat: () => this.#heartbeat(),
+      // Without an arbiter, the bound is of no use to followers. The primary may break it for a write that they
+      // have long received, by answering it as `alone`, and a failover need not keep such a write.
+      ackBound: () => (node.arbiter === undefined ? undefined : this.engine.ackBound.current),
       visibleWriteLevel: () => this.engine.table.writeLevel,
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
       // Read the role from node.json, not from the in-memory role state. A promotion updates node.json first,
@@ -159,6 +176,7 @@ export class OpenGeneration {
       isPrimary: () => directory.identity.role === 'primary',
       onConfirmed: () => {
         acknowledgements.noteChange();
+        this.ackBoundKeeper.refresh();
         onConfirmed();
       },
       keepsStep: () => this.#keepsStep,

@@ -6,7 +6,9 @@ import type { Clock } from '../env/time/clock.ts';
 import { type SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
 import { SUCCEED_ROUTE } from '../cluster/arbitration/hand-over.ts';
 import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
+import { ROWS_PATH, SharedRowsRoute } from '../cluster/bootstrap/shared-rows.ts';
 import { serveDigest } from '../cluster/replication/digest-route.ts';
+import { EPOCH_PATH, serveEpoch } from '../cluster/salvage/tail-judge.ts';
 import type { WriteRouter } from '../data/write-router.ts';
 import type { ClusterParts } from './assemble-cluster.ts';
 import type { PeerApi } from './node-api.ts';
@@ -22,9 +24,11 @@ export interface PeerServiceParts extends Pick<
 
 export class PeerService implements PeerApi {
   readonly #parts: PeerServiceParts;
+  readonly #sharedRows: SharedRowsRoute;
 
   constructor(parts: PeerServiceParts) {
     this.#parts = parts;
+    this.#sharedRows = new SharedRowsRoute(() => parts.readGate.readableEngine());
   }
 
   async serveLog(request: TransportRequest): Promise<TransportResponse> {
@@ -61,6 +65,8 @@ export class PeerService implements PeerApi {
     if (path === '/peer/digest' && request.method === 'GET') {
       return serveDigest(request, this.#parts.readGate.readableEngine(), this.#parts.clock);
     }
+    if (path === ROWS_PATH) return this.#sharedRows.serve(request);
+    if (path === EPOCH_PATH) return serveEpoch(request, this.#parts.readGate.readableEngine());
     const { arbitration } = this.#parts;
     if (path === SUCCEED_ROUTE && arbitration !== undefined) return arbitration.serveSucceed(request);
     const answer = path === undefined ? undefined : await this.#parts.failover.servePeer(path, request);

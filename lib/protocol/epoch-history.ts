@@ -89,6 +89,14 @@ export class EpochHistory {
     ]);
   }
 
+  /** Returns the history of a log that is cut after `lsn`. Its last epoch is open. */
+  through(lsn: number): EpochHistory {
+    const begun = this.epochs.filter(({ firstLsn }) => firstLsn <= lsn);
+    return new EpochHistory(
+      begun.map((each) => (each === begun.at(-1) ? { ...each, lastLsn: null, endChain: null } : each)),
+    );
+  }
+
   epochAt(lsn: number): Epoch | undefined {
     return this.epochs[this.#indexAt(lsn)];
   }

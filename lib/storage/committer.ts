@@ -12,6 +12,7 @@ import { OperationCursor, operationCount } from '../protocol/operation-codec.ts'
 import type { Metrics } from '../env/observe/metrics.ts';
 import type { VisibleTable } from './table/visible-table.ts';
 import type { WriteThrottle } from './write-throttle.ts';
+import type { AckBoundFile } from './wal/ack-bound-file.ts';
 import type { FrameSource, Wal } from './wal/wal.ts';
 
 export interface CommitterOptions {
@@ -24,6 +25,8 @@ export interface CommitterOptions {
    * the log is within that limit. Commits wait for it.
    */
   readonly waitForCheckpoint: () => Promise<void>;
+  /** Commits wait while an ack bound is being withdrawn, because their writes may break its promise. */
+  readonly ackBound?: Pick<AckBoundFile, 'withdrawal'>;
   /** Called once, when the log has failed and must not take another write. */
   readonly onPoisoned: (error: ShiplogError) => void;
   /** Called whenever a commit fails because the disk is full. */
@@ -110,6 +113,8 @@ export class Committer {
     if (throttled !== undefined) await throttled;
     await this.#options.table.waitForCapacity();
     await this.#options.waitForCheckpoint();
+    const withdrawal = this.#options.ackBound?.withdrawal;
+    if (withdrawal !== undefined) await withdrawal;
   }
 
   async #append(sources: readonly FrameSource[]): Promise<readonly Batch[]> {

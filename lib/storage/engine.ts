@@ -28,6 +28,9 @@ import type { LogNeeds, RetentionRules } from './wal/retention.ts';
 import { WriteThrottle } from './write-throttle.ts';
 import { Wal } from './wal/wal.ts';
 import type { Current } from './directory/data-directory.ts';
+import { RewindDirectory } from './directory/rewind-directory.ts';
+import { AckBoundFile } from './wal/ack-bound-file.ts';
+import { finishSplice } from './wal/log-splice.ts';
 import type { CachedRows, HotReads } from './hot-reads.ts';
 import type { StoreProvider } from './store-provider.ts';
 import type { Environment } from '../env/environment.ts';
@@ -86,6 +89,7 @@ const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.batchBytesMax + LIM
 export class Engine implements HotReads {
   readonly clusterId: string;
   readonly wal: Wal;
+  readonly ackBound: AckBoundFile;
   readonly store: Store;
   readonly table: VisibleTable;
   readonly committer: Committer;
@@ -99,15 +103,19 @@ export class Engine implements HotReads {
   readonly #freeBytesWarning: LogOnce;
   #retentionTimer: Timer | undefined;
   #retaining: Promise<void> | undefined;
+  /** The directory of a rewind, and the LSN that a checkpoint must cover before it may be removed. */
+  #rewind: { readonly directory: RewindDirectory; readonly throughLsn: number } | undefined;
+  #removingRewind: Promise<void> | undefined;
   #isClosed = false;
 
-  private constructor(options: EngineOptions, store: Store, wal: Wal) {
+  private constructor(options: EngineOptions, store: Store, wal: Wal, ackBound: AckBoundFile) {
     const { environment, logger, metrics, checkpointOperations, checkpointIntervalMs } = options.node;
     this.#options = options;
     this.#freeBytesWarning = new LogOnce(logger, 'can not tell how much room the disk has');
     this.clusterId = options.current.clusterId;
     this.store = store;
     this.wal = wal;
+    this.ackBound = ackBound;
     this.table = new VisibleTable({
       store,
       cacheBytes: options.node.cacheBytes,
@@ -149,6 +157,7 @@ export class Engine implements HotReads {
       wal,
       table: this.table,
       metrics,
+      ackBound,
       waitForCheckpoint: () => this.#checkpointer.waitForCapacity(),
       onPoisoned: options.onFailed,
       // Deleting old log segments may free some space.
@@ -186,6 +195,12 @@ export class Engine implements HotReads {
   static async open(options: EngineOptions): Promise<Engine> {
     const { environment, logger, metrics, segmentBytes, stores } = options.node;
     const { generation, clusterId, base } = options.current;
+    const rewindDirectory = new RewindDirectory(environment.disk, generation);
+    const isRewound = await rewindDirectory.exists();
+    if (isRewound) {
+      await finishSplice(environment.disk, generation.walDirectory);
+      await rewindDirectory.empty();
+    }
     const store = await stores.open(generation.databasePath);
     let wal: Wal | undefined;
     let engine: Engine | undefined;
@@ -210,8 +225,14 @@ export class Engine implements HotReads {
         checkpointedLsn: checkpointed?.lsn ?? base.lsn,
         segmentBytes,
       });
-      engine = new Engine(options, store, wal);
+      const ackBound = await AckBoundFile.open({
+        disk: environment.disk,
+        directory: generation.walDirectory,
+        onFailed: options.onFailed,
+      });
+      engine = new Engine(options, store, wal, ackBound);
       await engine.#replay();
+      if (isRewound) await engine.#completeRewind(rewindDirectory);
       engine.#retainAfter(RETENTION_INTERVAL_MS);
       return engine;
     } catch (error) {
@@ -226,7 +247,7 @@ export class Engine implements HotReads {
   async #replay(): Promise<void> {
     const fromLsn = this.store.applied.lsn;
     for await (const batch of this.wal.readBatches(fromLsn)) {
-      await this.#waitToReplay();
+      await this.#waitForStore(REPLAYED_BYTES_MAX);
       this.table.show([batch]);
     }
     // Start writing the replayed operations to SQLite at once, instead of waiting to collect more. A broken
@@ -241,16 +262,33 @@ export class Engine implements HotReads {
   }
 
   /**
-   * Pauses the log replay as long as too many replayed operations are waiting to be written to SQLite. If the
-   * disk is full, this method keeps waiting instead of throwing, because no client could receive the error
-   * during startup.
+   * Waits until SQLite has the whole log. Until then a rewound table lacks rows, which would show in lists of
+   * keys, snapshots and digests.
    */
-  #waitToReplay(): Promise<void> {
+  async #completeRewind(directory: RewindDirectory): Promise<void> {
+    await this.#waitForStore(0);
+    this.#rewind = { directory, throughLsn: this.wal.end.lsn };
+    this.#removeRewindIfCheckpointed();
+  }
+
+  #removeRewindIfCheckpointed(): void {
+    const rewind = this.#rewind;
+    if (rewind === undefined || this.wal.checkpointedLsn < rewind.throughLsn) return;
+    this.#rewind = undefined;
+    this.#removingRewind = rewind.directory.remove().catch(this.#options.onFailed);
+  }
+
+  /**
+   * Waits until at most `bytesMax` of the replayed operations have yet to be written to SQLite. If the disk is
+   * full, this method keeps waiting instead of throwing, because no client could receive the error during
+   * startup.
+   */
+  #waitForStore(bytesMax: number): Promise<void> {
     return retryWhileDiskFull({
       clock: this.#options.node.environment.clock,
       attempt: async () => {
         if (this.#options.isEnding()) throw new ShiplogError('stopping', 'this node is stopping');
-        await this.table.waitForCapacity(REPLAYED_BYTES_MAX);
+        await this.table.waitForCapacity(bytesMax);
       },
       // Delete old log segments: those that are kept for replicas may be what has filled the disk.
       onDiskFull: () => this.#removeOldLog(),
@@ -279,6 +317,7 @@ export class Engine implements HotReads {
 
   #checkpointed(point: LogPoint): void {
     this.wal.setCheckpointed(point);
+    this.#removeRewindIfCheckpointed();
     this.#retain();
   }
 
@@ -340,6 +379,8 @@ export class Engine implements HotReads {
       () => this.table.stop(),
       () => this.table.applyRest(),
       () => this.#checkpointer.stop(),
+      () => this.#removingRewind,
+      () => this.ackBound.close(),
       () => this.wal.close(),
       () => this.store.close({ isProcessEnding: this.#options.isEnding() }),
     ]);

@@ -3,9 +3,9 @@ import type { Disk } from '../env/disk/disk.ts';
 import type { IdempotencyBounds } from './sqlite/idempotency-table.ts';
 import { isAsClosed, markOfClosedTable, markOfTableFile } from './sqlite/closed-table.ts';
 import { lsnOfFileAlone } from './sqlite/file-position.ts';
-import { SqliteStore, createSqliteDatabase } from './sqlite/sqlite-store.ts';
+import { SqliteStore, createSqliteDatabase, rewindSqliteDatabase } from './sqlite/sqlite-store.ts';
 import { type ExpectedSnapshot, SnapshotVerifier } from './snapshot/install.ts';
-import type { AppliedState, Store } from './table/store.ts';
+import type { AppliedState, Store, TableRewind } from './table/store.ts';
 import { verifyGeneration } from './verify/directory-verification.ts';
 import type { Current } from './directory/data-directory.ts';
 
@@ -13,6 +13,12 @@ export interface StoreProvider {
   /** Makes an empty, synced database; the caller syncs the directory. */
   create(path: string, clusterId: string): Promise<void>;
   open(path: string): Promise<Store>;
+  /**
+   * Takes a closed table back to `rewind.point`, atomically and durably. The idempotency records after that
+   * point are removed, too. A table that has not gone beyond the point stays as it is.
+   * @throws ShiplogError `store-failed`, or `disk-full`, after which the call may be repeated.
+   */
+  rewind(path: string, rewind: TableRewind): Promise<void>;
   newVerifier(): Verifier;
   /**
    * Returns a fingerprint of a cleanly closed database file, which changes whenever the file is written.
@@ -53,6 +59,7 @@ export interface Verifier {
 export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvider => ({
   create: (path, clusterId) => Promise.resolve(createSqliteDatabase(path, { clusterId })),
   open: (path) => SqliteStore.open({ path, idempotencyBounds }),
+  rewind: rewindSqliteDatabase,
   newVerifier: () => new SnapshotVerifier(),
   markOf: markOfClosedTable,
   isAsClosed,

@@ -37,6 +37,11 @@ export interface AcknowledgementsOptions {
    * every lease holder has applied the write. Reads from a lease holder therefore see every answered write.
    */
   readonly minAppliedLsn: () => number;
+  /**
+   * Has the last word on a write that has reached its level (see `AckBoundKeeper`). After it has returned
+   * false, `noteChange` must be called.
+   */
+  readonly mayAcknowledge?: (lsn: number, isReplicated: boolean) => boolean;
   /** This is present if the node has an arbiter. */
   readonly failover?: FailoverLimits | undefined;
 }
@@ -152,12 +157,18 @@ export class Acknowledgements implements AckPolicy {
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void {
     if (level === 'step' ? waiter.lsn <= this.#options.minAppliedLsn() : waiter.lsn <= this.#heldLsn) {
       const confirmedLsns = this.#confirmedLsns();
-      if (waiter.lsn <= this.#reachedLsn(level, confirmedLsns)) {
+      if (this.#isDone(waiter, this.#reachedLsn(level, confirmedLsns), confirmedLsns)) {
         return waiter.onReached(holdersOf(waiter.lsn, confirmedLsns));
       }
     }
     this.#insert(level, waiter);
     this.#timer.schedule(waiter.deadlineMs);
+  }
+
+  #isDone({ lsn }: AcknowledgementWaiter, reachedLsn: number, confirmedLsns: readonly number[]): boolean {
+    return (
+      lsn <= reachedLsn && this.#options.mayAcknowledge?.(lsn, lsn <= (confirmedLsns[0] ?? -1)) !== false
+    );
   }
 
   #nowMs(): number {
@@ -196,7 +207,7 @@ export class Acknowledgements implements AckPolicy {
     for (const [level, waiters] of this.#waiting) {
       const reachedLsn = this.#reachedLsn(level, confirmedLsns);
       let count = 0;
-      while (count < waiters.length && waiters[count]!.lsn <= reachedLsn) count += 1;
+      while (count < waiters.length && this.#isDone(waiters[count]!, reachedLsn, confirmedLsns)) count += 1;
       if (count === 0) continue;
       this.#lastWaitMs = this.#nowMs();
       for (const waiter of waiters.splice(0, count)) waiter.onReached(holdersOf(waiter.lsn, confirmedLsns));

@@ -192,6 +192,8 @@ export class GroupCommit {
   #refusalOfPuts: ShiplogError | undefined;
   #nextWarningMs = Number.NEGATIVE_INFINITY;
   readonly #becameIdle = new Broadcast();
+  /** The callbacks of `whenFlushed`, each with the entry that was the last in the queue. */
+  #flushWaiters: { readonly last: QueueEntry | undefined; readonly callback: () => void }[] = [];
 
   constructor(options: GroupCommitOptions) {
     this.#options = options;
@@ -328,8 +330,10 @@ export class GroupCommit {
       }
       const group = this.#closeGroup(epoch);
       if (group.frames.length > 0) await this.#commit(group);
+      this.#noteFlushed();
       await this.#gather();
     }
+    this.#noteFlushed();
     this.#isRunning = false;
     this.#becameIdle.fire();
   }
@@ -700,6 +704,19 @@ export class GroupCommit {
     this.#queueBytes = 0;
     this.#queueOperations = 0;
     for (const write of queue) write.reject(error);
+  }
+
+  /** Calls back once all writes that are queued now have their results, even if others keep arriving. */
+  whenFlushed(callback: () => void): void {
+    if (this.#isRunning) this.#flushWaiters.push({ last: this.#queue.at(-1), callback });
+    else callback();
+  }
+
+  #noteFlushed(): void {
+    if (this.#flushWaiters.length === 0) return;
+    const waiters = this.#flushWaiters;
+    this.#flushWaiters = waiters.filter(({ last }) => last !== undefined && this.#queue.includes(last));
+    for (const waiter of waiters) if (!this.#flushWaiters.includes(waiter)) waiter.callback();
   }
 
   /** Refuses new writes, and resolves when every queued write has its result. */

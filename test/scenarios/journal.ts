@@ -4,6 +4,7 @@ import type { Position } from '../../lib/protocol/position.ts';
 import {
   SALVAGE_DIRECTORY,
   type SalvagedWrite,
+  UNACKNOWLEDGED_DIRECTORY,
   isSalvageName,
 } from '../../lib/cluster/salvage/salvage-file.ts';
 import { SalvageReader } from '../../lib/cluster/salvage/salvage-reader.ts';
@@ -72,10 +73,16 @@ export interface SalvageContent {
 
 /** All that a machine has set aside. Its disk may belong to no process at the moment. */
 export async function readSalvage({ disk }: Machine): Promise<readonly SalvageContent[]> {
-  const directory = `${DATA_DIRECTORY}/${SALVAGE_DIRECTORY}`;
+  const pending = `${DATA_DIRECTORY}/${SALVAGE_DIRECTORY}`;
+  const paths = [pending, `${pending}/${UNACKNOWLEDGED_DIRECTORY}`].flatMap((directory) =>
+    [...disk.contents(directory).keys()]
+      .filter(isSalvageName)
+      .toSorted()
+      .map((name) => `${directory}/${name}`),
+  );
   const files: SalvageContent[] = [];
-  for (const name of (await disk.list(directory)).filter((each) => isSalvageName(each))) {
-    const reader = await SalvageReader.open(disk, `${directory}/${name}`);
+  for (const path of paths) {
+    const reader = await SalvageReader.open(disk, path);
     const writes: SalvagedWrite[] = [];
     for await (const { operation } of reader.operations()) if ('key' in operation) writes.push(operation);
     files.push({

@@ -21,6 +21,7 @@ import { areAllEqual, digestOf } from '../support/equal-nodes.ts';
 import { type DiskImage, type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 import { write } from './client.ts';
 import { DiskFaults, type Moment } from './disk-faults.ts';
+import { withoutRoutes } from '../support/without-routes.ts';
 import { type ToldWrite, Journal, type Whereabouts, readSalvage } from './journal.ts';
 import { LinkFaults } from './link-faults.ts';
 import { SeededNames } from './seeded-names.ts';
@@ -196,6 +197,12 @@ export class Stage {
     const actor = this.#actor(name);
     this.#node(name);
     this.#end(actor, () => actor.machine.crash({ survives: 'nothing' }, actor.faults.disk, () => 0));
+    return [];
+  }
+
+  /** Makes a node act like a release that can't serve a rewind, so that an old primary takes a snapshot. */
+  refuseRewinds(name: string): readonly string[] {
+    withoutRoutes(this.#cluster, this.#actor(name).machine, '/peer/rows');
     return [];
   }
 

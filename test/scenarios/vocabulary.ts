@@ -36,6 +36,9 @@ const VOCABULARY: readonly Word[] = [
     (stage, given) => stage.start(given['name']!, configOf(given)),
   ),
   act('stop a', `stop (?<name>${NAME})`, (stage, { name }) => stage.stop(name!)),
+  act('a cannot serve a rewind', `(?<name>${NAME}) cannot serve a rewind`, (stage, { name }) =>
+    stage.refuseRewinds(name!),
+  ),
   act('kill a', `kill (?<name>${NAME})`, (stage, { name }) => stage.kill(name!)),
   act('crash a', `crash (?<name>${NAME})`, (stage, { name }) => stage.crash(name!)),
   act(

@@ -490,6 +490,7 @@ export class SimulatedMachine {
     if (call.data !== undefined && path.includes('/wal/')) this.#world.noteEpochs(this, call.data);
     // Logs that a node no longer needs are still part of what happened.
     if (call.name === 'remove') this.archive.noteRemoval(this.disk, call.path);
+    if (call.to?.endsWith('/splice.json') === true) this.archive.noteLogs(this.disk);
     const mutated = this.#world.mutation.diskFault?.(call, this.name);
     if (mutated !== undefined) return mutated;
     for (const armed of this.#armed) {

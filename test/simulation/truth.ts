@@ -176,7 +176,10 @@ export class TruthFinder {
   #readSalvage(machine: SimulatedMachine): void {
     const disks = [machine.disk, ...machine.archive.disks];
     for (const disk of disks) {
-      for (const [name, content] of disk.contents(`${DATA_DIRECTORY}/salvage`)) {
+      const files = ['salvage', 'salvage/unacknowledged'].flatMap((directory) => [
+        ...disk.contents(`${DATA_DIRECTORY}/${directory}`),
+      ]);
+      for (const [name, content] of files) {
         if (!name.endsWith('.ndjson')) continue;
         const lines = content
           .toString('utf8')

@@ -382,7 +382,7 @@ export class World {
       this.#notePromotion(fields);
     } else if (message.startsWith('dropping a torn tail')) {
       counters.tornTails += 1;
-    } else if (message.startsWith('operations that are in no surviving history')) {
+    } else if (/^operations that .* were set aside/.test(message)) {
       counters.salvages += 1;
     } else if (message.startsWith('a member has come back with a new node id')) {
       this.replaced.add(String(fields['formerNodeId']));

@@ -25,6 +25,7 @@ import type {
   Store,
   TableCopy,
   TableDigest,
+  TableRewind,
 } from '../../lib/storage/table/store.ts';
 import { TableDigester } from '../../lib/storage/table/table-digest.ts';
 import { keyPageOf, keysWithin } from './key-pages.ts';
@@ -136,6 +137,23 @@ export class MemoryStore implements Store {
   reopened(options: MemoryStoreOptions): MemoryStore {
     this.#closed = true;
     return new MemoryStore(options, [...this.#states]);
+  }
+
+  /** Returns the table that `StoreProvider.rewind` leaves. No crash can undo the rewind. */
+  rewound({ point, history, keys, rows: restored }: TableRewind): MemoryStore {
+    const { applied, answers } = this.#newest;
+    if (applied.lsn <= point.lsn) return this;
+    const rows = new Map(this.#newest.rows);
+    for (const key of keys) rows.delete(key);
+    for (const row of restored) rows.set(row.key, storedOf(row));
+    return new MemoryStore(this.#options, [
+      {
+        ...this.#newest,
+        applied: { clusterId: applied.clusterId, ...point, history },
+        rows,
+        answers: new Map([...answers].filter(([, { lsn }]) => lsn <= point.lsn)),
+      },
+    ]);
   }
 
   /** As if the file had been copied at this moment. */

@@ -7,7 +7,7 @@ import { ShiplogError } from '../../lib/base/errors.ts';
 import type { Clock } from '../../lib/env/time/clock.ts';
 import { type Disk, readWhole } from '../../lib/env/disk/disk.ts';
 import type { StoreProvider, Verifier } from '../../lib/storage/store-provider.ts';
-import type { AppliedState, Store } from '../../lib/storage/table/store.ts';
+import type { AppliedState, Store, TableRewind } from '../../lib/storage/table/store.ts';
 import { MemoryStore } from './memory-store.ts';
 
 export class MemoryStores implements StoreProvider {
@@ -48,6 +48,13 @@ export class MemoryStores implements StoreProvider {
         : await MemoryStore.fromSnapshot({ disk: this.#disk(), clock: this.#clock }, path);
     this.#tables.set(path, { fileDigest, store });
     return this.wrap(store);
+  }
+
+  async rewind(path: string, rewind: TableRewind): Promise<void> {
+    // Reading the file takes a moment of the disk, in which the machine can crash.
+    await readWhole(this.#disk(), path);
+    const table = this.#tables.get(path)!;
+    table.store = table.store.rewound(rewind);
   }
 
   newVerifier(): Verifier {

@@ -77,7 +77,7 @@ export function operationsOf(
 export function readSalvage(dataDirectory: string): readonly LoggedOperation[] {
   const directory = join(dataDirectory, 'salvage');
   const names = readdirSync(dataDirectory).includes('salvage')
-    ? readdirSync(directory)
+    ? readdirSync(directory, { recursive: true, encoding: 'utf8' })
         .filter((name) => name.endsWith('.ndjson'))
         .sort()
     : [];

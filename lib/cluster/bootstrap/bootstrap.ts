@@ -13,15 +13,14 @@ import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
-import { LogReceiver } from '../replication/log-receiver.ts';
 import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import type { SnapshotDescription } from '../../storage/snapshot/snapshot-headers.ts';
-import { type FrameSource, Wal } from '../../storage/wal/wal.ts';
 import type { Current, DataDirectory, Generation } from '../../storage/directory/data-directory.ts';
 import type { TaskStatus } from '../../protocol/status-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import { type SnapshotFailure, snapshotFailureOf } from './snapshot-failure.ts';
+import { StoredStream } from './stored-stream.ts';
 
 export interface BootstrapOptions {
   readonly node: ClusterOptions;
@@ -47,11 +46,11 @@ export interface OwnData {
    *   a file for the operator.
    * - Only the table is damaged. This LSN is then the end of the log.
    *
-   * In both cases, the old database and log stay on disk after the snapshot is installed.
-   *
    * In any other case, the value is null, and the snapshot must contain this node's whole log.
    */
   readonly salvagedAfterLsn: number | null;
+  /** If true, the old database and log stay on disk for the operator after the snapshot is installed. */
+  readonly isKept: boolean;
 }
 
 const RETRY_MS = 1_000;
@@ -145,11 +144,7 @@ export class Bootstrap {
         this.#refuseOtherCluster(description.clusterId, upstreamUrl);
         this.#refuseOlder(description, description.epoch, upstreamUrl);
         await this.#stored?.end();
-        this.#stored = await StoredStream.begin(
-          { ...this.#options, upstreamUrl, generation },
-          description,
-          (error) => attempt.abort(error),
-        );
+        this.#stored = await this.#storeStream(upstreamUrl, generation, description, attempt);
       },
     });
     const verifier = node.stores.newVerifier();
@@ -184,6 +179,44 @@ export class Bootstrap {
     } finally {
       await verifier.close();
     }
+  }
+
+  /** Starts to receive the log after the snapshot. A failure of that stream aborts `attempt`. */
+  async #storeStream(
+    upstreamUrl: string,
+    generation: Generation,
+    { clusterId, lsn, chain, epoch }: SnapshotDescription,
+    attempt: AbortController,
+  ): Promise<StoredStream> {
+    const { node, directory, onHeartbeat } = this.#options;
+    const { disk } = node.environment;
+    // Delete any log from a previous download attempt. This attempt's snapshot may be at a different
+    // position, so the old log may not start where the snapshot ends.
+    await disk.remove(generation.walDirectory);
+    await disk.makeDirectory(generation.walDirectory);
+    await disk.syncDirectory(generation.directory);
+    return StoredStream.begin({
+      node,
+      nodeId: directory.identity.nodeId,
+      clusterId,
+      upstreamUrl,
+      directory: generation.walDirectory,
+      base: { lsn, chain },
+      // Tell the new log only about the snapshot's last epoch. That is enough to validate the log records
+      // that are newer than the snapshot. The full list of epochs is inside the snapshot, which has not
+      // arrived yet.
+      history: new EpochHistory([{ ...epoch, firstLsn: lsn, lastLsn: null, endChain: null }]),
+      onHeartbeat,
+      // The upstream may refuse to send the log if the upstream's data has changed since the snapshot.
+      // Nothing is wrong with this node's data, so report an error that leads to a fresh download.
+      onRefused: (error) =>
+        attempt.abort(
+          new ShiplogError('not-ready', `${upstreamUrl} refused to continue its snapshot: ${error.message}`, {
+            cause: error,
+          }),
+        ),
+      onFailed: (error) => attempt.abort(error),
+    });
   }
 
   /**
@@ -249,112 +282,11 @@ export class Bootstrap {
     const { directory, own } = this.#options;
     const current = directory.current;
     if (current === undefined) return [];
-    return own === undefined || own.salvagedAfterLsn === null
-      ? current.kept
-      : [...current.kept, current.generation.name];
+    return own?.isKept === true ? [...current.kept, current.generation.name] : current.kept;
   }
 
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('the bootstrap was stopped'));
     await this.#running;
-  }
-}
-
-interface StoredStreamOptions extends Omit<BootstrapOptions, 'upstreamUrl'> {
-  readonly upstreamUrl: string;
-  readonly generation: Generation;
-}
-
-/**
- * Receives the log records that are newer than a snapshot, in parallel with the snapshot's download. It only
- * stores them. They are applied to the table later.
- */
-class StoredStream {
-  readonly #wal: Wal;
-  readonly #receiver: LogReceiver;
-
-  private constructor(wal: Wal, receiver: LogReceiver) {
-    this.#wal = wal;
-    this.#receiver = receiver;
-  }
-
-  static async begin(
-    options: StoredStreamOptions,
-    description: SnapshotDescription,
-    onFailed: (error: unknown) => void,
-  ): Promise<StoredStream> {
-    const { node, upstreamUrl, directory, generation } = options;
-    const { environment, logger, metrics } = node;
-    const { disk } = environment;
-    // Delete any log from a previous download attempt. This attempt's snapshot may be at a different
-    // position, so the old log may not start where the snapshot ends.
-    await disk.remove(generation.walDirectory);
-    await disk.makeDirectory(generation.walDirectory);
-    await disk.syncDirectory(generation.directory);
-    const base = { lsn: description.lsn, chain: description.chain };
-    const wal = await Wal.open({
-      disk,
-      clock: environment.clock,
-      random: environment.random,
-      logger,
-      metrics,
-      directory: generation.walDirectory,
-      clusterId: description.clusterId,
-      base,
-      // Tell the new log only about the snapshot's last epoch. That is enough to validate the log records
-      // that are newer than the snapshot. The full list of epochs is inside the snapshot, which has not
-      // arrived yet.
-      applied: {
-        ...base,
-        history: new EpochHistory([
-          { ...description.epoch, firstLsn: description.lsn, lastLsn: null, endChain: null },
-        ]),
-      },
-      segmentBytes: node.segmentBytes,
-      tailBytesMax: 0,
-    });
-    const receiver = new LogReceiver({
-      transport: environment.transport,
-      clock: environment.clock,
-      random: environment.random,
-      logger,
-      metrics,
-      upstreamUrl,
-      sink: {
-        get end() {
-          return wal.end;
-        },
-        get history() {
-          return wal.history;
-        },
-        visibleLsn: 0,
-        isReady: false,
-        readCount: 0,
-        isAwaited: false,
-        commit: (sources: readonly FrameSource[]) => wal.append(sources),
-      },
-      clusterId: description.clusterId,
-      nodeId: directory.identity.nodeId,
-      nodeName: node.name,
-      advertiseUrl: node.advertiseUrl,
-      onMembers: () => {},
-      onHeartbeat: options.onHeartbeat,
-      // The upstream may refuse to send the log if the upstream's data has changed since the snapshot.
-      // Nothing is wrong with this node's data, so report an error that leads to a fresh download.
-      onRefused: (error) =>
-        onFailed(
-          new ShiplogError('not-ready', `${upstreamUrl} refused to continue its snapshot: ${error.message}`, {
-            cause: error,
-          }),
-        ),
-      onSinkFailed: onFailed,
-    });
-    receiver.start();
-    return new StoredStream(wal, receiver);
-  }
-
-  async end(): Promise<void> {
-    await this.#receiver.stop();
-    await this.#wal.close();
   }
 }

@@ -7,7 +7,7 @@
  * - The node's data is damaged.
  *
  * The node may have operations that the primary lacks. It first saves those operations for the operator, in
- * a "salvage file".
+ * a "salvage file". After a fork, the node then tries a rewind (rewind.ts), which needs no snapshot.
  */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
@@ -17,15 +17,19 @@ import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { Fencing } from '../failover/fencing.ts';
 import { fulfilVotes } from '../failover/fulfil-votes.ts';
+import type { PeerState } from '../failover/peer-state.ts';
 import type { VoteBook } from '../failover/vote-book.ts';
 import type { FullDiskPolicy } from '../full-disk-policy.ts';
 import type { UpstreamAddress } from '../replication/upstream-address.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { isEnding } from '../role-machine.ts';
 import type { Role } from '../role.ts';
-import { salvageNames } from '../salvage/salvage-directory.ts';
+import { pruneUnacknowledged, salvageNames } from '../salvage/salvage-directory.ts';
+import { NO_GENERATION, UNACKNOWLEDGED_DIRECTORY } from '../salvage/salvage-file.ts';
 import { writeSalvage } from '../salvage/salvage-writer.ts';
-import { Bootstrap, type OwnData } from './bootstrap.ts';
+import { judgeTail } from '../salvage/tail-judge.ts';
+import { Bootstrap, type BootstrapOptions, type OwnData } from './bootstrap.ts';
+import { Rewind, type RewindPlan } from './rewind.ts';
 import type { SnapshotFailure } from './snapshot-failure.ts';
 
 export interface DataReplacementOptions {
@@ -40,13 +44,26 @@ export interface DataReplacementOptions {
   readonly fullDisk: FullDiskPolicy;
 }
 
+interface SalvageChoices {
+  /** The primary's first epoch after the fork, if known. */
+  readonly openedEpoch?: EpochRef | undefined;
+  /** True if the old database and log will stay on disk. */
+  readonly keepsGeneration: boolean;
+  readonly isUnacknowledged: boolean;
+}
+
 export class DataReplacement {
   readonly #options: DataReplacementOptions;
-  #bootstrap: Bootstrap | undefined;
+  /** The download that is running. */
+  #download: Bootstrap | Rewind | undefined;
+  /** Set if the next replacement should try a rewind before a snapshot. */
+  #rewindPlan: RewindPlan | undefined;
   /** Resolves when the current replacement has ended. It never rejects. */
   #running: Promise<void> = Promise.resolve();
   #own: OwnData | undefined;
   #salvage: readonly string[] = [];
+  /** Identifies the primary and the tail for which `maySetAside` last returned false. */
+  #refusedQuestion: string | undefined;
 
   constructor(options: DataReplacementOptions) {
     this.#options = options;
@@ -58,12 +75,12 @@ export class DataReplacement {
   }
 
   get tasks(): Bootstrap['tasks'] {
-    return this.#bootstrap?.tasks ?? [];
+    return this.#download?.tasks ?? [];
   }
 
-  /** Returns why the snapshot download is currently failing, if it is. */
+  /** Returns why the download of the primary's data is currently failing, if it is. */
   get snapshotFailure(): SnapshotFailure | undefined {
-    return this.#bootstrap?.failure;
+    return this.#download?.failure;
   }
 
   /**
@@ -82,22 +99,58 @@ export class DataReplacement {
   // ——— giving up the old data ———
 
   /**
-   * Saves the operations after `forkLsn` in a salvage file, because the primary lacks them. Then replaces
-   * this node's data with a snapshot from `url`.
-   * @param openedEpoch the primary's first epoch after the fork, if known.
+   * Returns true if this node may set aside operations that another node wrote, without an operator's
+   * permission. It may if none of them was acknowledged. With an arbiter it always may, unless an operator has
+   * forced the promotion that left them behind.
+   * @throws if the primary does not answer.
    */
-  async setAside(forkLsn: number, url: string, openedEpoch: EpochRef | undefined): Promise<void> {
-    await this.#options.upstream.stop();
-    await this.#writeSalvage(forkLsn, openedEpoch);
-    await this.#reseed(url, forkLsn);
+  async maySetAside(forkLsn: number, primary: PeerState): Promise<boolean> {
+    const { node, generation } = this.#options;
+    const engine = generation.engine!;
+    // A diverged node asks every second, and the answer takes a pass over its tail.
+    const question = `${primary.history.current!.id} ${engine.wal.end.lsn} ${engine.wal.end.chain}`;
+    if (question === this.#refusedQuestion) return false;
+    const { isUnacknowledged, wasForcedOut } = await judgeTail(node, engine, { forkLsn, primary });
+    if (isUnacknowledged || (node.arbiter !== undefined && !wasForcedOut)) return true;
+    this.#refusedQuestion = question;
+    return false;
   }
 
-  async #writeSalvage(forkLsn: number, openedEpoch: EpochRef | undefined): Promise<void> {
+  /**
+   * Saves the operations after `forkLsn` in a salvage file, because the primary lacks them. Then removes them
+   * from this node's data, by a rewind or else by a snapshot.
+   */
+  async setAside(forkLsn: number, primary: PeerState): Promise<void> {
+    const { node, directory, generation, upstream } = this.#options;
+    await upstream.stop();
+    const engine = generation.engine!;
+    const { tail, isUnacknowledged } = await judgeTail(node, engine, { forkLsn, primary });
+    // A rewind keeps the table and the log up to the fork, so it is of no use if one of them is damaged.
+    const isDamaged =
+      engine.tableHealth.finding?.isSound === false || directory.identity.fence?.isDamage === true;
+    const plan =
+      tail?.keys === undefined || isDamaged
+        ? undefined
+        : { cut: tail.cut, history: engine.history.through(forkLsn), keys: tail.keys };
+    const isKept = isDamaged || !isUnacknowledged;
+    await this.#writeSalvage(forkLsn, {
+      openedEpoch: primary.history.epochs.find(({ firstLsn }) => firstLsn === forkLsn + 1),
+      keepsGeneration: isKept && plan === undefined,
+      isUnacknowledged,
+    });
+    await this.#reseed(primary.url, { ...ownDataOf(engine, forkLsn), isKept }, plan);
+  }
+
+  async #writeSalvage(
+    forkLsn: number,
+    { openedEpoch, keepsGeneration, isUnacknowledged }: SalvageChoices,
+  ): Promise<void> {
     const { node, directory, generation } = this.#options;
+    const { disk, clock } = node.environment;
     const engine = generation.engine!;
     const reason = directory.identity.fence?.reason;
     const name = await writeSalvage({
-      disk: node.environment.disk,
+      disk,
       dataDirectory: directory.path,
       wal: engine.wal,
       store: engine.store,
@@ -106,15 +159,24 @@ export class DataReplacement {
       forkLsn,
       ...(openedEpoch !== undefined && { openedEpoch: { number: openedEpoch.number, id: openedEpoch.id } }),
       ...(reason !== undefined && { reason }),
-      generation: directory.current!.generation.name,
-      writtenAtMs: node.environment.clock.wallMs(),
+      generation: keepsGeneration ? directory.current!.generation.name : NO_GENERATION,
+      writtenAtMs: clock.wallMs(),
+      isUnacknowledged,
     });
-    node.logger.warn('operations that are in no surviving history were set aside', {
-      file: `salvage/${name}`,
-      afterLsn: forkLsn,
-      throughLsn: engine.wal.end.lsn,
-    });
-    await this.listSalvage();
+    const range = { afterLsn: forkLsn, throughLsn: engine.wal.end.lsn };
+    if (isUnacknowledged) {
+      node.logger.info('operations that were never acknowledged were set aside', {
+        file: `salvage/${UNACKNOWLEDGED_DIRECTORY}/${name}`,
+        ...range,
+      });
+      await pruneUnacknowledged(disk, directory.path, name);
+    } else {
+      node.logger.warn('operations that are in no surviving history were set aside', {
+        file: `salvage/${name}`,
+        ...range,
+      });
+      await this.listSalvage();
+    }
   }
 
   /**
@@ -136,25 +198,27 @@ export class DataReplacement {
         'and keeps its old data aside',
       { generation: directory.current!.generation.name, url },
     );
-    if (forkLsn < end.lsn) await this.#writeSalvage(forkLsn, undefined);
+    if (forkLsn < end.lsn) {
+      await this.#writeSalvage(forkLsn, { keepsGeneration: true, isUnacknowledged: false });
+    }
     // From here on, tell other nodes that this node's log ends at `forkLsn`, the last LSN it shares with the
     // primary. Reporting the real end is unsafe, because this log may be longer than the primary's. A primary
     // that sees a longer log in its own epoch concludes that it has lost data, and stops taking writes.
     this.#own = { ...ownDataOf(engine, forkLsn), end: { lsn: forkLsn, chain: end.chain } };
     try {
       await beforeReseed();
-      await this.#reseed(url, forkLsn);
+      await this.#reseed(url, this.#own);
     } finally {
       if (role.state !== 'bootstrapping') this.#own = undefined;
     }
   }
 
-  async #reseed(url: string, salvagedAfterLsn: number): Promise<void> {
-    const { role, generation, upstreamAddress } = this.#options;
-    const engine = generation.engine!;
+  async #reseed(url: string, own: OwnData, plan?: RewindPlan): Promise<void> {
+    const { role, upstreamAddress } = this.#options;
     await upstreamAddress.set(url, true);
     if (role.state !== 'fenced') return;
-    this.#own ??= ownDataOf(engine, salvagedAfterLsn);
+    this.#own = own;
+    this.#rewindPlan = plan;
     role.apply('reseed');
   }
 
@@ -189,40 +253,33 @@ export class DataReplacement {
     role.apply('reseed');
   }
 
-  // ——— installing the snapshot ———
+  // ——— installing the primary's data ———
 
   /**
-   * Starts to fetch and install a snapshot in the background. Is called when the node enters the state
+   * Starts the rewind or the snapshot in the background. Is called when the node enters the state
    * `bootstrapping`.
    */
   begin(): void {
     this.#running = this.#run().catch((error: unknown) => this.#handleFailure(error));
   }
 
-  /** Closes the old database and log. Then downloads a snapshot and the log after it, and opens those. */
+  /** Closes the old database and log. Then rewinds them or replaces them, and opens the result. */
   async #run(): Promise<void> {
-    const { node, directory, book, role, generation, upstream, upstreamAddress, fencing, fullDisk } =
-      this.#options;
+    const { directory, book, role, generation, upstream, fencing, fullDisk } = this.#options;
     const { engine } = generation;
     const own =
       this.#own ?? (engine === undefined ? unopenedData(directory.current) : ownDataOf(engine, null));
     this.#own = own;
+    const plan = this.#rewindPlan;
+    this.#rewindPlan = undefined;
     await upstream.stop();
-    await generation.close('this node fetches a snapshot');
+    await generation.close(
+      plan === undefined ? 'this node fetches a snapshot' : 'this node rewinds its data',
+    );
     if (this.#isCancelled) return;
-    this.#bootstrap = new Bootstrap({
-      node,
-      directory,
-      upstreamUrl: () => upstreamAddress.url!,
-      own,
-      onHeartbeat: (heartbeat) => upstreamAddress.noteHeartbeat(heartbeat),
-    });
-    const current = await this.#bootstrap.run().finally(() => (this.#bootstrap = undefined));
-    if (current === undefined || this.#isCancelled) return;
-    await fullDisk.saveWithRetry('take the snapshot into use', async () => {
-      if (!this.#isCancelled) await directory.setCurrent(current);
-    });
-    if (this.#isCancelled) return;
+    const isRewound = plan !== undefined && (await this.#rewind(plan));
+    const isReplaced = isRewound || (await this.#installSnapshot(own));
+    if (!isReplaced || this.#isCancelled) return;
     await fencing.saveFence(null);
     await this.#open();
     // The snapshot may show that a promotion has finished. Remove this node's votes for such promotions. If
@@ -242,6 +299,37 @@ export class DataReplacement {
     // If this node has voted to make another node the primary, keep replication paused. A voter must not
     // confirm any more of the old primary's writes.
     role.apply(book.hasVotedForPeer ? 'snapshot-installed-promised' : 'snapshot-installed');
+  }
+
+  /** Returns false if the rewind is not possible, or was stopped. */
+  #rewind(plan: RewindPlan): Promise<boolean> {
+    const rewind = new Rewind({ ...this.#downloadOptions, fullDisk: this.#options.fullDisk, plan });
+    this.#download = rewind;
+    return rewind.run().finally(() => (this.#download = undefined));
+  }
+
+  /** Downloads a snapshot into a new generation, and switches to it. Returns false if it was stopped. */
+  async #installSnapshot(own: OwnData | undefined): Promise<boolean> {
+    const { directory, fullDisk } = this.#options;
+    if (this.#isCancelled) return false;
+    const bootstrap = new Bootstrap({ ...this.#downloadOptions, own });
+    this.#download = bootstrap;
+    const current = await bootstrap.run().finally(() => (this.#download = undefined));
+    if (current === undefined || this.#isCancelled) return false;
+    await fullDisk.saveWithRetry('take the snapshot into use', async () => {
+      if (!this.#isCancelled) await directory.setCurrent(current);
+    });
+    return true;
+  }
+
+  get #downloadOptions(): Omit<BootstrapOptions, 'own'> {
+    const { node, directory, upstreamAddress } = this.#options;
+    return {
+      node,
+      directory,
+      upstreamUrl: () => upstreamAddress.url!,
+      onHeartbeat: (heartbeat) => upstreamAddress.noteHeartbeat(heartbeat),
+    };
   }
 
   /** Returns true if the node has left the state `bootstrapping`, for example because it is stopping. */
@@ -283,7 +371,7 @@ export class DataReplacement {
   }
 
   async stop(): Promise<void> {
-    await this.#bootstrap?.stop();
+    await this.#download?.stop();
     await this.#running;
   }
 }
@@ -299,10 +387,11 @@ function unopenedData(current: Current | undefined): OwnData | undefined {
       history: current.history,
       end: current.base,
       salvagedAfterLsn: null,
+      isKept: false,
     }
   );
 }
 
 function ownDataOf({ clusterId, history, wal }: Engine, salvagedAfterLsn: number | null): OwnData {
-  return { clusterId, history, end: wal.end, salvagedAfterLsn };
+  return { clusterId, history, end: wal.end, salvagedAfterLsn, isKept: salvagedAfterLsn !== null };
 }

@@ -49,7 +49,7 @@ export interface FailoverParts extends PeerQuestionsParts {
   readonly fencing: Pick<Fencing, 'fence' | 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
   readonly following: Following;
   readonly epochs: Pick<EpochChanges, 'endEpoch' | 'openEpoch'>;
-  readonly replacement: Pick<DataReplacement, 'setAside'>;
+  readonly replacement: Pick<DataReplacement, 'maySetAside' | 'setAside'>;
   /** Returns the part that puts a new epoch into the arbiter's record, or undefined without an arbiter. */
   readonly claims: () => EpochClaims | undefined;
   /** Removes a node from the member list. Call it for a node that will never return. */

@@ -33,7 +33,13 @@ export class PeerCalls {
    * Posts `content` to a peer, and returns the peer's answer.
    * @throws TransportError if the peer is unreachable, or ShiplogError if the peer refuses.
    */
-  async ask(url: string, target: string, content: unknown, timeoutMs: number): Promise<unknown> {
+  async ask(
+    url: string,
+    target: string,
+    content: unknown,
+    timeoutMs: number,
+    answerBytesMax: number = LIMITS.controlPayloadBytesMax,
+  ): Promise<unknown> {
     const deadline = deadlineAfter(
       this.#clock,
       timeoutMs,
@@ -52,7 +58,7 @@ export class PeerCalls {
         body,
         signal: deadline.signal,
       });
-      const answer = await readBody(response.body, LIMITS.controlPayloadBytesMax);
+      const answer = await readBody(response.body, answerBytesMax);
       if (response.status !== 200) throw errorFromProblem(response.status, answer);
       return checked(answer, response.headers);
     } finally {

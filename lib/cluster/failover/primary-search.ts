@@ -34,7 +34,7 @@ export interface PrimarySearchParts {
   readonly fencing: Pick<Fencing, 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
   readonly following: Following;
   readonly epochs: Pick<EpochChanges, 'openEpoch'>;
-  readonly replacement: Pick<DataReplacement, 'setAside'>;
+  readonly replacement: Pick<DataReplacement, 'maySetAside' | 'setAside'>;
   /** Returns the part that puts a new epoch into the arbiter's record, or undefined without an arbiter. */
   readonly claims: () => EpochClaims | undefined;
   /** Fences this node, so that it acknowledges no more writes, and polls the peers again. */
@@ -264,7 +264,13 @@ export class PrimarySearch {
       return;
     }
     const beyond = own.history.epochs.filter((epoch) => (epoch.lastLsn ?? own.end.lsn) > forkLsn);
-    if (isRejoinAllowed || beyond.every((epoch) => this.#isOwnTerm(own, epoch))) {
+    const needsNoOperator =
+      isRejoinAllowed ||
+      beyond.every((epoch) => this.#isOwnTerm(own, epoch)) ||
+      (await this.#parts.replacement.maySetAside(forkLsn, primary));
+    // The state may have changed while the primary was asked. The next poll decides anew.
+    if (this.#facts.state !== state) return;
+    if (needsNoOperator) {
       if (state !== 'fenced') {
         this.#parts.fence(
           'superseded',
@@ -272,8 +278,7 @@ export class PrimarySearch {
             `LSN ${forkLsn}`,
         );
       }
-      const opened = primary.history.epochs.find((epoch) => epoch.firstLsn === forkLsn + 1);
-      await this.#parts.replacement.setAside(forkLsn, primary.url, opened);
+      await this.#parts.replacement.setAside(forkLsn, primary);
       return;
     }
     if (state === 'diverged') return;

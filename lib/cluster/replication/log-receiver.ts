@@ -383,6 +383,7 @@ export class LogReceiver {
       case 'lease':
         this.#grantedMs = this.#options.clock.monotonicMs();
         return this.#options.onGrant?.();
+      case 'ack-bound':
       case 'salt':
         return;
     }

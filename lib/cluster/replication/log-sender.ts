@@ -13,6 +13,7 @@ import type { Metrics } from '../../env/observe/metrics.ts';
 import { type Random, randomId } from '../../env/random.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { Notifier } from '../../env/time/notifier.ts';
+import type { AckBound } from '../../protocol/ack-bound.ts';
 import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
 import { WalCursor } from '../../storage/wal/wal-cursor.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
@@ -50,6 +51,8 @@ export interface LogSenderOptions {
    * node knows.
    */
   readonly heartbeat: () => HeartbeatFrame;
+  /** Returns the ack bound that followers may rely on, if there is one. */
+  readonly ackBound?: () => AckBound | undefined;
   /** Resolves once this node has applied its log through `lsn`. */
   readonly untilVisible: (lsn: number, signal: AbortSignal) => Promise<void>;
 }
@@ -266,6 +269,7 @@ export class LogSender implements LogHolder {
     try {
       yield this.#hello(stream);
       while (!gone.aborted) {
+        const { openFrameBytes } = cursor;
         const chunk = await cursor.next();
         if (chunk !== undefined) {
           isBetweenFrames = chunk.endsFrame;
@@ -282,7 +286,7 @@ export class LogSender implements LogHolder {
           }
           followers.noteSent(stream, chunk.throughLsn);
           metrics.streamBytesSent.increment(chunk.bytes.length);
-          yield chunk.bytes;
+          yield this.#withAckBound(stream, chunk.bytes, openFrameBytes);
           if (!isBetweenFrames) continue;
         }
         if (members.all !== stream.sentMembers) {
@@ -333,6 +337,18 @@ export class LogSender implements LogHolder {
       this.#remove(stream);
       await cursor.close();
     }
+  }
+
+  /**
+   * If the ack bound has changed, inserts it before the first frame that begins in `chunk`. A follower must
+   * know of a withdrawal before it stores the write that caused it.
+   */
+  #withAckBound(stream: OutgoingStream, chunk: Buffer, openFrameBytes: number): Buffer {
+    const bound = this.#options.ackBound?.();
+    if (bound === stream.sentAckBound || openFrameBytes >= chunk.length) return chunk;
+    stream.sentAckBound = bound;
+    const control = encodeControl({ kind: 'ack-bound', bound: bound ?? null });
+    return Buffer.concat([chunk.subarray(0, openFrameBytes), control, chunk.subarray(openFrameBytes)]);
   }
 
   #hello(stream: OutgoingStream): Buffer {

@@ -1,3 +1,4 @@
+import type { AckBound } from '../../protocol/ack-bound.ts';
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import type { FrameSource } from '../../storage/wal/wal.ts';
 
@@ -17,5 +18,6 @@ export interface LogSink {
   readonly readCount: number;
   /** True if a client of this node is waiting for an operation that has not arrived yet. */
   readonly isAwaited: boolean;
-  commit(sources: readonly FrameSource[]): Promise<unknown>;
+  /** @param ackBound the upstream's ack bound, which holds for these frames and all before them. */
+  commit(sources: readonly FrameSource[], ackBound?: AckBound): Promise<unknown>;
 }

@@ -1,3 +1,4 @@
+import type { AckBound } from '../../protocol/ack-bound.ts';
 import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
 import type { WalCursor } from '../../storage/wal/wal-cursor.ts';
 import type { Member } from '../membership/member-list.ts';
@@ -28,6 +29,8 @@ export class OutgoingStream implements LeaseStream {
   sentMembers: readonly Member[] = [];
   /** The number of member lists that were sent on this stream. */
   listCount = 0;
+  /** The ack bound that was last sent on this stream. */
+  sentAckBound: AckBound | undefined;
   readonly pace = new StepPace();
   pendingGrant: StepGrant | undefined;
   announcedLsn = Number.NaN;

@@ -5,6 +5,7 @@
  */
 import { crc32 } from 'node:zlib';
 import * as v from 'valibot';
+import { ACK_BOUND, type AckBound } from '../../protocol/ack-bound.ts';
 import type { DigestPoint } from '../../protocol/digest-point.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { ShiplogError, assert } from '../../base/errors.ts';
@@ -22,7 +23,16 @@ import {
 
 const CONTROL_MAGIC = 0x4c525443; // "CTRL"
 const CONTROL_HEADER_BYTES = 16;
-const CONTROL_KINDS = ['salt', 'hello', 'heartbeat', 'end', 'members', 'lease', 'everywhere'] as const;
+const CONTROL_KINDS = [
+  'salt',
+  'hello',
+  'heartbeat',
+  'end',
+  'members',
+  'lease',
+  'everywhere',
+  'ack-bound',
+] as const;
 type ControlKind = (typeof CONTROL_KINDS)[number];
 /**
  * A heartbeat carries recent checksums of the primary's table. These constants limit the number of checksums
@@ -84,6 +94,8 @@ export type ControlFrame =
   | ({ readonly kind: 'lease' } & StepGrant)
   /** Tells a replica that all replicas with a read lease have applied the log through `lsn`. */
   | { readonly kind: 'everywhere'; readonly lsn: number }
+  /** Carries the ack bound for the log frames from here on. A stream begins without one. */
+  | { readonly kind: 'ack-bound'; readonly bound: AckBound | null }
   /**
    * Carries a changed member list. `listCount` is the list's sequence number on this stream. The initial
    * list, which is part of the hello frame, is number 1.
@@ -131,6 +143,7 @@ const PAYLOADS: { readonly [Kind in ControlKind]: v.GenericSchema<unknown, Paylo
   members: v.object({ members: MEMBERS, listCount: INTEGER }),
   lease: v.object({ ask: INTEGER, lsn: INTEGER }),
   everywhere: v.object({ lsn: INTEGER }),
+  'ack-bound': v.object({ bound: v.nullable(ACK_BOUND) }),
 };
 
 export function encodeControl(control: ControlFrame): Buffer {

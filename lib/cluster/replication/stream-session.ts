@@ -1,3 +1,4 @@
+import type { AckBound } from '../../protocol/ack-bound.ts';
 import { type EpochRef, isWithinReach } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
@@ -45,6 +46,7 @@ export class StreamSession {
   readonly #onControl: (control: ControlFrame) => void;
   readonly #onProgress: () => void;
   #streamId: string | undefined;
+  #ackBound: AckBound | undefined;
   #pending: FrameSource[] = [];
   /**
    * The memory held by the log frames that are received but not committed yet. It counts whole network
@@ -128,6 +130,7 @@ export class StreamSession {
       this.#isAwaited = control.isAwaited !== false;
       this.confirmations.noteHeartbeat(control);
     }
+    if (control.kind === 'ack-bound') this.#ackBound = control.bound ?? undefined;
     if (control.kind === 'lease') this.confirmations.noteGrant(control);
     if (control.kind === 'everywhere') this.confirmations.minAppliedLsn = control.lsn;
     this.#onControl(control);
@@ -201,7 +204,7 @@ export class StreamSession {
       await retryWhileDiskFull({
         clock,
         attempt: async () => {
-          await sink.commit(group);
+          await sink.commit(group, this.#ackBound);
           this.stallReason = undefined;
           this.#onProgress();
           this.confirmations.confirm();

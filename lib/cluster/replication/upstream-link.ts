@@ -117,8 +117,9 @@ export class UpstreamLink {
       get readCount() {
         return engine.table.cachedRows.readCount;
       },
-      commit: async (sources) => {
+      commit: async (sources, ackBound) => {
         const { history } = engine;
+        engine.ackBound.set(ackBound);
         await engine.committer.commit(sources);
         if (engine.history !== history) this.#options.listener().onHistoryChanged();
       },

@@ -3,9 +3,21 @@
  * file is "pending" until an operator has dealt with it, and then moves to the `done` directory.
  */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import { MIB } from '../../base/limits.ts';
 import type { Disk } from '../../env/disk/disk.ts';
-import { DONE_DIRECTORY, SALVAGE_DIRECTORY, type SalvageHeader, isSalvageName } from './salvage-file.ts';
+import {
+  DONE_DIRECTORY,
+  SALVAGE_DIRECTORY,
+  type SalvageHeader,
+  UNACKNOWLEDGED_DIRECTORY,
+  isSalvageName,
+  positionOfSalvageName,
+} from './salvage-file.ts';
 import { readSalvageEnds } from './salvage-reader.ts';
+
+/** A node keeps the newest files without acknowledged writes, up to this number and this total size. */
+const UNACKNOWLEDGED_FILES_MAX = 20;
+const UNACKNOWLEDGED_BYTES_MAX = 256 * MIB;
 
 export type ListedSalvage =
   | {
@@ -65,4 +77,37 @@ export async function markSalvageDone(disk: Disk, dataDirectory: string, name: s
   await disk.syncDirectory(done);
   await disk.syncDirectory(directory);
   return `${done}/${name}`;
+}
+
+/**
+ * Removes the oldest files that hold no acknowledged write, and what interrupted attempts have left.
+ * @param newestName the file that was just written. It stays, whatever its size.
+ */
+export async function pruneUnacknowledged(
+  disk: Disk,
+  dataDirectory: string,
+  newestName: string,
+): Promise<void> {
+  const directory = `${dataDirectory}/${SALVAGE_DIRECTORY}/${UNACKNOWLEDGED_DIRECTORY}`;
+  const names = await disk.list(directory);
+  const older = names
+    .filter((name) => isSalvageName(name) && name !== newestName)
+    .map((name) => ({ name, ...positionOfSalvageName(name)! }))
+    .toSorted((one, other) => other.epochNumber - one.epochNumber || other.lsn - one.lsn);
+  let bytes = await sizeOf(disk, `${directory}/${newestName}`);
+  for (const [index, { name }] of older.entries()) {
+    bytes += await sizeOf(disk, `${directory}/${name}`);
+    const isKept = index + 1 < UNACKNOWLEDGED_FILES_MAX && bytes <= UNACKNOWLEDGED_BYTES_MAX;
+    if (!isKept) await disk.remove(`${directory}/${name}`);
+  }
+  for (const name of names) if (name.endsWith('.tmp')) await disk.remove(`${directory}/${name}`);
+}
+
+async function sizeOf(disk: Disk, path: string): Promise<number> {
+  const file = await disk.open(path, { mode: 'read' });
+  try {
+    return await file.size();
+  } finally {
+    await file.close();
+  }
 }

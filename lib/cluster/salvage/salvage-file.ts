@@ -4,6 +4,7 @@
  *
  *   salvage/<position of the last operation>.ndjson     waits for an operator's decision
  *   salvage/done/<the same name>                        an operator has dealt with it
+ *   salvage/unacknowledged/<the same name>              holds no acknowledged write, and needs no decision
  *
  *   {"format":1,"forkPosition":"1.c04d-42",…}                              header
  *   {"position":"1.c04d-43","wallMs":…,"kind":"put","key":…,"value":…}     a line for each operation
@@ -29,6 +30,11 @@ export const SALVAGE_FORMAT = 1;
 export const SALVAGE_DIRECTORY = 'salvage';
 /** The subdirectory of `SALVAGE_DIRECTORY` for files that an operator has dealt with. */
 export const DONE_DIRECTORY = 'done';
+/** The subdirectory of `SALVAGE_DIRECTORY` for files that hold no acknowledged write. */
+export const UNACKNOWLEDGED_DIRECTORY = 'unacknowledged';
+
+/** The header's `generation` if the node expects to rewind its data, which leaves no old copy behind. */
+export const NO_GENERATION = 'none';
 
 const NAME_ENDING = '.ndjson';
 
@@ -64,7 +70,7 @@ export interface SalvageHeader {
   readonly reason: string | null;
   /**
    * The name of the directory in which the node keeps its old database and log, after replacing them with a
-   * snapshot.
+   * snapshot. Otherwise it is `NO_GENERATION`.
    */
   readonly generation: string;
   readonly writtenAtMs: number;
@@ -147,7 +153,12 @@ export function salvageNameOf(throughPosition: Position): string {
 
 /** Returns true for the name of a finished salvage file, and false for temporary or unrelated files. */
 export function isSalvageName(name: string): boolean {
-  return name.endsWith(NAME_ENDING) && parsePosition(name.slice(0, -NAME_ENDING.length)) !== undefined;
+  return positionOfSalvageName(name) !== undefined;
+}
+
+/** Returns the position of a salvage file's last operation, or undefined if the name is of another file. */
+export function positionOfSalvageName(name: string): Position | undefined {
+  return name.endsWith(NAME_ENDING) ? parsePosition(name.slice(0, -NAME_ENDING.length)) : undefined;
 }
 
 export function salvagedOperation(
@@ -171,7 +182,7 @@ export function salvageDamaged(path: string, what: string, cause?: unknown): Shi
   return new ShiplogError(
     'data-directory-invalid',
     `${path} is damaged: ${what}; nothing of it was used. Look for a copy, ` +
-      `or for the operations themselves in the generation that the node kept (\`shiplog wal dump\`)`,
+      'or for the operations themselves in a generation that the node may have kept (`shiplog wal dump`)',
     { cause },
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Saves the operations that this node has but the cluster's log lacks. This happens before the node replaces
- * its data with a snapshot. The operations go into a salvage file (see salvage-file.ts).
+ * Saves the operations that this node has but the cluster's log lacks. This happens before the node removes
+ * them from its data. The operations go into a salvage file (see salvage-file.ts).
  *
  * The operations are read from this node's log. If segments are missing or damaged, the earliest operations
  * may be unavailable. Table rows are then saved in their place, and the header marks the file as incomplete.
@@ -22,6 +22,7 @@ import type { Wal } from '../../storage/wal/wal.ts';
 import {
   SALVAGE_DIRECTORY,
   SALVAGE_FORMAT,
+  UNACKNOWLEDGED_DIRECTORY,
   type SalvageFooter,
   type SalvageHeader,
   type SalvagedOperation,
@@ -45,9 +46,11 @@ export interface SalvageInput {
   readonly openedEpoch?: EpochRef;
   /** A human-readable reason why this node has to discard the operations. */
   readonly reason?: string;
-  /** The name of the directory that holds the node's old database and log, which stay on disk. */
+  /** The name of the directory in which the node's old database and log stay on disk, or `NO_GENERATION`. */
   readonly generation: string;
   readonly writtenAtMs: number;
+  /** If true, the file goes into the directory of those that need no operator. */
+  readonly isUnacknowledged?: boolean;
 }
 
 const CHUNK_BYTES = 256 * KIB;
@@ -61,11 +64,13 @@ const CHUNK_BYTES = 256 * KIB;
  */
 export async function writeSalvage(input: SalvageInput): Promise<string> {
   const { disk, wal, dataDirectory, forkLsn } = input;
-  const directory = `${dataDirectory}/${SALVAGE_DIRECTORY}`;
+  const parent = `${dataDirectory}/${SALVAGE_DIRECTORY}`;
+  const directory = input.isUnacknowledged === true ? `${parent}/${UNACKNOWLEDGED_DIRECTORY}` : parent;
   const name = salvageNameOf(wal.history.positionOf(wal.end.lsn));
   const temporary = `${directory}/${name}.tmp`;
   await disk.makeDirectory(directory);
   await disk.syncDirectory(dataDirectory);
+  if (directory !== parent) await disk.syncDirectory(parent);
   try {
     let logAfterLsn = Math.max(forkLsn, wal.start.lsn);
     for (;;) {

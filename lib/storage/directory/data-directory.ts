@@ -8,6 +8,7 @@
  *   gen-000001/       one generation: a database and the log that continues it
  *     store.sqlite    (and SQLite's own -wal, -shm)
  *     wal/
+ *     rewind/         exists during a rewind (see rewind-directory.ts)
  *   snapshots/        snapshot files that the node is serving
  *
  * To replace its data with a peer's snapshot (a reseed), a node builds a new generation and then points

@@ -45,6 +45,7 @@ import type {
   Store,
   TableCopy,
   TableDigest,
+  TableRewind,
 } from '../table/store.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 import { ColdReads } from './cold-reads.ts';
@@ -81,6 +82,19 @@ export function createSqliteDatabase(path: string, options: { readonly clusterId
     throw storeError(error, `can't create ${path}`, sqliteCodeOf(error, path));
   } finally {
     database?.close();
+  }
+}
+
+/** Implements `StoreProvider.rewind` in a thread. */
+export async function rewindSqliteDatabase(path: string, { history, ...rewind }: TableRewind): Promise<void> {
+  const thread = new StoreThread('rewind', { isAwaited: true });
+  try {
+    makeInPlaceFile(`${path}-shm`);
+    await thread.call('rewindFile', { path, epochs: history.epochs, ...rewind });
+  } catch (error) {
+    throw storeError(error, `can't rewind ${path}`);
+  } finally {
+    await thread.close();
   }
 }
 

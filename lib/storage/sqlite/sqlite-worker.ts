@@ -38,6 +38,7 @@ import {
   type StoreReplyMessage,
   type StoreThreadData,
 } from './store-calls.ts';
+import { rewindDatabaseFile } from './table-rewind.ts';
 import { TableVacuum } from './table-vacuum.ts';
 import { measureWalGrowth } from './wal-growth.ts';
 
@@ -89,6 +90,7 @@ class SqliteWorker {
     countRows: () => this.#databaseOrThrow().prepare('SELECT count(*) FROM kv').pluck().get() as number,
     verifyFile: ({ path, check }) => verifyDatabaseFile(path, check),
     adoptFile: ({ path, clusterId }) => adoptDatabaseFile(path, clusterId),
+    rewindFile: (request) => rewindDatabaseFile(request),
   };
 
   /** Returns the path of the file that a request works on. The default is the open database's path. */

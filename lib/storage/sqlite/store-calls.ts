@@ -4,13 +4,13 @@
  */
 import type { Epoch, LogPoint } from '../../protocol/epoch-history.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
-import type { KeyPageRequest, ListedRange, RowsCheck } from '../table/store.ts';
+import type { KeyPageRequest, ListedRange, RowsCheck, TableRewind } from '../table/store.ts';
 import type { AppliedRecord } from './applied-record.ts';
 import type { SentKeyPage } from './key-pages.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 
 export interface StoreCalls {
-  /** Opens the thread's connection. Only `verifyFile` and `adoptFile` work without this connection. */
+  /** Opens the thread's connection. Only `verifyFile`, `adoptFile` and `rewindFile` work without it. */
   readonly open: { readonly request: OpenRequest; readonly result: OpenedTable };
   /** Applies one transaction. Only the writer thread takes this call. */
   readonly apply: { readonly request: ApplyRequest; readonly result: ApplyResult };
@@ -79,6 +79,12 @@ export interface StoreCalls {
     readonly request: { readonly path: string; readonly clusterId: string };
     readonly result: AppliedRecord;
   };
+  readonly rewindFile: { readonly request: RewindRequest; readonly result: void };
+}
+
+export interface RewindRequest extends Omit<TableRewind, 'history'> {
+  readonly path: string;
+  readonly epochs: readonly Epoch[];
 }
 
 /**

@@ -20,6 +20,17 @@ export interface AppliedState extends LogPoint {
   readonly history: EpochHistory;
 }
 
+/** Describes how to take a table back to an earlier position of its log. */
+export interface TableRewind {
+  readonly point: LogPoint;
+  /** The epoch history up to `point`. */
+  readonly history: EpochHistory;
+  /** Every key that the log changes after `point`. The rows of these keys are removed. */
+  readonly keys: readonly string[];
+  /** The rows that some of these keys get instead. */
+  readonly rows: readonly KeyedRow[];
+}
+
 export interface TableDigest extends LogPoint {
   readonly rowCount: number;
   /** The SHA-256 of all rows, in hex. The rows are hashed in the order of their keys' bytes. */

@@ -189,6 +189,12 @@ export class VisibleTable implements Backlog {
     return row !== undefined && this.#isOver(row) ? undefined : row;
   }
 
+  /** Returns the key's row even if it has expired. The row cache is neither used nor filled. */
+  storedRow(key: string): StoredRow | undefined {
+    const end = this.#keyBytes.write(key, 'utf8');
+    return this.#uncachedRow(key, end, hashOfKey(this.#keyBytes, 0, end));
+  }
+
   /**
    * Returns whether a key has been written or deleted since the caller found it in the store.
    * @param foundAtLsn the LSN that the store had applied when the key was found.

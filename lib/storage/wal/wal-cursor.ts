@@ -110,6 +110,11 @@ export class WalCursor {
     return this.#point;
   }
 
+  /** The number of bytes that are left of a frame which the last chunk has begun. It is 0 between frames. */
+  get openFrameBytes(): number {
+    return this.#frame?.remainingBytes ?? 0;
+  }
+
   async #seek(segment: Segment, afterLsn: number): Promise<void> {
     const boundary = segment.boundaryBefore(afterLsn);
     this.#offset = boundary.offset;

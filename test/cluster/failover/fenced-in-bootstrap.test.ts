@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { withoutRoutes } from '../../support/without-routes.ts';
 import { promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
 
 describe('a former primary that fetches a snapshot while the primary changes', () => {
@@ -13,6 +14,8 @@ describe('a former primary that fetches a snapshot while the primary changes', (
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.clock.until(b.put('after', 'y'));
     await untilEqual(cluster, b, c);
+    withoutRoutes(cluster, b, '/peer/rows');
+    withoutRoutes(cluster, c, '/peer/rows');
     // The snapshot takes its time.
     cluster.network.faultOf = ({ from, target }) =>
       from === a.url && target.startsWith('/snapshot')

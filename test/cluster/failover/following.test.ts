@@ -3,6 +3,7 @@ import { rejectionOf } from '../../env/rejection.ts';
 import { MemoryCluster } from '../../support/memory-cluster.ts';
 import type { DiskCall, DiskFault } from '../../support/memory-disk.ts';
 import { FaultyFile, promote, stateOf, threeNodes, untilEqual, untilMembers } from './three-nodes.ts';
+import { withoutRoutes } from '../../support/without-routes.ts';
 import { executeSingle } from '../../support/execute.ts';
 
 const upstreamOf = (machine: Parameters<typeof stateOf>[0]): string | undefined =>
@@ -299,6 +300,7 @@ describe('a replica', () => {
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.clock.until(b.put('after', 'y'));
     await untilEqual(cluster, b, c);
+    withoutRoutes(cluster, b, '/peer/rows');
     cluster.network.faultOf = ({ from, to, target }) =>
       from === a.url && to === b.url && target.startsWith('/snapshot')
         ? { responseBody: { stallAfterBytes: 10 } }

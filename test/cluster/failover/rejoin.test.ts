@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
+import { readSalvage } from '../../scenarios/journal.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
 import { FaultyFile, promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';
@@ -24,6 +25,7 @@ describe('a node that rejoins', () => {
       const handedOut: (string | undefined)[] = [];
       cluster.network.unlisten(b.url);
       cluster.network.listen(b.url, async (request) => {
+        if (request.target === '/peer/rows') throw new ShiplogError('no-such-route', request.target);
         if (!request.target.startsWith('/snapshot')) return await handlerOf(b.node)(request);
         // One of 0.4.0 does not know `min`.
         const answer = await handlerOf(b.node)(isOlder ? { ...request, target: '/snapshot' } : request);
@@ -93,7 +95,9 @@ describe('a node that rejoins', () => {
       await cluster.clock.advance(30_000);
       expect(stateOf(a)).to.equal('following');
       await untilEqual(cluster, a, b, c);
-      expect(a.node.report.status().salvage).to.have.lengthOf(1);
+      expect(await readSalvage(a)).to.have.lengthOf(1);
+      // After the handover, the tail holds only the records of epochs, which need no operator.
+      expect(a.node.report.status().salvage).to.have.lengthOf(isHandover ? 0 : 1);
       await cluster.stopAll();
     });
   }
@@ -229,6 +233,7 @@ describe('a node that rejoins', () => {
     await overtake({ cluster, a, b, c });
     cluster.network.unlisten(b.url);
     cluster.network.listen(b.url, async (request) => {
+      if (request.target === '/peer/rows') throw new ShiplogError('no-such-route', request.target);
       if (request.target.startsWith('/snapshot')) {
         throw new ShiplogError('disk-full', 'no room for a snapshot');
       }

@@ -518,8 +518,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/failover/primary-search.ts',
-        from: 'await this.#parts.replacement.setAside(forkLsn, primary.url, opened);',
-        to: 'await this.#parts.replacement.setAside(Math.min(own.end.lsn, primary.end.lsn), primary.url, opened);',
+        from: 'await this.#parts.replacement.setAside(forkLsn, primary);',
+        to: 'await this.#parts.replacement.setAside(Math.min(own.end.lsn, primary.end.lsn), primary);',
       },
       {
         file: 'cluster/bootstrap/bootstrap.ts',
@@ -589,8 +589,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/replication/stream-session.ts',
-        from: '        await sink.commit(group);\n',
-        to: '        await sink.commit(group);\n        this.#options.rewound = group[0].header.firstLsn - 1;\n',
+        from: '        await sink.commit(group, this.#ackBound);\n',
+        to: '        await sink.commit(group, this.#ackBound);\n        this.#options.rewound = group[0].header.firstLsn - 1;\n',
       },
       {
         file: 'cluster/replication/log-receiver.ts',

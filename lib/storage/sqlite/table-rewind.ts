@@ -1,0 +1,31 @@
+/** Takes a closed database back to an earlier log position. Runs in a worker thread. */
+import type { Database } from 'better-sqlite3';
+import { ROW_COLUMNS, columnsOf } from '../../protocol/row.ts';
+import { hasIdempotencyRecords, readAppliedState, replaceEpochs } from './schema.ts';
+import { openWriter } from './sqlite-connection.ts';
+import type { RewindRequest } from './store-calls.ts';
+
+/** Does what `StoreProvider.rewind` describes, in one transaction. */
+export function rewindDatabaseFile(request: RewindRequest): void {
+  const database = openWriter(request.path);
+  try {
+    if (readAppliedState(database).lsn <= request.point.lsn) return;
+    // This commit must sync, unlike all others. The log is cut next, and can't repeat the transaction.
+    database.pragma('synchronous = FULL');
+    database.transaction(() => rewind(database, request)).immediate();
+  } finally {
+    database.close();
+  }
+}
+
+function rewind(database: Database, { point, epochs, keys, rows }: RewindRequest): void {
+  const remove = database.prepare('DELETE FROM kv WHERE key = ?');
+  for (const key of keys) remove.run(key);
+  const insert = database.prepare(
+    `INSERT INTO kv(${ROW_COLUMNS.join(', ')}) VALUES (${ROW_COLUMNS.map(() => '?').join(', ')})`,
+  );
+  for (const row of rows) insert.run(...columnsOf(row));
+  if (hasIdempotencyRecords(database)) database.prepare('DELETE FROM answers WHERE lsn > ?').run(point.lsn);
+  database.prepare('UPDATE applied SET lsn = ?, chain = ?').run(point.lsn, point.chain);
+  replaceEpochs(database, epochs);
+}

@@ -1,0 +1,108 @@
+/**
+ * Makes and keeps a primary's ack bound (see protocol/ack-bound.ts).
+ *
+ * The primary sets a bound while all its writes wait for replicas. It withdraws the bound before it logs a write
+ * at `ack=local` or `ack=memory`, and before it acknowledges a write that no replica has confirmed.
+ */
+import type { Clock } from '../env/time/clock.ts';
+import type { EpochRef } from '../protocol/epoch-history.ts';
+import type { AckBoundFile } from '../storage/wal/ack-bound-file.ts';
+import type { Wal } from '../storage/wal/wal.ts';
+import type { GroupCommit } from './group-commit.ts';
+
+export interface AckBoundKeeperOptions {
+  readonly clock: Clock;
+  readonly file: AckBoundFile;
+  readonly wal: Pick<Wal, 'end'>;
+  readonly groupCommit: Pick<GroupCommit, 'whenFlushed'>;
+  /** Returns the epoch in which this node may write now, or undefined if it is not the primary. */
+  readonly writableEpoch: () => EpochRef | undefined;
+  /** Returns true if writes to this primary usually wait for replicas. Otherwise a bound would not last. */
+  readonly awaitsReplicas: () => boolean;
+  /** Called when a write for which `mayAcknowledge` returned false may be acknowledged. */
+  readonly onWithdrawn: () => void;
+}
+
+/** A withdrawal delays writes by one sync. So after a write at `ack=local`, the next bound waits this long. */
+const PAUSE_AFTER_LOCAL_MS = 10_000;
+/** After a write that no replica has confirmed, the next bound waits this long. */
+const PAUSE_AFTER_ALONE_MS = 500;
+/** The bound's `acknowledgedLsn` is brought up to date at most this often. */
+const RENEWAL_MS = 5_000;
+
+export class AckBoundKeeper {
+  readonly #options: AckBoundKeeperOptions;
+  #acknowledgedLsn = 0;
+  /** The pause that the writes since the last `refresh` call for. Writes don't read the clock, for speed. */
+  #owedPauseMs = 0;
+  /** The bound is neither set nor renewed before this time. */
+  #nextChangeMs = Number.NEGATIVE_INFINITY;
+  #renewedMs = Number.NEGATIVE_INFINITY;
+  #isSetting = false;
+  #awaitedWithdrawal: Promise<void> | undefined;
+
+  constructor(options: AckBoundKeeperOptions) {
+    this.#options = options;
+  }
+
+  /** Call this before queueing a write that waits for no replica. Its commit then waits for the withdrawal. */
+  noteLocalWrite(): void {
+    this.#owedPauseMs = PAUSE_AFTER_LOCAL_MS;
+    this.#options.file.set(undefined);
+  }
+
+  /**
+   * Returns whether a write that has reached its ack level may be acknowledged now.
+   * @param isReplicated true if a replica has confirmed the write.
+   */
+  mayAcknowledge(lsn: number, isReplicated: boolean): boolean {
+    if (!isReplicated && !this.#withdrawForLoneWrite()) return false;
+    this.#acknowledgedLsn = Math.max(this.#acknowledgedLsn, lsn);
+    return true;
+  }
+
+  /** Sets or renews the bound if that is due. Call it whenever a replica has confirmed something. */
+  refresh(): void {
+    const { clock, file, writableEpoch, awaitsReplicas } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (this.#owedPauseMs > 0) this.#nextChangeMs = Math.max(this.#nextChangeMs, nowMs + this.#owedPauseMs);
+    this.#owedPauseMs = 0;
+    const epoch = writableEpoch();
+    if (epoch === undefined || nowMs < this.#nextChangeMs || this.#isSetting) return;
+    const bound = file.current;
+    if (bound?.epochId !== epoch.id) {
+      if (awaitsReplicas()) this.#setAfterQueuedWrites(epoch);
+    } else if (this.#acknowledgedLsn > bound.acknowledgedLsn && nowMs >= this.#renewedMs + RENEWAL_MS) {
+      this.#renewedMs = nowMs;
+      file.set({ ...bound, acknowledgedLsn: this.#acknowledgedLsn });
+    }
+  }
+
+  /** Returns true if no bound is on the disk any more. */
+  #withdrawForLoneWrite(): boolean {
+    const { file, onWithdrawn } = this.#options;
+    this.#owedPauseMs = Math.max(this.#owedPauseMs, PAUSE_AFTER_ALONE_MS);
+    file.set(undefined);
+    const { withdrawal } = file;
+    if (withdrawal !== undefined && withdrawal !== this.#awaitedWithdrawal) {
+      this.#awaitedWithdrawal = withdrawal;
+      // If the withdrawal fails, the file stops the node, and that ends the waiting writes.
+      withdrawal.then(onWithdrawn, () => {});
+    }
+    return withdrawal === undefined;
+  }
+
+  /** A write at `ack=local` may still be queued behind a slow disk. The bound must begin after it. */
+  #setAfterQueuedWrites({ id: epochId }: EpochRef): void {
+    const { clock, file, wal, groupCommit, writableEpoch } = this.#options;
+    const nextChangeMs = this.#nextChangeMs;
+    this.#isSetting = true;
+    groupCommit.whenFlushed(() => {
+      this.#isSetting = false;
+      const isDisturbed = this.#owedPauseMs > 0 || this.#nextChangeMs !== nextChangeMs;
+      if (isDisturbed || writableEpoch()?.id !== epochId) return;
+      this.#renewedMs = clock.monotonicMs();
+      file.set({ epochId, sinceLsn: wal.end.lsn, acknowledgedLsn: wal.end.lsn });
+    });
+  }
+}
