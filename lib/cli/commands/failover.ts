@@ -26,7 +26,7 @@ const SUBCOMMANDS: readonly Subcommand[] = [
     name: 'resume',
     summary: 'let replicas take over by themselves again',
     description: 'Ends a pause of automatic failover. The command has to reach every member.',
-    ifUnreached: 'automatic failover stays paused until every member is reached',
+    ifUnreached: 'a member that still has the pause does not take over',
   },
 ];
 

@@ -53,7 +53,7 @@ export function addPromoteCommand(program: Command, context: CommandContext): vo
         'Shows the plan and asks before it changes anything. To finish an interrupted promotion, ' +
         'run it again. ' +
         'With an arbiter, failovers are automatic. Use this command for a switchover, or when ' +
-        '`shiplog status` says that no failover can happen. It then needs --force if the arbiter is down, ' +
+        '`shiplog status` says that no failover can happen. A failover then needs --force if the arbiter is down, ' +
         'or if the replica may lack acknowledged writes.',
     )
     .argument(

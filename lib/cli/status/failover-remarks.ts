@@ -15,8 +15,7 @@ export function remarksOnFailover(answers: readonly NodeAnswer[]): readonly stri
       .filter(({ kind }) => primaryObstacles.every((known) => known.kind !== kind))
       .map(({ reason }) => `no automatic failover, as ${name} sees it: ${reason}`),
   );
-  const isPaused = statuses.some(({ failover }) => failover!.isPaused);
-  return [...ofPrimary, ...ofReplicas, ...(isPaused ? ['  to end the pause: shiplog failover resume'] : [])];
+  return [...ofPrimary, ...ofReplicas];
 }
 
 /** Returns a line that says that automatic failover is ready, or undefined if any node doubts that. */

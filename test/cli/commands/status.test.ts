@@ -121,7 +121,6 @@ describe('status', () => {
       expect(context.said.stderr.trimEnd().split('\n')).to.deep.equal([
         'no automatic failover now: an operator has paused it',
         'no automatic failover, as r sees it: the arbiter refuses connections',
-        '  to end the pause: shiplog failover resume',
       ]);
     });
 
