@@ -1,4 +1,5 @@
 /** Supplies the services in data/ with the facts that they need about this node. */
+import type { Arbitration } from '../cluster/arbitration/arbitration.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import type { ReadGate } from '../cluster/read-gate.ts';
 import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
@@ -28,6 +29,7 @@ export interface DataHostParts {
   readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
   readonly readGate: ReadGate;
   readonly step: StepReads;
+  readonly arbitration: Pick<Arbitration, 'status'> | undefined;
   readonly acknowledgements: Acknowledgements;
 }
 
@@ -60,10 +62,11 @@ export function dataHostOf(parts: DataHostParts): DataHost {
     members: () => members.all,
     upstreamUrl: () => upstreamAddress.url,
     upstreamStatus: () => upstream.status,
-    expectsFailover: () => node.arbiter !== undefined,
+    expectsFailover: () => parts.arbitration?.status().isPossible === true,
 
     triggers: [step.minAppliedChanges, role.changes],
     isInStep: () => step.isInStep,
     minAppliedLsn: () => step.minAppliedLsn,
+    replicatedLsn: () => step.replicatedLsn,
   };
 }

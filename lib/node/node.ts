@@ -134,6 +134,7 @@ export class Node implements NodeApi {
       upstreamAddress,
       readGate,
       step,
+      arbitration,
       acknowledgements,
     });
     // Exports keep their temporary copies in the snapshot directory. It is emptied at each start, so leftover

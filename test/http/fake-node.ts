@@ -68,6 +68,8 @@ export class FakeNode implements NodeApi {
     untilSure: () => Promise.resolve(),
     notSure: () => new ShiplogError('not-in-step', 'behind'),
     untilEverywhere: () => undefined,
+    replicatedLsn: Number.POSITIVE_INFINITY,
+    restsOnLsn: (lsn) => lsn ?? 0,
   };
   failover: NodeStatus['failover'] = null;
   role: NodeRole = 'primary';

@@ -92,6 +92,16 @@ export class LeaseGranter {
     return ids !== null && this.#options.isPrimary() ? ids : null;
   }
 
+  /**
+   * The LSN through which every holder in the arbiter's record has the log, so that no automatic failover
+   * discards it. The result is Infinity if no replica is a holder, or if a holder's position is not known.
+   */
+  get replicatedLsn(): number {
+    const { recordedIds } = this;
+    const lsn = recordedIds === null ? -1 : this.#appliedLsnOf(recordedIds);
+    return lsn < 0 ? Number.POSITIVE_INFINITY : lsn;
+  }
+
   /** True if this node must send neither heartbeats nor grants, so that a replica takes over. */
   get isMuted(): boolean {
     return this.recordedIds !== null && this.#options.fence!()!.isMuted;
@@ -245,8 +255,13 @@ export class LeaseGranter {
    * confirmed long ago, and must wait too.
    */
   #heldLsn(recordedIds: readonly string[]): number {
-    let lsn = this.#areAllFollowing(recordedIds) ? Number.POSITIVE_INFINITY : -1;
-    for (const nodeId of recordedIds) {
+    return this.#areAllFollowing(recordedIds) ? this.#appliedLsnOf(recordedIds) : -1;
+  }
+
+  /** Returns the LSN that all these replicas have applied, or -1 if one of them has not reported yet. */
+  #appliedLsnOf(nodeIds: readonly string[]): number {
+    let lsn = Number.POSITIVE_INFINITY;
+    for (const nodeId of nodeIds) {
       lsn = Math.min(lsn, this.#options.followers.get(nodeId)?.appliedLsn ?? -1);
     }
     return lsn;

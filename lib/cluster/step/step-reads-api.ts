@@ -29,4 +29,11 @@ export interface StepReadsApi {
    * @returns undefined if no wait is needed.
    */
   untilEverywhere(lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined;
+  /** The LSN through which no automatic failover discards the log. It is Infinity except on a primary. */
+  readonly replicatedLsn: number;
+  /**
+   * Returns the LSN of the last write that decides what a read of this key shows.
+   * @param lsn the LSN of the key's last write, or undefined if the key does not exist.
+   */
+  restsOnLsn(lsn: number | undefined, key: string | ByteRange): number;
 }

@@ -14,6 +14,7 @@ import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import type { Role } from '../role.ts';
+import { ReplicatedReads } from './replicated-reads.ts';
 import { LEASE_MS } from './step-lease.ts';
 import type { StepReadsApi } from './step-reads-api.ts';
 
@@ -43,9 +44,11 @@ export class StepReads implements StepReadsApi {
   /** Fires when `minAppliedLsn` may have risen. */
   readonly minAppliedChanges: Broadcast;
   readonly #options: StepReadsOptions;
+  readonly #replicated: ReplicatedReads;
 
   constructor(options: StepReadsOptions) {
     this.#options = options;
+    this.#replicated = new ReplicatedReads(options);
     this.minAppliedChanges = options.minAppliedChanges;
   }
 
@@ -66,6 +69,10 @@ export class StepReads implements StepReadsApi {
     return role.state === 'primary'
       ? (generation.downstream?.leases.minAppliedLsn ?? Number.POSITIVE_INFINITY)
       : upstream.minAppliedLsn;
+  }
+
+  get replicatedLsn(): number {
+    return this.#replicated.replicatedLsn;
   }
 
   get doubt(): StepDoubt | undefined {
@@ -106,8 +113,16 @@ export class StepReads implements StepReadsApi {
     if (lsn !== undefined && lsn <= minAppliedLsn) return undefined;
     const { engine } = this.#options.generation;
     if (engine === undefined || engine.visibleLsn <= minAppliedLsn) return undefined;
-    const restsOnLsn = lsn ?? engine.table.lastLsnOf(typeof key === 'string' ? key : textOf(key));
+    const restsOnLsn = this.restsOnLsn(lsn, key);
+    if (restsOnLsn > this.replicatedLsn) {
+      return this.#replicated.untilReplicated(restsOnLsn, this.#untilApplied(restsOnLsn));
+    }
     return restsOnLsn <= minAppliedLsn || !this.isInStep ? undefined : this.#untilApplied(restsOnLsn);
+  }
+
+  restsOnLsn(lsn: number | undefined, key: string | ByteRange): number {
+    const { engine } = this.#options.generation;
+    return lsn ?? engine?.table.lastLsnOf(typeof key === 'string' ? key : textOf(key)) ?? 0;
   }
 
   async #untilApplied(lsn: number): Promise<void> {

@@ -28,6 +28,8 @@ export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine
   readonly isInStep: () => boolean;
   /** Returns the LSN up to which the primary and every "in step" replica have applied the log. */
   readonly minAppliedLsn: () => number;
+  /** Returns the LSN through which no automatic failover discards the log, or Infinity. */
+  readonly replicatedLsn: () => number;
 }
 
 export class Watches implements NodeWatches {
@@ -110,7 +112,7 @@ export class Watches implements NodeWatches {
    *
    * At `ack=step`, the primary waits for a set of up-to-date replicas. On that primary and those replicas,
    * watchers see a write only after the whole set has applied it. So a failover cannot undo an event that a
-   * client has received.
+   * client has received. A primary with an arbiter keeps to that rule even while it is cut off.
    */
   #shownLsn(engine: Engine): number {
     const host = this.#host;
@@ -120,9 +122,8 @@ export class Watches implements NodeWatches {
         'this node has replaced its data: continue after the last position',
       );
     }
-    return host.isInStep()
-      ? Math.max(engine.wal.start.lsn, Math.min(engine.visibleLsn, host.minAppliedLsn()))
-      : engine.visibleLsn;
+    const lsnMax = host.isInStep() ? host.minAppliedLsn() : host.replicatedLsn();
+    return Math.max(engine.wal.start.lsn, Math.min(engine.visibleLsn, lsnMax));
   }
 }
 

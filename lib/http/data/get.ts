@@ -15,7 +15,7 @@ import { jsonOf, rangeOf } from '../answer/json-value.ts';
 import { LARGE_ANSWER_BYTES, checkJsonBudget, reserveIfLarge, untilTurn } from '../answer/large-answer.ts';
 import { evaluateRead } from '../request/conditions.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
-import { isFresh, untilEverywhere, untilShown } from './until-shown.ts';
+import { isFresh, isReplicated, replicatedPosition, untilEverywhere, untilShown } from './until-shown.ts';
 
 type Answering = DataAnswer | Promise<DataAnswer>;
 
@@ -64,8 +64,12 @@ function whenEverywhere(
   // Take the log position for the response before any wait, so that the position matches `row`. The key may
   // change during the wait. If the response had a later position, a client that starts a watch from that
   // position would miss the change.
-  const visible = calls.node.reads.visiblePosition();
-  const waiting = untilEverywhere(request, calls.node, row?.position.lsn, request.key);
+  const { node } = calls;
+  const lsn = row?.position.lsn;
+  const visible = isReplicated(node)
+    ? node.reads.visiblePosition()
+    : replicatedPosition(request, node, node.step.restsOnLsn(lsn, request.key));
+  const waiting = untilEverywhere(request, node, lsn, request.key);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);
   request.keep();
   const kept =

@@ -10,7 +10,7 @@ import { LARGE_ANSWER_BYTES, checkJsonBudget, untilTurn } from '../answer/large-
 import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
-import { untilEverywhere, untilShown } from './until-shown.ts';
+import { isReplicated, replicatedPosition, untilEverywhere, untilShown } from './until-shown.ts';
 
 export async function mget(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
   request.keep();
@@ -44,7 +44,11 @@ function answerWith(
     }
     checkJsonBudget(largeAnswers, length);
   }
-  const position = node.reads.visiblePosition();
+  const restsOnLsns = (): readonly number[] =>
+    keys.map((key, index) => node.step.restsOnLsn(values[index]?.position.lsn, key));
+  const position = isReplicated(node)
+    ? node.reads.visiblePosition()
+    : replicatedPosition(request, node, Math.max(...restsOnLsns()));
   const waiting = keys
     .map((key, index) => untilEverywhere(request, node, values[index]?.position.lsn, key))
     .filter((each) => each !== undefined);

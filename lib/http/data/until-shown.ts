@@ -82,6 +82,22 @@ export function untilEverywhere(
   return undefined;
 }
 
+/** Returns false if an automatic failover could discard a write that reads on this node see. */
+export function isReplicated(node: ReadingNode): boolean {
+  const { replicatedLsn } = node.step;
+  return replicatedLsn === Number.POSITIVE_INFINITY || node.reads.visiblePosition().lsn <= replicatedLsn;
+}
+
+/**
+ * Returns the position for the response to a read, if an automatic failover could discard the node's visible
+ * position. The read shows the same at this earlier position.
+ * @param restsOnLsn the LSN of the last write that decides what the read shows.
+ */
+export function replicatedPosition(request: WaitingRequest, node: ReadingNode, restsOnLsn: number): Position {
+  const lsn = Math.max(node.step.replicatedLsn, restsOnLsn, request.head.reading.min?.lsn ?? 0);
+  return node.reads.hotReads()?.history.positionOf(lsn) ?? node.reads.visiblePosition();
+}
+
 /**
  * If the client demanded up-to-date data (`read=step`), checks that this node still has every acknowledged
  * write. Call this after the data is read.
