@@ -204,12 +204,13 @@ export class Arbitration {
   // ——— the timer ———
 
   #tick(): void {
-    const { node, facts, generation } = this.#parts;
+    const { node, facts, generation, register } = this.#parts;
     if (isEnding(facts.state)) return;
     this.#timer = node.environment.clock.setTimer(TICK_MS, () => this.#tick());
     this.#disk.sample(commitsWrites(facts.state) ? generation.engine?.committer : undefined);
     this.#sampleStall();
     this.#takeover.sample();
+    register.refresh();
     this.#reportToPrimary();
     this.#saveInBackground();
     this.#monitor.logChange();
@@ -280,18 +281,12 @@ export class Arbitration {
 
   /** Does what the node's role calls for, and returns the time until the next round. */
   async #round(): Promise<number> {
-    const { facts, register } = this.#parts;
-    if (!commitsWrites(facts.state)) {
-      const restMs = await this.#takeover.attempt();
-      register.refresh();
-      return restMs;
-    }
+    if (!commitsWrites(this.#parts.facts.state)) return this.#takeover.attempt();
     if (await this.#keeper.keep()) {
       this.#saveInBackground();
       this.#sampleStall();
       return 0;
     }
-    register.refresh();
     await this.#keeper.dropReplacedMembers();
     return TICK_MS;
   }

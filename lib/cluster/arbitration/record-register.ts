@@ -35,6 +35,7 @@ export class RecordRegister {
   readonly #options: RecordRegisterOptions;
   #reading: Reading = { kind: 'down', reason: 'it has not answered yet' };
   #readMs = Number.NEGATIVE_INFINITY;
+  #knownAtRead: FailoverRecord | null = null;
   #isVerified = false;
   #isRefreshing = false;
   #failedSwap: { readonly version: string | null; readonly reason: string } | undefined;
@@ -60,11 +61,11 @@ export class RecordRegister {
     return this.#failedSwap?.reason;
   }
 
-  /** Starts a read if the latest reading is no longer recent. */
+  /** Starts a read if the latest reading is no longer recent, or a peer has reported a later record. */
   refresh(): void {
     const ageMs = this.#options.environment.clock.monotonicMs() - this.#readMs;
     const intervalMs = this.#reading.kind === 'unfit' ? UNFIT_INTERVAL_MS : REST_INTERVAL_MS;
-    if (this.#isRefreshing || ageMs < intervalMs) return;
+    if (this.#isRefreshing || (ageMs < intervalMs && this.known === this.#knownAtRead)) return;
     this.#isRefreshing = true;
     void this.read().then(() => (this.#isRefreshing = false));
   }
@@ -97,6 +98,7 @@ export class RecordRegister {
           return record;
         }
       } catch (error) {
+        if (error instanceof UnfitArbiterError) this.#isVerified = false;
         this.#failedSwap = { version: judged.version, reason: messageOf(error) };
       }
       // The swap may have happened although its answer was lost. The nonce shows that.
@@ -150,6 +152,7 @@ export class RecordRegister {
 
   #noteReading(reading: Reading): void {
     this.#reading = reading;
+    this.#knownAtRead = this.known;
     this.#readMs = this.#options.environment.clock.monotonicMs();
     if ('version' in reading && reading.version !== this.#failedSwap?.version) this.#failedSwap = undefined;
   }

@@ -114,6 +114,7 @@ export class Takeover {
     });
     this.#barrier = plan.kind === 'barred' ? { reason: plan.reason, foundMs: this.#nowMs() } : undefined;
     if (plan.kind === 'take-over') await this.#takeOver(plan, peers);
+    await this.#turnToWinner();
     const leftMs = this.#failoverAfterMs - this.#silentMs();
     return leftMs > 0 ? Math.min(leftMs, ASK_MS) : ASK_MS;
   }
@@ -198,6 +199,19 @@ export class Takeover {
     }
     void failover.announce();
     return true;
+  }
+
+  /**
+   * Finds the node that has taken over instead of this one. Its own announcement is dropped if it arrives while
+   * this node is still trying, and its writes wait for this node.
+   */
+  async #turnToWinner(): Promise<void> {
+    const { node, facts, members, register, failover } = this.#parts;
+    const { known } = register;
+    const winner = members.all.find(({ nodeId }) => nodeId === known?.primary && nodeId !== facts.nodeId);
+    if (winner === undefined || facts.peerState().history.find(known!.epoch.id) !== undefined) return;
+    const answers = await failover.peers.askStates([winner.url], sleep(node.environment.clock, ASK_MS));
+    for (const peer of answers.values()) failover.receiveState(peer);
   }
 
   #nowMs(): number {

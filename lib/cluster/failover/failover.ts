@@ -103,7 +103,7 @@ export class Failover {
       ...parts,
       lock: this.#lock,
       giveUp: (vote) => this.giveUp(vote),
-      onState: (peer) => this.#receiveState(peer),
+      onState: (peer) => this.receiveState(peer),
       onHandedOver: () => this.wake(),
     });
   }
@@ -296,7 +296,8 @@ export class Failover {
 
   // ——— acting on the peers' states ———
 
-  #receiveState(peer: PeerState): void {
+  /** Acts on a state that has arrived outside a poll. */
+  receiveState(peer: PeerState): void {
     if (peer.nodeId === this.#facts.nodeId) this.#noteOwnId(peer);
     else {
       this.#parts.onPeerState(peer);

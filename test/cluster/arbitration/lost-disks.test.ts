@@ -1,0 +1,67 @@
+import { expect } from 'chai';
+import type { Machine } from '../../support/memory-cluster.ts';
+import { ArbitratedCluster, reasonsOf } from './arbitrated-cluster.ts';
+
+const memberCountOf = (machine: Machine): number => machine.node.report.status().members.length;
+const messageOf = (starting: Promise<unknown>): Promise<unknown> =>
+  starting.catch((error: unknown) => (error as Error).message);
+
+describe('a pair with an arbiter', () => {
+  it('heals without an operator after its replica was emptied', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(2);
+    b.kill();
+    b.mount(undefined);
+    await b.start();
+    await cluster.untilHealed(a, b);
+    expect([a, b].map(memberCountOf)).to.deep.equal([2, 2]);
+    await cluster.expectWritten(a, 'key', 'all');
+  });
+
+  it('heals without an operator after a machine with another name has replaced the primary', async () => {
+    const { cluster, a, b, c } = await ArbitratedCluster.of(2);
+    a.losePower();
+    await cluster.untilWritesAreBack(b);
+    await c.start({ follow: b.url });
+    await cluster.untilHealed(b, c);
+    await cluster.expectWritten(b, 'key', 1);
+    b.kill();
+    await cluster.untilWritesAreBack(c);
+    expect(c.get('key')).to.equal('key');
+  });
+
+  it('does not let an emptied holder take over', async () => {
+    const { cluster, a, b, c } = await ArbitratedCluster.of(3);
+    cluster.arbiter.faults.set('c', 'refusing');
+    a.losePower();
+    b.losePower();
+    b.mount(undefined);
+    await b.start({ follow: c.url });
+    await cluster.expectPrimariesToStay();
+    expect(cluster.isHolder(b)).to.equal(false);
+  });
+
+  it('does not let a copy of the primary go on alone', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(2);
+    a.kill();
+    const copy = a.image();
+    await a.start();
+    await cluster.expectWritten(a, 'after the copy');
+    a.losePower();
+    b.losePower();
+    a.mount(copy, { fileMark: 'copy' });
+    await a.start();
+    await cluster.clock.advance(3_000);
+    expect(await cluster.write(a, 'key')).to.equal('too-few-replicas');
+    expect(reasonsOf(a)).to.include('runs on a copied data directory');
+  });
+
+  it('founds no second cluster if the nodes in the record are gone, or the arbiter is down', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(2);
+    a.kill();
+    b.kill();
+    a.mount(undefined);
+    expect(await messageOf(a.start())).to.match(/holds the record of cluster .* delete the record/);
+    cluster.arbiter.fault = 'refusing';
+    expect(await messageOf(a.start())).to.match(/can't ask the arbiter .* --new-cluster/);
+  });
+});
