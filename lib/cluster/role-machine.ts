@@ -19,8 +19,8 @@ export type RoleState =
    */
   | 'handed-over'
   /**
-   * The replica has no consistent data. It downloads a snapshot, and stores the operations that come after
-   * the snapshot.
+   * The replica has no consistent data. It downloads a snapshot and the operations after it, or rewinds its
+   * data to a fork.
    */
   | 'bootstrapping'
   /** The replica serves reads and receives the log from its upstream. */
@@ -83,7 +83,7 @@ export type RoleEvent =
   /** A primary has been found whose log continues this node's log, so this node can follow it. */
   | 'primary-found'
   /**
-   * This node must replace its data with a snapshot. Either the node's table is damaged, or the node has to
+   * This node must replace or rewind its data. Either the node's table is damaged, or the node has to
    * discard operations that the primary lacks.
    */
   | 'reseed'

@@ -4,6 +4,7 @@ import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { VoteBook } from '../../cluster/failover/vote-book.ts';
 import { readCurrent, readDataDirectory } from '../../storage/directory/data-directory.ts';
+import { RewindDirectory } from '../../storage/directory/rewind-directory.ts';
 import { MemberList } from '../../cluster/membership/member-list.ts';
 import { type DirectoryVerification, verifyDirectory } from '../../storage/verify/directory-verification.ts';
 import type { Finding } from '../../storage/verify/finding.ts';
@@ -63,6 +64,12 @@ export async function verifyDataDirectory(
     bars.table.stop();
     if (asJson) terminal.json(documentOf(path, verification));
     else show(context, verification);
+    if (!verification.isSound && (await new RewindDirectory(disk, current.generation).exists())) {
+      terminal.note(
+        'this node was stopped while it rewound its data after a failover: ' +
+          'start it once, so that it finishes, and verify it again',
+      );
+    }
     conclude(context, path, verification);
   } finally {
     bars.log.stop();

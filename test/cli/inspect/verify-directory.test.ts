@@ -1,5 +1,8 @@
 import { chown, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
+import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
+import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
+import { SQLITE_STORES } from '../../../lib/storage/store-provider.ts';
 import {
   NodeUnderTest,
   contentsOf,
@@ -46,6 +49,22 @@ describe('shiplog verify DIRECTORY', () => {
     await chown(node.path, 12_345, 12_346);
     expect((await shiplog(['verify', node.path])).code).to.equal(0);
     expect(await stat(`${node.path}/lock`)).to.include({ uid: 12_345, gid: 12_346 });
+  });
+
+  it('says that findings may come from an interrupted rewind', async () => {
+    await node.stop();
+    const { databasePath, walDirectory } = node.generation;
+    const point = { lsn: 2, chain: 0 };
+    await SQLITE_STORES.rewind(databasePath, {
+      point,
+      history: EpochHistory.EMPTY,
+      keys: ['kept'],
+      rows: [],
+    });
+    await new RealDisk().makeDirectory(`${walDirectory}/../rewind`);
+    const { code, stderr } = await shiplog(['verify', node.path]);
+    expect(code).not.to.equal(0);
+    expect(stderr).to.include('start it once, so that it finishes');
   });
 
   it('accepts the directory of a killed node', async () => {

@@ -12,6 +12,7 @@ import { type Logger, SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { CommitUnderTest, EPOCH } from '../../write/commit-under-test.ts';
 import { collectGarbage } from '../../support/collect-garbage.ts';
+import type { AckBound } from '../../../lib/protocol/ack-bound.ts';
 import { noMetrics } from '../../support/no-metrics.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
@@ -24,6 +25,7 @@ async function downstreamUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = f
   await disk.makeDirectory('/node');
   const members = await MemberList.load(disk, '/node');
   let confirmations = 0;
+  const promised: { bound: AckBound | undefined } = { bound: undefined };
   const downstream = new Downstream({
     wal,
     disk,
@@ -40,6 +42,7 @@ async function downstreamUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = f
     keepsStep: () => keepsStep,
     askMembers: () => Promise.resolve(),
     visibleWriteLevel: () => 1,
+    ackBound: () => promised.bound,
     untilVisible: () => Promise.resolve(),
     onConfirmed: () => {
       confirmations += 1;
@@ -66,6 +69,7 @@ async function downstreamUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = f
     downstream,
     serve,
     atEnd,
+    promised,
     confirmationCount: () => confirmations,
   };
 }
@@ -105,6 +109,20 @@ async function kindsUntil(
 }
 
 describe('Downstream', () => {
+  it('sends a withdrawn ack bound before the next frame, even in the middle of a chunk', async () => {
+    const { test, clock, serve, atEnd, promised } = await downstreamUnderTest();
+    const query = atEnd();
+    promised.bound = { epochId: EPOCH.id, sinceLsn: 1, acknowledgedLsn: 1 };
+    await clock.until(test.put('longer than a chunk', 'v'.repeat(100_000)));
+    const stream = reader(await serve(query));
+    expect(await kindsUntil(stream, clock, (kinds) => kinds.includes('ack-bound'))).not.to.include('frame 2');
+    promised.bound = undefined;
+    await clock.until(test.put('local', '1'));
+    const kinds = await kindsUntil(stream, clock, (each) => each.includes('frame 3'));
+    expect(kinds).to.deep.equal(['frame 2', 'ack-bound', 'frame 3']);
+    await stream.leave();
+  });
+
   it('sends hello, the salt and every frame, and then a heartbeat each second', async () => {
     const { test, clock, serve } = await downstreamUnderTest();
     await clock.until(test.put('a', '1'));

@@ -7,6 +7,7 @@ import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { withoutRoutes } from '../../support/without-routes.ts';
 import { generationsOf } from '../bootstrap/forked-pair.ts';
 import { promote, stateOf, untilEqual, untilMembers } from '../failover/three-nodes.ts';
+import { quietFilesOf, verdictOf } from './salvage-verdict.ts';
 
 const LIVE = { readyLagMs: 5_000, forwardTimeoutMs: 5_000, queueBytesMax: 1 << 26 };
 const STEP = { live: { ...LIVE, ackDefault: 'step', ackMinimum: 'local' } } as const;
@@ -94,6 +95,29 @@ describe('the tail of an old primary', () => {
       await pair.cluster.stopAll();
     });
   }
+
+  it('raises an alert for a write at ack=local that a slow disk held back for long', async () => {
+    const { promise: slowness, resolve } = Promise.withResolvers<void>();
+    let isSlow = false;
+    const pair = await settledPair(STEP, {
+      delay: async ({ name, path }) => {
+        if (isSlow && name === 'writeAt' && !path.includes('.json')) await slowness;
+      },
+    });
+    const { cluster, a, b } = pair;
+    isSlow = true;
+    startWrite(a, 'first');
+    await cluster.clock.advance(1);
+    const write = startWrite(a, 'weak', 'local');
+    await cluster.clock.advance(12_000);
+    cluster.network.partition(a.url, b.url);
+    resolve();
+    await cluster.clock.advance(1);
+    expect(write.outcome).to.equal('answered');
+    await killAndReplace(pair);
+    expect(verdictOf(a)).to.equal('alert');
+    await cluster.stopAll();
+  });
 
   it('raises no alert for a write at ack=local that is long past', async () => {
     const pair = await settledPair(STEP);
@@ -222,14 +246,4 @@ async function replace({ cluster, a, b }: Pair, options = {}): Promise<void> {
   await a.start();
   await untilEqual(cluster, a, b);
   expect(stateOf(a)).to.equal('following');
-}
-
-function quietFilesOf({ disk }: Machine): string[] {
-  return [...disk.contents('/data/node/salvage/unacknowledged').values()].map(String);
-}
-
-/** Tells where the node's one salvage file is. */
-function verdictOf(machine: Machine): string {
-  const counts = [machine.node.report.status().salvage.length, quietFilesOf(machine).length].join();
-  return { '1,0': 'alert', '0,1': 'quiet' }[counts] ?? counts;
 }
