@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { openReplica } from '../../../lib/server/embedded/open-replica.ts';
 import { rejectionOf } from '../../env/rejection.ts';
-import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
+import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { freePort } from '../../support/free-port.ts';
 
 const ENTRY = join(import.meta.dirname, '../../../lib/server/embedded/open-replica.ts');
@@ -83,6 +83,18 @@ describe('an embedded replica', () => {
       NODE_OPTIONS: '--require=./preload.cjs',
     });
     expect(said).to.match(/^not-ready .*no threads/);
+  });
+
+  it('is no successor in an automatic failover, although it has the arbiter (slow)', async () => {
+    const arbiter = `file://${cluster.directory}/arbiter`;
+    const arbitrated = await cluster.start('arbitrated', { arbiter, 'ack-default': 'step' });
+    const options = { follow: arbitrated.url, name: 'app', arbiter, ackDefault: 'step' } as const;
+    await using local = await openReplica({ ...options, dataDir: join(cluster.directory, 'app') });
+    await local.set('key', 'value');
+    const obstacles = async (): Promise<string> =>
+      JSON.stringify((await arbitrated.status()).failover?.obstacles);
+    await eventually(async () => (await obstacles()).includes('app never takes over'));
+    expect((await arbitrated.status()).failover).to.include({ arbiter, isPossible: false });
   });
 
   it('refuses a key that is no string, as the client does', async () => {
