@@ -103,6 +103,9 @@ describe('etcd as the arbiter', () => {
       const untrusting = await closing(openWith({ arbiter: url }));
       expect((await rejectionOf(untrusting.read(NO_ABORT))).message).to.include('its CA in arbiterCaFile');
 
+      const plain = await closing(openWith({ arbiter: url.replace('+https', '') }));
+      expect((await rejectionOf(plain.read(NO_ABORT))).message).to.include('begins with etcd+https://');
+
       const foreign = new TestCa(directory!.path, 'foreign-ca').issue('foreign');
       const files = {
         arbiterCaFile: ca.certFile,
@@ -110,7 +113,7 @@ describe('etcd as the arbiter', () => {
         arbiterKeyFile: foreign.keyFile,
       };
       const arbiter = await closing(openWith({ arbiter: url, ...files }));
-      await rejectionOf(arbiter.read(NO_ABORT));
+      expect((await rejectionOf(arbiter.read(NO_ABORT))).message).to.include('name one in arbiterCertFile');
       await copyFile(client.certFile, foreign.certFile);
       await copyFile(client.keyFile, foreign.keyFile);
       await swap(arbiter, null, 'first');

@@ -29,6 +29,13 @@ const TRANSACTION = v.object({ header: HEADER, succeeded: v.optional(v.boolean()
 const SIGN_IN = v.object({ token: v.string() });
 const FAILURE = v.object({ message: v.string() });
 
+/** What to do about the refusals whose words don't say it. */
+const ADVICE = [
+  ['user name is empty', '; put USER:PASSWORD into arbiterCredentialsFile'],
+  ['permission denied', '; the user needs readwrite on the key, and on the key with the suffix .probe'],
+  ['CommonName', '; use a client certificate without a common name'],
+] as const;
+
 /** The tag of an entry is its value in base64. Unlike a revision, it means the same after etcd was wiped. */
 export class EtcdStore implements ConditionalStore<string> {
   readonly #options: EtcdStoreOptions;
@@ -80,7 +87,7 @@ export class EtcdStore implements ConditionalStore<string> {
     } catch (error) {
       // After a restore, etcd does not refuse a token from its lost future, but lets the request hang.
       this.#token = undefined;
-      const reasons = new Set((error as AggregateError).errors.map(messageOf));
+      const reasons = new Set((error as AggregateError).errors.map(reasonOf));
       throw new Error([...reasons].toSorted().join('; '), { cause: error });
     } finally {
       answered.abort();
@@ -145,10 +152,15 @@ function answerOf<Answer>(
     );
   }
   const words = quoteService(validated(FAILURE, json)?.message ?? response.body.toString(), [secret]);
-  const advice = words.includes('user name is empty')
-    ? '; put USER:PASSWORD into arbiterCredentialsFile'
-    : '';
+  const advice = ADVICE.find(([refusal]) => words.includes(refusal))?.[1] ?? '';
   throw new Error(`etcd at ${endpoint} answered ${response.status}: ${words}${advice}`);
+}
+
+function reasonOf(error: unknown): string {
+  // The transport may suggest a URL with https:// or http://, but such a URL would name a witness.
+  return messageOf(error)
+    .replace('begins with https://', 'begins with etcd+https://')
+    .replace('begins with http://', 'begins with etcd://');
 }
 
 function base64(text: string): string {

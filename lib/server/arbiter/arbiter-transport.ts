@@ -16,6 +16,9 @@ import {
 } from '../../env/network/transport.ts';
 import { type TlsFiles, namesOf, parseTls } from '../config/tls-files.ts';
 
+/** Matches the error codes of the TLS alerts with which a server refuses a client's certificate. */
+const CLIENT_REFUSED = /_ALERT_(BAD_CERTIFICATE|CERTIFICATE_\w+|UNKNOWN_CA)$/;
+
 export class ArbiterTransport implements Transport {
   readonly #tlsFiles: TlsFiles;
   readonly #files: readonly CredentialFile[];
@@ -44,15 +47,26 @@ export class ArbiterTransport implements Transport {
     try {
       return await this.#transport.request(baseUrl, request);
     } catch (error) {
-      if (!(error instanceof TransportError) || !isUnknownCa(error.cause)) throw error;
-      throw new TransportError(
-        `${baseUrl}: no trusted CA has signed its certificate; name the file of its CA in arbiterCaFile`,
-        { cause: error.cause, mayHaveArrived: false, involvesTls: true },
-      );
+      if (!(error instanceof TransportError)) throw error;
+      const { cause, mayHaveArrived } = error;
+      const reason = certificateProblemOf(cause);
+      if (reason === undefined) throw error;
+      throw new TransportError(`${baseUrl}: ${reason}`, { cause, mayHaveArrived, involvesTls: true });
     }
   }
 
   close(): Promise<void> {
     return this.#transport.close();
   }
+}
+
+/** Explains a failed handshake in terms of the arbiter's options. Returns undefined for any other failure. */
+function certificateProblemOf(cause: unknown): string | undefined {
+  if (isUnknownCa(cause)) {
+    return 'no trusted CA has signed its certificate; name the file of its CA in arbiterCaFile';
+  }
+  if (CLIENT_REFUSED.test((cause as NodeJS.ErrnoException | undefined)?.code ?? '')) {
+    return 'it demands a client certificate that it trusts; name one in arbiterCertFile and arbiterKeyFile';
+  }
+  return undefined;
 }
