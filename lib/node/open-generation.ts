@@ -166,8 +166,8 @@ export class OpenGeneration {
       nodeName: node.name,
       members,
       heartbeat: () => this.#heartbeat(),
-      // Without an arbiter, the bound is of no use to followers. The primary may break it for a write that they
-      // have long received, by answering it as `alone`, and a failover need not keep such a write.
+      // Without an arbiter, the bound is of no use to followers. The primary may break it for a write that
+      // they have long received, by answering it as `alone`, and a failover need not keep such a write.
       ackBound: () => (node.arbiter === undefined ? undefined : this.engine.ackBound.current),
       visibleWriteLevel: () => this.engine.table.writeLevel,
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),

@@ -99,6 +99,11 @@ export class Recovery {
         return begin;
       }
       case 'open-replica':
+        // The arbiter's record names holders by id. Under one id, the original and its copy would vouch for
+        // each other's writes.
+        if (facts.isCopy && this.#options.node.arbiter !== undefined) {
+          await this.#options.idChange.takeNewId('this data directory is a copy, so it is no holder');
+        }
         return this.#openAsReplica(plan.upstreamUrl);
       case 'open-seeded':
         await this.#options.idChange.takeNewId(

@@ -48,7 +48,9 @@ export interface AcknowledgementsOptions {
 
 /** The limits that automatic failover puts on the writes of a primary. */
 export interface FailoverLimits {
-  /** Returns true if another node may have taken over. A write must then not be answered by this node alone. */
+  /**
+   * Returns true if another node may have taken over. A write must then not be answered by this node alone.
+   */
   readonly mayBeReplaced: () => boolean;
   /** Says why no write can be acknowledged at the moment, if that is so. */
   readonly stallReason: () => string | undefined;
@@ -101,8 +103,9 @@ export class Acknowledgements implements AckPolicy {
   admit(requested: AckLevel | undefined, settings: AckSettings): AckLevel {
     const level = this.levelOf(requested, settings);
     const stallReason = this.#options.failover?.stallReason();
-    if (stallReason !== undefined)
+    if (stallReason !== undefined) {
       throw expectedError('too-few-replicas', `nothing was written: ${stallReason}`);
+    }
     if (level === 'step' && !keepsStep(settings)) {
       throw new ShiplogError(
         'bad-request',

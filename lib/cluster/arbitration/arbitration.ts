@@ -1,5 +1,6 @@
 /**
- * Runs automatic failover on one node. It exists only if the node has an arbiter. ARCHITECTURE.md has the rules.
+ * Runs automatic failover on one node. It exists only if the node has an arbiter. ARCHITECTURE.md has the
+ * rules.
  *
  *   RecordRegister    reads and swaps the record
  *   RecordKeeper      on the primary: keeps the record's holders true, and decides for whom writes wait
@@ -73,7 +74,7 @@ export interface ArbitrationParts {
 export class Arbitration {
   readonly awaited: AwaitedHolders;
   readonly claims: EpochClaims;
-  readonly #parts: ArbitrationParts & Pick<Arbitration, 'awaited'> & SharedParts;
+  readonly #parts: ArbitrationParts & SharedParts;
   readonly #keeper: RecordKeeper;
   readonly #takeover: Takeover;
   readonly #monitor: FailoverMonitor;
@@ -96,14 +97,13 @@ export class Arbitration {
     const basics = { ...given, environment, logger, clock, arbiterUrl: arbiter.url };
     this.#disk = new DiskWatch(clock, node.failoverAfterMs ?? LIMITS.failoverAfterMs);
     this.#stall = new WriteStall(clock);
-    // A primary falls silent if its disk hangs or its epoch has ended, so that a holder can replace it.
-    this.awaited = new AwaitedHolders(() => this.#disk.isHung || facts.ended !== undefined);
-    const parts = {
-      ...basics,
-      awaited: this.awaited,
-      register: new RecordRegister({ ...basics, stopping: this.#stopping.signal }),
-      reports: new MemberReports(basics),
-    };
+    const register = new RecordRegister({ ...basics, stopping: this.#stopping.signal });
+    this.awaited = new AwaitedHolders({
+      // A primary falls silent if its disk hangs or its epoch has ended, so that a holder can replace it.
+      isMuted: () => this.#disk.isHung || facts.ended !== undefined,
+      isFixed: () => register.isUnavailable,
+    });
+    const parts = { ...basics, awaited: this.awaited, register, reports: new MemberReports(basics) };
     const keeper = new RecordKeeper(parts);
     const claims = new EpochClaims({ ...parts, keeper });
     const takeover = new Takeover({ ...parts, claims });
@@ -265,7 +265,8 @@ export class Arbitration {
   async #run(): Promise<void> {
     const { node, facts } = this.#parts;
     while (!isEnding(facts.state)) {
-      // After a stall of this process, timers fire before the sockets are read. Let waiting messages in first.
+      // After a stall of this process, timers fire before the sockets are read. Let waiting messages in
+      // first.
       await nextTurn(node.environment.clock);
       this.#isWanted = false;
       let restMs = TICK_MS;
@@ -292,7 +293,9 @@ export class Arbitration {
   }
 }
 
+/** The parts that `Arbitration` creates for its other parts. */
 interface SharedParts {
+  readonly awaited: AwaitedHolders;
   readonly register: RecordRegister;
   readonly reports: MemberReports;
 }

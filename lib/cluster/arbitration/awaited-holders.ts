@@ -8,17 +8,24 @@
 import { Broadcast } from '../../base/async/broadcast.ts';
 import type { HolderFence } from '../step/holder-fence.ts';
 
+export interface AwaitedHoldersOptions {
+  readonly isMuted: () => boolean;
+  readonly isFixed: () => boolean;
+}
+
 export class AwaitedHolders implements HolderFence {
   /** Fires when `ids` has changed. */
   readonly changes = new Broadcast();
   readonly leaseEnds = new Broadcast();
   #ids: readonly string[] | null = null;
-  /** For each replica, the end of the log when the waiting began. Earlier writes were acknowledged without it. */
+  /**
+   * For each replica, the end of the log when the waiting began. Earlier writes were acknowledged without it.
+   */
   #joinLsns = new Map<string, number>();
-  readonly #isMuted: () => boolean;
+  readonly #options: AwaitedHoldersOptions;
 
-  constructor(isMuted: () => boolean) {
-    this.#isMuted = isMuted;
+  constructor(options: AwaitedHoldersOptions) {
+    this.#options = options;
   }
 
   get ids(): readonly string[] | null {
@@ -26,7 +33,11 @@ export class AwaitedHolders implements HolderFence {
   }
 
   get isMuted(): boolean {
-    return this.#ids !== null && this.#isMuted();
+    return this.#ids !== null && this.#options.isMuted();
+  }
+
+  get isFixed(): boolean {
+    return this.#options.isFixed();
   }
 
   /** Returns true if the replica is awaited, and has every write that was acknowledged without it. */

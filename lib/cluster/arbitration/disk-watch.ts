@@ -1,4 +1,6 @@
-/** Notices that a write to the log does not finish. It takes samples, so the write path pays nothing for it. */
+/**
+ * Notices that a write to the log does not finish. It takes samples, so the write path pays nothing for it.
+ */
 import type { Clock } from '../../env/time/clock.ts';
 import type { Committer } from '../../storage/committer.ts';
 

@@ -66,7 +66,10 @@ export class EpochClaims {
         throw refusal(`the arbiter has given epoch ${known.epoch.number} to another promotion meanwhile`);
       }
       const plan = planClaim({ own: facts.peerState(), peers, reading, known, isSwitchover });
-      if (plan.kind === 'unrecorded') return void (await keeper.beginTerm(null));
+      if (plan.kind === 'unrecorded') {
+        await keeper.beginTerm(null);
+        return undefined;
+      }
       if (plan.kind === 'swap') {
         if (await this.swapIn(plan.judged, epoch, plan.replicas)) return undefined;
         objection = `the arbiter has not stored the new record: ${register.swapFailure ?? 'it keeps changing'}`;
@@ -81,7 +84,9 @@ export class EpochClaims {
     return objection;
   }
 
-  /** Swaps this node in as the primary of `epoch`, on the version that was judged. Returns true if it has won. */
+  /**
+   * Swaps this node in as the primary of `epoch`, on the version that was judged. Returns true if it has won.
+   */
   async swapIn(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
     const { register, keeper } = this.#parts;
     const record = await register.swap(judged, epoch, replicas);

@@ -20,7 +20,9 @@ interface Content {
 
 /** Says that this node, whenever it is the primary, must wait for the holders before it acknowledges. */
 interface Binding {
-  /** The value of `Identity.copiedMs` at the time. Another value shows that the directory was copied since. */
+  /**
+   * The value of `Identity.copiedMs` at the time. Another value shows that the directory was copied since.
+   */
   readonly copiedMs: number | null;
 }
 

@@ -56,6 +56,8 @@ export class FailoverMonitor {
 
   logChange(): void {
     const { environment, logger } = this.#parts.node;
+    // A node does not read the record before it has data, and so has nothing to say about it.
+    if (this.#parts.facts.clusterId === null) return;
     const nowMs = environment.clock.monotonicMs();
     const { obstacles } = this.status();
     const kinds = obstacles.map(({ kind }) => kind).join(', ');

@@ -75,8 +75,10 @@ function arbiterObstacle({ reading, swapFailure, view }: ObstacleFacts): Obstacl
 
 function obstaclesOnPrimary(view: PrimaryView, reading: Reading): readonly Obstacle[] {
   const { replicas, dissenters, stallReason } = view;
-  if (stallReason !== undefined)
-    return [{ kind: 'no-successor', reason: `writes are refused: ${stallReason}` }];
+  if (stallReason !== undefined) {
+    const remedy = "if that can't be repaired, promote a node with --force";
+    return [{ kind: 'no-successor', reason: `writes are refused: ${stallReason}; ${remedy}` }];
+  }
   const differing: Obstacle = {
     kind: 'arbiter-differs',
     reason: `start ${namesOf(dissenters)} with this release and the same --arbiter as the primary`,

@@ -1,6 +1,6 @@
 /**
- * Defines the record that the arbiter holds, and its text. Nothing in the record expires or is renewed. A node
- * replaces it by compare-and-swap, and only when the primary, the holders or the pause change.
+ * Defines the record that the arbiter holds, and its text. Nothing in the record expires or is renewed. A
+ * node replaces it by compare-and-swap, and only when the primary, the holders or the pause change.
  */
 import * as v from 'valibot';
 import { LIMITS } from '../../base/limits.ts';

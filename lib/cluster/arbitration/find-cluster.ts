@@ -1,6 +1,6 @@
 /**
- * Keeps a node that has lost its data from founding a second cluster. If the arbiter holds a record, a cluster
- * exists, and the node joins it.
+ * Keeps a node that has lost its data from founding a second cluster. If the arbiter holds a record, a
+ * cluster exists, and the node joins it.
  */
 import type { Arbiter, StoredText } from '../../arbiter/arbiter.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';

@@ -1,4 +1,6 @@
-/** Lets a primary that is about to stop hand its role to a holder, so that writes need not wait for a timeout. */
+/**
+ * Lets a primary that is about to stop hand its role to a holder, so that writes need not wait for a timeout.
+ */
 import { messageOf } from '../../base/errors.ts';
 import { deadlineAfter } from '../../env/time/clock.ts';
 import type { ClusterOptions } from '../cluster-options.ts';

@@ -11,7 +11,9 @@ import type { MemberList } from '../membership/member-list.ts';
 import type { FailoverFile } from './failover-file.ts';
 import type { FailoverReport } from './failover-report.ts';
 
-/** A replica reports to the primary once in each heartbeat interval. After a few missed reports, none counts. */
+/**
+ * A replica reports to the primary once in each heartbeat interval. After a few missed reports, none counts.
+ */
 const FRESH_MS = 4 * LIMITS.heartbeatIntervalMs;
 
 export interface MemberReportsOptions {

@@ -1,4 +1,6 @@
-/** Defines the operator's switch for automatic failover. The record holds it, and so does each node's disk. */
+/**
+ * Defines the operator's switch for automatic failover. The record holds it, and so does each node's disk.
+ */
 import * as v from 'valibot';
 import { WHOLE_NUMBER } from '../../base/schema.ts';
 

@@ -67,7 +67,8 @@ export class RecordKeeper {
   }
 
   /**
-   * Prepares an epoch that this node is about to open. Resolves once a restart would continue in the same way.
+   * Prepares an epoch that this node is about to open. Resolves once a restart would continue in the same
+   * way.
    * @param record the record that names the epoch, or null if the epoch begins without the arbiter. The
    * primary then waits for no holder until it has written a record.
    */
@@ -129,7 +130,10 @@ export class RecordKeeper {
     return commitsWrites(facts.state) && failover.changeUnderWay?.kind !== 'promotion' && !awaited.isMuted;
   }
 
-  /** True if writes may be waiting for a swap, so that the primary must notice at once when the arbiter is back. */
+  /**
+   * True if writes may be waiting for a swap, so that the primary must notice at once when the arbiter is
+   * back.
+   */
   get #isUrgent(): boolean {
     return surveyReplicas(this.#parts).some(({ isAwaited, hasLease }) => isAwaited && !hasLease);
   }

@@ -16,6 +16,8 @@ import { type Reading, type VersionedReading, judgeStored } from './reading.ts';
 const CALL_TIMEOUT_MS = 3_000;
 /** A verification takes several calls. */
 const VERIFY_TIMEOUT_MS = 10_000;
+/** A call that takes longer than this has probably failed. */
+const SLOW_MS = 500;
 /** Each node reads this often while nothing happens, so that its status shows a failed arbiter. */
 const REST_INTERVAL_MS = 2_000;
 /** An unfit arbiter is verified again this often, because an operator may have replaced the store. */
@@ -33,9 +35,11 @@ export interface RecordRegisterOptions {
 
 export class RecordRegister {
   readonly #options: RecordRegisterOptions;
-  #reading: Reading = { kind: 'down', reason: 'it has not answered yet' };
+  #reading: Reading = { kind: 'down', reason: 'this node has not read it yet' };
   #readMs = Number.NEGATIVE_INFINITY;
   #knownAtRead: FailoverRecord | null = null;
+  /** The time at which the call that is under way began. */
+  #calledMs: number | undefined;
   #isVerified = false;
   #isRefreshing = false;
   #failedSwap: { readonly version: string | null; readonly reason: string } | undefined;
@@ -59,6 +63,13 @@ export class RecordRegister {
   /** Says why the last swap failed, as long as the record has not changed since. */
   get swapFailure(): string | undefined {
     return this.#failedSwap?.reason;
+  }
+
+  /** True if a swap would probably not succeed at the moment. */
+  get isUnavailable(): boolean {
+    const nowMs = this.#options.environment.clock.monotonicMs();
+    const isSlow = nowMs - (this.#calledMs ?? nowMs) > SLOW_MS;
+    return isSlow || this.#reading.kind !== 'current' || this.#failedSwap !== undefined;
   }
 
   /** Starts a read if the latest reading is no longer recent, or a peer has reported a later record. */
@@ -157,9 +168,14 @@ export class RecordRegister {
     if ('version' in reading && reading.version !== this.#failedSwap?.version) this.#failedSwap = undefined;
   }
 
-  #call<Result>(timeoutMs: number, call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+  async #call<Result>(timeoutMs: number, call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
     const { environment, stopping } = this.#options;
-    return callArbiter(environment.clock, timeoutMs, call, stopping);
+    this.#calledMs = environment.clock.monotonicMs();
+    try {
+      return await callArbiter(environment.clock, timeoutMs, call, stopping);
+    } finally {
+      this.#calledMs = undefined;
+    }
   }
 
   #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {

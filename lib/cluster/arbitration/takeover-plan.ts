@@ -18,7 +18,7 @@ export interface TakeoverFacts {
   readonly peers: readonly PeerState[];
   readonly reading: Reading;
   readonly pause: Pause;
-  /** True if this node has been in step since its process started. */
+  /** True if this node has been in step since its process started, and since it was last no holder. */
   readonly hasBeenInStep: boolean;
   /** True if the record's primary, when last heard, used another arbiter or none. */
   readonly isRecordIgnored: boolean;

@@ -29,6 +29,7 @@ import type { EpochClaims } from './epoch-claims.ts';
 import type { FailoverFile } from './failover-file.ts';
 import type { FailoverRecord } from './failover-record.ts';
 import type { MemberReports } from './member-reports.ts';
+import { PrimarySilence } from './primary-silence.ts';
 import type { RecordRegister } from './record-register.ts';
 import { type TakeoverPlan, planTakeover } from './takeover-plan.ts';
 
@@ -56,9 +57,9 @@ export interface TakeoverParts {
 export class Takeover {
   readonly #parts: TakeoverParts;
   readonly #failoverAfterMs: number;
+  readonly #silence: PrimarySilence;
   #hasBeenInStep = false;
-  /** The last time at which this node was in no state to take over. Silence counts from then. */
-  #unableMs: number;
+  #sampledRecord: FailoverRecord | null = null;
   /** The epoch of the latest record, and when this node first saw it. */
   #recorded: { readonly epochId: string; readonly seenMs: number } | undefined;
   #barrier: { readonly reason: string; readonly foundMs: number } | undefined;
@@ -66,7 +67,7 @@ export class Takeover {
   constructor(parts: TakeoverParts) {
     this.#parts = parts;
     this.#failoverAfterMs = parts.node.failoverAfterMs ?? LIMITS.failoverAfterMs;
-    this.#unableMs = this.#nowMs();
+    this.#silence = new PrimarySilence(parts.node.environment.clock, () => parts.upstream.primaryContactMs);
   }
 
   /** True if this node's options, state and table would let it take over. */
@@ -85,21 +86,30 @@ export class Takeover {
 
   /** Notes the node's state. Call it several times a second, and whenever the role changes. */
   sample(): void {
-    this.#hasBeenInStep ||= this.#parts.step.isSure;
-    if (!this.isAble) this.#unableMs = this.#nowMs();
+    const { facts, register, step } = this.#parts;
+    // If this node's id returns to the record while the node is away, a clone of its machine has earned that.
+    if (register.known !== this.#sampledRecord && register.known?.holders.includes(facts.nodeId) === false) {
+      this.#hasBeenInStep = false;
+    }
+    this.#sampledRecord = register.known;
+    this.#hasBeenInStep ||= step.isSure;
+    this.#silence.measureMs();
+    if (!this.isAble) this.#silence.restart();
   }
 
-  /** Takes over if the primary is gone and the record allows it. Returns the time until the next call is due. */
+  /**
+   * Takes over if the primary is gone and the record allows it. Returns the time until the next call is due.
+   */
   async attempt(): Promise<number> {
-    const { register, facts, members } = this.#parts;
+    const { register, facts, members, failover } = this.#parts;
     const isMember = members.all.some(({ nodeId }) => nodeId === facts.nodeId);
-    const untilSuspectedMs = this.#shortTimeoutMs - this.#silentMs();
+    const untilSuspectedMs = this.#shortTimeoutMs - this.#silence.measureMs();
     if (!this.isAble || !isMember || register.known === null || untilSuspectedMs > 0) {
       this.#barrier = undefined;
       return untilSuspectedMs > 0 ? untilSuspectedMs : ASK_MS;
     }
     const barredMs = this.#nowMs() - (this.#barrier?.foundMs ?? Number.NEGATIVE_INFINITY);
-    if (barredMs < LIMITS.heartbeatIntervalMs) return ASK_MS;
+    if (barredMs < LIMITS.heartbeatIntervalMs || failover.changeUnderWay?.kind === 'promotion') return ASK_MS;
     const [reading, peers] = await Promise.all([register.read(), this.#askMembers()]);
     const record = reading.kind === 'current' ? reading.record : register.known;
     const plan = planTakeover({
@@ -109,23 +119,19 @@ export class Takeover {
       pause: this.#parts.file.pause,
       hasBeenInStep: this.#hasBeenInStep,
       isRecordIgnored: this.#parts.reports.differs(record.primary),
-      silentMs: Math.min(this.#silentMs(), this.#sinceClaimMs(record)),
+      silentMs: Math.min(this.#silence.measureMs(), this.#sinceClaimMs(record)),
       timeoutMs: this.#isRefusing(record.primary) ? this.#shortTimeoutMs : this.#failoverAfterMs,
     });
     this.#barrier = plan.kind === 'barred' ? { reason: plan.reason, foundMs: this.#nowMs() } : undefined;
     if (plan.kind === 'take-over') await this.#takeOver(plan, peers);
     await this.#turnToWinner();
-    const leftMs = this.#failoverAfterMs - this.#silentMs();
+    const leftMs = this.#failoverAfterMs - this.#silence.measureMs();
     return leftMs > 0 ? Math.min(leftMs, ASK_MS) : ASK_MS;
   }
 
   /** The timeout for a primary whose port refuses connections. Its process is gone, so only leases matter. */
   get #shortTimeoutMs(): number {
     return Math.min(this.#failoverAfterMs, SUCCESSOR_WAIT_MS);
-  }
-
-  #silentMs(): number {
-    return this.#nowMs() - Math.max(this.#parts.upstream.primaryContactMs, this.#unableMs);
   }
 
   /** A node that has just swapped itself in gets a whole timeout to open its epoch and be heard. */
@@ -145,7 +151,7 @@ export class Takeover {
     const { node, facts, members, failover } = this.#parts;
     const urls = members.all.filter(({ nodeId }) => nodeId !== facts.nodeId).map(({ url }) => url);
     // A silent primary uses up the whole wait. So the last wait before the timeout is made to end with it.
-    const leftMs = this.#failoverAfterMs - this.#silentMs();
+    const leftMs = this.#failoverAfterMs - this.#silence.measureMs();
     const waitMs = leftMs < 2 * ASK_MS ? Math.max(leftMs, ASK_MS) : ASK_MS;
     const answers = await failover.peers.askStates(urls, sleep(node.environment.clock, waitMs));
     return [...answers.values()].filter(({ clusterId }) => clusterId === facts.clusterId);
@@ -154,7 +160,7 @@ export class Takeover {
   async #takeOver(plan: TakeoverPlan & { kind: 'take-over' }, peers: readonly PeerState[]): Promise<void> {
     const { node, facts, failover, claims } = this.#parts;
     await failover.exclusivelySoon({ kind: 'promotion', activity: 'taking over' }, async () => {
-      if (!this.isAble || this.#silentMs() < this.#shortTimeoutMs) return;
+      if (!this.isAble || this.#silence.measureMs() < this.#shortTimeoutMs) return;
       const own = facts.peerState();
       const numbers = epochNumbersOf([own, ...peers]);
       const vote: Vote = {
@@ -176,12 +182,15 @@ export class Takeover {
   /** Opens the epoch that the record now names. Returns false if this node can no longer do that. */
   async #open({ epoch }: Vote, peers: readonly PeerState[]): Promise<boolean> {
     const { node, facts, members, generation, fencing, following, epochs, failover, claims } = this.#parts;
-    node.logger.warn('the primary is gone: this node takes over', { silentMs: Math.round(this.#silentMs()) });
+    node.logger.warn('the primary is gone: this node takes over', {
+      silentMs: Math.round(this.#silence.measureMs()),
+    });
     await following.pause();
     await fencing.untilIdle();
     await claims.outwaitLeases();
     const { history, end } = facts.peerState();
-    // If the swap's answer took long, another node may have taken over since, and this log may have its epoch.
+    // If the swap's answer took long, another node may have taken over since, and this log may have its
+    // epoch.
     if (!this.isAble || history.current!.number >= epoch.number) return false;
     node.logger.info('opening an epoch', {
       kind: 'failover',
@@ -202,8 +211,8 @@ export class Takeover {
   }
 
   /**
-   * Finds the node that has taken over instead of this one. Its own announcement is dropped if it arrives while
-   * this node is still trying, and its writes wait for this node.
+   * Finds the node that has taken over instead of this one. Its own announcement is dropped if it arrives
+   * while this node is still trying, and its writes wait for this node.
    */
   async #turnToWinner(): Promise<void> {
     const { node, facts, members, register, failover } = this.#parts;

@@ -194,8 +194,8 @@ export class NodeFacts {
   // ——— the followers ———
 
   /**
-   * Returns the ids of the replicas that the arbiter's record may name as holders. It is null unless this node is
-   * a primary that a record binds.
+   * Returns the ids of the replicas that the arbiter's record may name as holders. It is null unless this
+   * node is a primary that a record binds.
    */
   get recordedIds(): readonly string[] | null {
     return this.#options.generation.downstream?.leases.recordedIds ?? null;

@@ -104,7 +104,8 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       // Promoting the current primary normally does nothing. But a replica may be stuck: it paused
       // replication when it voted for another node, and that node has died. A vote ends when the voter
       // reaches a later epoch. So the primary opens a new epoch by running a failover to itself.
-      // With `--force`, a primary also frees itself from holders that it can't remove from the arbiter's record.
+      // With `--force`, a primary also frees itself from holders that it can't remove from the arbiter's
+      // record.
       kind =
         hasLaterVote(facts) || (facts.options.force && own.failover?.isStuck === true) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
@@ -237,7 +238,9 @@ function judgeRecordForSwitchover(facts: PromotionFacts, warnings: string[]): Pr
   };
 }
 
-/** Returns why the arbiter's record does not allow the promotion, or null if it does or there is no arbiter. */
+/**
+ * Returns why the arbiter's record does not allow the promotion, or null if it does or there is no arbiter.
+ */
 function recordObjection({ own, answers, arbiter }: PromotionFacts, isSwitchover: boolean): string | null {
   if (arbiter === undefined) return null;
   const plan = planClaim({ ...arbiter, own, peers: [...answers.values()], isSwitchover });

@@ -56,7 +56,9 @@ import {
  */
 const CATCH_UP_TIMEOUT_MS = 10_000;
 
-/** The result of a poll: the known members, their answers, the nodes without data, and the arbiter's answer. */
+/**
+ * The result of a poll: the known members, their answers, the nodes without data, and the arbiter's answer.
+ */
 type Asked = Pick<PromotionFacts, 'members' | 'answers' | 'newcomers' | 'arbiter'>;
 
 const ASK_AGAIN_MS = 100;

@@ -39,7 +39,8 @@ export class ReplacedMembers {
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#parts;
-    if (this.#facts.state !== 'primary') return;
+    // With an arbiter, `RecordKeeper` removes the old id, after it has taken that id out of the record.
+    if (this.#facts.state !== 'primary' || this.#facts.recordedIds !== null) return;
     const own = this.#facts.peerState();
     const termStartLsn = this.#termStartLsn(own);
     // Only a new member can be a wiped node that has come back. A member is new until every replica has saved

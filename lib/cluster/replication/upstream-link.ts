@@ -155,8 +155,8 @@ export class UpstreamLink {
   }
 
   /**
-   * Returns the monotonic time of the last lease grant on any stream. Until there is one, it is the start of this
-   * process, because the previous process may have received a grant just before.
+   * Returns the monotonic time of the last lease grant on any stream. Until there is one, it is the start of
+   * this process, because the previous process may have received a grant just before.
    */
   get grantedMs(): number {
     return this.#grantedMs;

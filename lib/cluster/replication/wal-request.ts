@@ -21,7 +21,9 @@ export interface WalRequest extends FollowerClaim {
 
 const KNOWN_PARAMETERS = new Set(['after', 'epoch', 'chain', 'cluster', 'node', 'name', 'advertise']);
 
-/** A follower that never takes over says so in a header, because earlier releases refuse unknown parameters. */
+/**
+ * A follower that never takes over says so in a header, because earlier releases refuse unknown parameters.
+ */
 const TAKEOVER_HEADER = 'shiplog-takeover';
 export const NEVER_TAKES_OVER_HEADERS = { [TAKEOVER_HEADER]: 'never' } as const;
 

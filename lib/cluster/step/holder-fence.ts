@@ -9,6 +9,8 @@ export interface HolderFence {
   readonly ids: readonly string[] | null;
   /** True if the primary must send no sign of life, so that a holder takes over. */
   readonly isMuted: boolean;
+  /** True if the primary can't remove a holder at the moment, because the arbiter is unavailable. */
+  readonly isFixed: boolean;
   /** `LeaseGranter` fires this when a lease has expired, or a replica has given its lease up. */
   readonly leaseEnds: Broadcast;
 }

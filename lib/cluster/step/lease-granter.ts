@@ -10,7 +10,7 @@ import type { Confirmation } from '../replication/confirmation.ts';
 import type { FollowerTable } from '../replication/follower-table.ts';
 import type { HolderFence } from './holder-fence.ts';
 import { GrantedLeases, RELEASE_REQUEST, type StepGrant, UNREACHABLE_LSN } from './step-lease.ts';
-import { STEP_LAG_MS_MAX, type StepPace } from './step-pace.ts';
+import { FIXED_HOLDER_LAG_MS_MAX, STEP_LAG_MS_MAX, type StepPace } from './step-pace.ts';
 
 /** The part of a follower's log stream that carries lease messages. */
 export interface LeaseStream {
@@ -86,7 +86,10 @@ export class LeaseGranter {
     return this.#options.members.all.length <= 1 || this.#leases.isFollowed;
   }
 
-  /** The ids of the replicas that the arbiter's record may name as holders, or null if no record binds this node. */
+  /**
+   * The ids of the replicas that the arbiter's record may name as holders, or null if no record binds this
+   * node.
+   */
   get recordedIds(): readonly string[] | null {
     const ids = this.#options.fence?.()?.ids ?? null;
     return ids !== null && this.#options.isPrimary() ? ids : null;
@@ -159,8 +162,8 @@ export class LeaseGranter {
   }
 
   /**
-   * Ends the lease of a replica that has connected again. A holder in the arbiter's record keeps its lease, so
-   * that it has time to renew it before it is removed from the record.
+   * Ends the lease of a replica that has connected again. A holder in the arbiter's record keeps its lease,
+   * so that it has time to renew it before it is removed from the record.
    */
   revoke(nodeId: string): void {
     if (this.recordedIds?.includes(nodeId) !== true) this.#leases.end(nodeId);
@@ -185,7 +188,7 @@ export class LeaseGranter {
   }
 
   #handleRequest(request: number, nodeId: string, stream: LeaseStream): void {
-    const { wal, clock, membership, followers, keepsStep } = this.#options;
+    const { wal, clock, membership, keepsStep } = this.#options;
     if (request === RELEASE_REQUEST) {
       this.#leases.end(nodeId);
       this.#options.fence?.()?.leaseEnds.fire();
@@ -197,15 +200,7 @@ export class LeaseGranter {
     const counts = membership.confirmedMembers.some(
       (member) => member.nodeId === nodeId && member.durableLsn !== null,
     );
-    if (
-      !keepsStep() ||
-      !counts ||
-      this.isMuted ||
-      !stream.pace.isSteady ||
-      followers.lagMs(followers.get(nodeId)!) > STEP_LAG_MS_MAX
-    ) {
-      return;
-    }
+    if (!keepsStep() || !counts || this.isMuted || !this.#isFastEnough(nodeId, stream)) return;
     const grant = { ask: request, lsn: wal.end.lsn };
     this.#leases.grant(nodeId, grant);
     // If another holder may have taken over, this replica must not serve up-to-date reads. It still gets a
@@ -214,6 +209,14 @@ export class LeaseGranter {
     stream.pendingGrant = isUsable ? grant : { ask: request, lsn: UNREACHABLE_LSN };
     stream.pace.noteGrant(clock.monotonicMs());
     stream.wake();
+  }
+
+  #isFastEnough(nodeId: string, stream: LeaseStream): boolean {
+    const { followers, fence } = this.#options;
+    const lagMs = followers.lagMs(followers.get(nodeId)!);
+    if (stream.pace.isSteady && lagMs <= STEP_LAG_MS_MAX) return true;
+    const isFixedHolder = this.recordedIds?.includes(nodeId) === true && fence!()!.isFixed;
+    return isFixedHolder && lagMs <= FIXED_HOLDER_LAG_MS_MAX;
   }
 
   #areAllFollowing(nodeIds: readonly string[]): boolean {
@@ -248,8 +251,8 @@ export class LeaseGranter {
   }
 
   /**
-   * Returns the LSN that every holder in the arbiter's record has synced and applied, with or without a lease.
-   * A holder that takes over confirms nothing more, so this fences the primary without any clock.
+   * Returns the LSN that every holder in the arbiter's record has synced and applied, with or without a
+   * lease. A holder that takes over confirms nothing more, so this fences the primary without any clock.
    *
    * The result is -1 while a holder may have taken over. An answer such as 412 rests on writes that were
    * confirmed long ago, and must wait too.

@@ -35,7 +35,9 @@ const DRIFT_MAX = 0.01;
  * the old primary go on for one lease, and a lease that it grants at the last moment lasts for another.
  */
 export const SUCCESSOR_WAIT_MS = 2 * LEASE_MS * (1 + DRIFT_MAX);
-/** A replica confirms a grant with this LSN like any other, but never reaches it, and so never uses the lease. */
+/**
+ * A replica confirms a grant with this LSN like any other, but never reaches it, and so never uses the lease.
+ */
 export const UNREACHABLE_LSN = Number.MAX_SAFE_INTEGER;
 /** A replica gives up its lease by sending a lease request with this number. Real requests start at 1. */
 export const RELEASE_REQUEST = 0;

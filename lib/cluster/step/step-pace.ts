@@ -11,6 +11,11 @@ import { LEASE_MS } from './step-lease.ts';
  * because writes at `ack=step` would have to wait for it.
  */
 export const STEP_LAG_MS_MAX = 200;
+/**
+ * A holder that the primary can't remove from the arbiter's record keeps its lease up to this lag, whatever
+ * its strikes. Writes must wait for it in any case, and slow writes are better than none.
+ */
+export const FIXED_HOLDER_LAG_MS_MAX = 2_000;
 const STRIKES_MAX = 3;
 /** Once a follower has kept up for this long, its strike count is reset. */
 const STRIKE_RESET_MS = 5_000;

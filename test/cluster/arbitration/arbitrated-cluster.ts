@@ -87,7 +87,9 @@ export class ArbitratedCluster extends MemoryCluster {
     expect(await this.write(machine, key, ack)).to.include({ outcome: 'written' });
   }
 
-  /** Waits until one of the machines is the primary and has acknowledged a write. Returns the time that took. */
+  /**
+   * Waits until one of the machines is the primary and has acknowledged a write. Returns the time that took.
+   */
   async untilWritesAreBack(...machines: Machine[]): Promise<number> {
     const startMs = this.clock.monotonicMs();
     const primary = (): Machine | undefined => machines.find(({ node }) => node.role === 'primary');

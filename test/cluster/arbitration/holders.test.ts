@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { LEASE_MS } from '../../../lib/cluster/step/step-lease.ts';
+import { sleep } from '../../../lib/env/time/clock.ts';
 import { executeSingle } from '../../support/execute.ts';
 import { ArbitratedCluster, obstaclesOf, reasonsOf, writing } from './arbitrated-cluster.ts';
 
@@ -71,6 +72,35 @@ describe("the holders in the arbiter's record", () => {
     cluster.heal();
     await cluster.untilHealed(a, b);
     expect(cluster.arbiter.stored).to.equal(stored);
+  });
+
+  describe('with a replica whose disk is slow', () => {
+    async function withSlowReplica(): ReturnType<typeof ArbitratedCluster.of> {
+      const nodes = await ArbitratedCluster.of(2);
+      const { cluster, a, b } = nodes;
+      let delayMs = 0;
+      b.kill({ delay: ({ path }) => sleep(cluster.clock, path.includes('/wal/') ? delayMs : 0) });
+      await b.start();
+      await cluster.untilHealed(a, b);
+      // The first write begins a segment, which takes many calls of the disk.
+      await cluster.expectWritten(a, 'first');
+      delayMs = 700;
+      return nodes;
+    }
+
+    it('shrink, so that writes are fast again', async () => {
+      const { cluster, a, b } = await withSlowReplica();
+      for (let count = 0; count < 10; count += 1) await cluster.expectWritten(a, `key${count}`);
+      expect(cluster.isHolder(b)).to.equal(false);
+    });
+
+    it('let writes go on at its pace while the arbiter is down', async () => {
+      const { cluster, a } = await withSlowReplica();
+      cluster.arbiter.fault = 'silent';
+      const startMs = cluster.clock.monotonicMs();
+      for (let count = 0; count < 15; count += 1) await cluster.expectWritten(a, `key${count}`);
+      expect(cluster.clock.monotonicMs() - startMs).to.be.at.least(15 * 700);
+    });
   });
 
   it('stop writes with a reason while the arbiter and a holder are down', async () => {

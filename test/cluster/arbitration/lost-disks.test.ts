@@ -40,6 +40,32 @@ describe('a pair with an arbiter', () => {
     expect(cluster.isHolder(b)).to.equal(false);
   });
 
+  it('gives a copy of a holder a new id, so that the original is no holder', async () => {
+    const { cluster, a, b, c } = await ArbitratedCluster.of(2);
+    b.kill();
+    c.mount(b.image(), { fileMark: 'copy' });
+    await b.start();
+    await cluster.untilHealed(a, b);
+    cluster.isolate(b);
+    await c.start();
+    await cluster.untilHealed(a, c);
+    expect(cluster.isHolder(b)).to.equal(false);
+  });
+
+  it('does not let a holder take over whose id a clone of its machine has brought back', async () => {
+    const { cluster, a, b, c } = await ArbitratedCluster.of(2);
+    b.kill();
+    c.mount(b.image());
+    await b.start();
+    await cluster.untilHealed(a, b);
+    cluster.network.partition(a.url, b.url);
+    await cluster.clock.advance(3_000);
+    await c.start();
+    await cluster.untilHealed(a, c);
+    expect(cluster.isHolder(b)).to.equal(true);
+    await cluster.expectPrimariesToStay('a');
+  });
+
   it('does not let a copy of the primary go on alone', async () => {
     const { cluster, a, b } = await ArbitratedCluster.of(2);
     a.kill();

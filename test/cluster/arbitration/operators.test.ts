@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Machine } from '../../support/memory-cluster.ts';
-import { promote, stateOf } from '../failover/three-nodes.ts';
+import { promote, promotionEvents, stateOf } from '../failover/three-nodes.ts';
 import { ArbitratedCluster, obstaclesOf, reasonsOf } from './arbitrated-cluster.ts';
 
 const FORCE = { force: true, acceptLoss: 'unknown' } as const;
@@ -30,10 +30,7 @@ describe('a promotion with an arbiter', () => {
   it('is ended by a takeover of the old primary if the target dies after the handover', async () => {
     const { cluster, a, b } = await ArbitratedCluster.of(2);
     cluster.arbiter.faults.set('b', 'swaps-delayed');
-    void b.node.admin
-      .promote({ force: false, acceptLoss: null, isDryRun: false })
-      [Symbol.asyncIterator]()
-      .next();
+    void promotionEvents(b);
     while (stateOf(a) !== 'handed-over') await cluster.clock.advance(1);
     b.kill();
     expect(await cluster.untilWritesAreBack(a)).to.be.below(3_000);
