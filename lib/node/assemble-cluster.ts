@@ -24,6 +24,7 @@ import { UpstreamEvents } from '../cluster/replication/upstream-events.ts';
 import { UpstreamLink } from '../cluster/replication/upstream-link.ts';
 import { commitsWrites } from '../cluster/role-machine.ts';
 import { Role } from '../cluster/role.ts';
+import { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
 import { StepReads } from '../cluster/step/step-reads.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { ClusterTime } from '../storage/table/cluster-time.ts';
@@ -60,6 +61,7 @@ export interface ClusterParts {
   readonly step: StepReads;
   readonly readGate: ReadGate;
   readonly replacement: DataReplacement;
+  readonly salvage: SalvageKeeper;
   readonly idChange: NodeIdChange;
   readonly facts: NodeFacts;
   readonly fencing: Fencing;
@@ -153,7 +155,9 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
 
   const fencing = new Fencing({ logger, directory, role, generation, upstream, upstreamAddress, fullDisk });
   const idChange = new NodeIdChange({ node, directory, book, generation, upstream, fullDisk });
+  const salvage = new SalvageKeeper({ node, directory });
   const replacement: DataReplacement = new DataReplacement({
+    salvage,
     node,
     directory,
     book,
@@ -288,6 +292,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     step,
     readGate,
     replacement,
+    salvage,
     idChange,
     facts,
     fencing,

@@ -2,6 +2,7 @@
 import { messageOf } from '../base/errors.ts';
 import type { Arbitration } from '../cluster/arbitration/arbitration.ts';
 import type { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
+import type { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
 import type { Failover } from '../cluster/failover/failover.ts';
 import type { VoteBook } from '../cluster/failover/vote-book.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
@@ -47,7 +48,8 @@ export interface NodeReportOptions {
   readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
   readonly readGate: Pick<ReadGate, 'notReady'>;
   readonly step: Pick<StepReads, 'doubt' | 'isInStep'>;
-  readonly replacement: Pick<DataReplacement, 'salvage' | 'listSalvage' | 'tasks' | 'snapshotFailure'>;
+  readonly replacement: Pick<DataReplacement, 'tasks' | 'snapshotFailure'>;
+  readonly salvage: Pick<SalvageKeeper, 'pending' | 'list'>;
   readonly failover: Pick<Failover, 'failureReason'>;
   readonly arbitration: Pick<Arbitration, 'status'> | undefined;
   readonly snapshots: Pick<SnapshotService, 'tasks'>;
@@ -107,12 +109,12 @@ export class NodeReport {
    * writes that a failover set aside. An operator may move those files away at any time.
    */
   async freshStatus(): Promise<NodeStatus> {
-    const { node, role, replacement } = this.#options;
+    const { node, role, salvage } = this.#options;
     const { state } = role;
     await this.#refreshFreeBytes();
-    if (replacement.salvage.length > 0 && !isEnding(state)) {
-      await replacement
-        .listSalvage()
+    if (salvage.pending.length > 0 && !isEnding(state)) {
+      await salvage
+        .list()
         .catch((error: unknown) =>
           node.logger.warn('the salvage files could not be listed', { reason: messageOf(error) }),
         );
@@ -157,7 +159,7 @@ export class NodeReport {
       fence: directory.identity.fence,
       failover: this.#options.arbitration?.status() ?? null,
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
-      salvage: replacement.salvage,
+      salvage: this.#options.salvage.pending,
       tasks: [...snapshots.tasks, ...replacement.tasks],
       log: {
         segments: engine?.wal.segments.length ?? 0,
@@ -272,7 +274,7 @@ export class NodeReport {
   }
 
   #gauges(): NodeGauges {
-    const { node, generation, replacement, live, step } = this.#options;
+    const { node, generation, salvage, live, step } = this.#options;
     const { engine } = generation;
     const upstream = this.#upstreamStatus();
     const disk = this.#diskStatus();
@@ -291,7 +293,7 @@ export class NodeReport {
       logBytes: engine?.wal.sizeBytes ?? 0,
       keyCount: this.#census.count,
       tableBytes: engine?.store.sizeBytes() ?? 0,
-      salvageFileCount: replacement.salvage.length,
+      salvageFileCount: salvage.pending.length,
       diskUsedBytes: disk.usedBytes,
       diskFreeBytes: disk.freeBytes,
       segmentCount: engine?.wal.segments.length ?? 0,

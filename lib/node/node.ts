@@ -196,6 +196,7 @@ export class Node implements NodeApi {
       readGate,
       step,
       replacement,
+      salvage: this.#cluster.salvage,
       failover,
       arbitration,
       snapshots: this.#snapshots,
@@ -250,7 +251,7 @@ export class Node implements NodeApi {
         arbiter && (await FailoverFile.load(environment.disk, directory.path, arbiter.url)),
       );
       await node.#snapshots.start();
-      await node.#cluster.replacement.listSalvage();
+      await node.#cluster.salvage.list();
       node.#firstEvent = await node.#recovery.run();
       node.#cluster.arbitration?.resumeTerm();
       node.#directoryMonitor.start();

@@ -10,7 +10,6 @@
  * a "salvage file". After a fork, the node then tries a rewind (rewind.ts), which needs no snapshot.
  */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
-import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { Current, DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
@@ -24,9 +23,7 @@ import type { UpstreamAddress } from '../replication/upstream-address.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { isEnding } from '../role-machine.ts';
 import type { Role } from '../role.ts';
-import { pruneUnacknowledged, salvageNames } from '../salvage/salvage-directory.ts';
-import { NO_GENERATION, UNACKNOWLEDGED_DIRECTORY } from '../salvage/salvage-file.ts';
-import { writeSalvage } from '../salvage/salvage-writer.ts';
+import type { SalvageKeeper } from '../salvage/salvage-keeper.ts';
 import { judgeTail } from '../salvage/tail-judge.ts';
 import { Bootstrap, type BootstrapOptions, type OwnData } from './bootstrap.ts';
 import { Rewind, type RewindPlan } from './rewind.ts';
@@ -42,14 +39,7 @@ export interface DataReplacementOptions {
   readonly upstreamAddress: UpstreamAddress;
   readonly fencing: Pick<Fencing, 'diverge' | 'saveFence' | 'setRejoinAllowed'>;
   readonly fullDisk: FullDiskPolicy;
-}
-
-interface SalvageChoices {
-  /** The primary's first epoch after the fork, if known. */
-  readonly openedEpoch?: EpochRef | undefined;
-  /** True if the old database and log will stay on disk. */
-  readonly keepsGeneration: boolean;
-  readonly isUnacknowledged: boolean;
+  readonly salvage: Pick<SalvageKeeper, 'write'>;
 }
 
 export class DataReplacement {
@@ -61,7 +51,6 @@ export class DataReplacement {
   /** Resolves when the current replacement has ended. It never rejects. */
   #running: Promise<void> = Promise.resolve();
   #own: OwnData | undefined;
-  #salvage: readonly string[] = [];
   /** Identifies the primary and the tail for which `maySetAside` last returned false. */
   #refusedQuestion: string | undefined;
 
@@ -81,19 +70,6 @@ export class DataReplacement {
   /** Returns why the download of the primary's data is currently failing, if it is. */
   get snapshotFailure(): SnapshotFailure | undefined {
     return this.#download?.failure;
-  }
-
-  /**
-   * Returns the names of the salvage files that still await an operator. A salvage file holds operations that
-   * this node had but the primary lacks. The list is cached; `listSalvage` refreshes it.
-   */
-  get salvage(): readonly string[] {
-    return this.#salvage;
-  }
-
-  async listSalvage(): Promise<void> {
-    const { node, directory } = this.#options;
-    this.#salvage = await salvageNames(node.environment.disk, directory.path);
   }
 
   // ——— giving up the old data ———
@@ -121,7 +97,7 @@ export class DataReplacement {
    * from this node's data, by a rewind or else by a snapshot.
    */
   async setAside(forkLsn: number, primary: PeerState): Promise<void> {
-    const { node, directory, generation, upstream } = this.#options;
+    const { node, directory, generation, upstream, salvage } = this.#options;
     await upstream.stop();
     const engine = generation.engine!;
     const { tail, isUnacknowledged } = await judgeTail(node, engine, { forkLsn, primary });
@@ -133,50 +109,12 @@ export class DataReplacement {
         ? undefined
         : { cut: tail.cut, history: engine.history.through(forkLsn), keys: tail.keys };
     const isKept = isDamaged || !isUnacknowledged;
-    await this.#writeSalvage(forkLsn, {
+    await salvage.write(engine, forkLsn, {
       openedEpoch: primary.history.epochs.find(({ firstLsn }) => firstLsn === forkLsn + 1),
       keepsGeneration: isKept && plan === undefined,
       isUnacknowledged,
     });
     await this.#reseed(primary.url, { ...ownDataOf(engine, forkLsn), isKept }, plan);
-  }
-
-  async #writeSalvage(
-    forkLsn: number,
-    { openedEpoch, keepsGeneration, isUnacknowledged }: SalvageChoices,
-  ): Promise<void> {
-    const { node, directory, generation } = this.#options;
-    const { disk, clock } = node.environment;
-    const engine = generation.engine!;
-    const reason = directory.identity.fence?.reason;
-    const name = await writeSalvage({
-      disk,
-      dataDirectory: directory.path,
-      wal: engine.wal,
-      store: engine.store,
-      clusterId: engine.clusterId,
-      nodeId: directory.identity.nodeId,
-      forkLsn,
-      ...(openedEpoch !== undefined && { openedEpoch: { number: openedEpoch.number, id: openedEpoch.id } }),
-      ...(reason !== undefined && { reason }),
-      generation: keepsGeneration ? directory.current!.generation.name : NO_GENERATION,
-      writtenAtMs: clock.wallMs(),
-      isUnacknowledged,
-    });
-    const range = { afterLsn: forkLsn, throughLsn: engine.wal.end.lsn };
-    if (isUnacknowledged) {
-      node.logger.info('operations that were never acknowledged were set aside', {
-        file: `salvage/${UNACKNOWLEDGED_DIRECTORY}/${name}`,
-        ...range,
-      });
-      await pruneUnacknowledged(disk, directory.path, name);
-    } else {
-      node.logger.warn('operations that are in no surviving history were set aside', {
-        file: `salvage/${name}`,
-        ...range,
-      });
-      await this.listSalvage();
-    }
   }
 
   /**
@@ -190,7 +128,7 @@ export class DataReplacement {
     forkLsn: number,
     beforeReseed: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
-    const { node, directory, role, generation } = this.#options;
+    const { node, directory, role, generation, salvage } = this.#options;
     const engine = generation.engine!;
     const { end } = engine.wal;
     node.logger.warn(
@@ -199,7 +137,7 @@ export class DataReplacement {
       { generation: directory.current!.generation.name, url },
     );
     if (forkLsn < end.lsn) {
-      await this.#writeSalvage(forkLsn, { keepsGeneration: true, isUnacknowledged: false });
+      await salvage.write(engine, forkLsn, { keepsGeneration: true, isUnacknowledged: false });
     }
     // From here on, tell other nodes that this node's log ends at `forkLsn`, the last LSN it shares with the
     // primary. Reporting the real end is unsafe, because this log may be longer than the primary's. A primary
