@@ -11,14 +11,12 @@
  * A timer takes samples, which never waits. A loop does the work that waits for the arbiter.
  */
 import type { Arbiter } from '../../arbiter/arbiter.ts';
-import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { type Timer, nextTurn } from '../../env/time/clock.ts';
 import { Notifier } from '../../env/time/notifier.ts';
 import type { FailoverPauseOutcome, FailoverStatus } from '../../protocol/failover-document.ts';
-import type { PromoteEvent } from '../../protocol/promotion-document.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
@@ -27,9 +25,7 @@ import type { Failover } from '../failover/failover.ts';
 import type { Fencing } from '../failover/fencing.ts';
 import type { Following } from '../failover/following.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
-import { peerAnswer, readPeerCall } from '../failover/peer-calls.ts';
 import type { PeerState } from '../failover/peer-state.ts';
-import { Promotion } from '../failover/promotion.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites, isEnding } from '../role-machine.ts';
@@ -41,7 +37,7 @@ import { EpochClaims } from './epoch-claims.ts';
 import type { FailoverFile } from './failover-file.ts';
 import { FailoverMonitor } from './failover-monitor.ts';
 import type { FailoverReport } from './failover-report.ts';
-import { handOver } from './hand-over.ts';
+import { handOver, serveSucceed } from './hand-over.ts';
 import { MemberReports } from './member-reports.ts';
 import { switchPause } from './pause-switch.ts';
 import { describeReading } from './reading.ts';
@@ -177,28 +173,8 @@ export class Arbitration {
     return handOver(this.#parts);
   }
 
-  /**
-   * Serves the request of a stopping primary: promotes this node by a switchover.
-   * @throws ShiplogError `promotion-refused`.
-   */
-  async serveSucceed(request: TransportRequest): Promise<TransportResponse> {
-    const { node, facts } = this.#parts;
-    const { clusterId, nodeId } = await readPeerCall(request);
-    if (clusterId !== facts.clusterId || nodeId !== facts.nodeId || !this.#takeover.isAble) {
-      throw new ShiplogError(
-        'promotion-refused',
-        `${node.name} is not the node asked for, or can't take over`,
-      );
-    }
-    const events: PromoteEvent[] = [];
-    await new Promotion(
-      { ...this.#parts, environment: node.environment, logger: node.logger, claims: this.claims },
-      { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' },
-      (event) => events.push(event),
-    ).run();
-    const outcome = events.at(-1)!;
-    if (outcome.type === 'refused') throw new ShiplogError('promotion-refused', outcome.message);
-    return peerAnswer({});
+  serveSucceed(request: TransportRequest): Promise<TransportResponse> {
+    return serveSucceed({ ...this.#parts, claims: this.claims, takeover: this.#takeover }, request);
   }
 
   // ——— the timer ———

@@ -1,15 +1,19 @@
 /**
  * Lets a primary that is about to stop hand its role to a holder, so that writes need not wait for a timeout.
  */
-import { messageOf } from '../../base/errors.ts';
+import { ShiplogError, messageOf } from '../../base/errors.ts';
+import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { deadlineAfter } from '../../env/time/clock.ts';
+import type { PromoteEvent } from '../../protocol/promotion-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
-import { PeerCalls } from '../failover/peer-calls.ts';
+import { PeerCalls, peerAnswer, readPeerCall } from '../failover/peer-calls.ts';
+import { Promotion, type PromotionParts } from '../failover/promotion.ts';
 import { isChanging } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import type { FailoverFile } from './failover-file.ts';
 import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
+import type { Takeover } from './takeover.ts';
 
 /** The primary asks a holder on this route to promote itself by a switchover. */
 export const SUCCEED_ROUTE = '/peer/succeed';
@@ -53,4 +57,33 @@ export async function handOver(parts: HandOverParts): Promise<void> {
     await role.changes.next(deadline.signal).catch(() => {});
   }
   deadline.cancel();
+}
+
+export interface SucceedParts extends Omit<PromotionParts, 'environment' | 'logger'> {
+  readonly node: Pick<ClusterOptions, 'environment' | 'logger' | 'name'>;
+  readonly takeover: Pick<Takeover, 'isAble'>;
+}
+
+/**
+ * Serves the request that `handOver` sends: promotes this node by a switchover.
+ * @throws ShiplogError `promotion-refused`.
+ */
+export async function serveSucceed(
+  parts: SucceedParts,
+  request: TransportRequest,
+): Promise<TransportResponse> {
+  const { node, facts, takeover } = parts;
+  const { clusterId, nodeId } = await readPeerCall(request);
+  if (clusterId !== facts.clusterId || nodeId !== facts.nodeId || !takeover.isAble) {
+    throw new ShiplogError('promotion-refused', `${node.name} is not the node asked for, or can't take over`);
+  }
+  const events: PromoteEvent[] = [];
+  await new Promotion(
+    { ...parts, environment: node.environment, logger: node.logger },
+    { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' },
+    (event) => events.push(event),
+  ).run();
+  const outcome = events.at(-1)!;
+  if (outcome.type === 'refused') throw new ShiplogError('promotion-refused', outcome.message);
+  return peerAnswer({});
 }
