@@ -232,7 +232,10 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     dropMember,
     claims: () => arbitration?.claims,
     onPeerState: (peer) => arbitration?.notePeer(peer),
-    onTick: () => deferredSaves.retry(),
+    onTick: () => {
+      deferredSaves.retry();
+      generation.current?.ackBoundKeeper.beginPause();
+    },
     // Keys expire by the cluster time, a clock that all nodes share. If this node does not know that time
     // yet, take it from a peer. This machine's own clock may have been changed while the node was down.
     onPeerTime: (timeMs) => {

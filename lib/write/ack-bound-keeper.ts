@@ -33,9 +33,9 @@ const RENEWAL_MS = 5_000;
 export class AckBoundKeeper {
   readonly #options: AckBoundKeeperOptions;
   #acknowledgedLsn = 0;
-  /** The pause that the writes since the last `refresh` call for. Writes don't read the clock, for speed. */
+  /** The pause that writes have called for since `beginPause`. Writes don't read the clock, for speed. */
   #owedPauseMs = 0;
-  /** The bound is neither set nor renewed before this time. */
+  /** No bound is set before this time. */
   #nextChangeMs = Number.NEGATIVE_INFINITY;
   #renewedMs = Number.NEGATIVE_INFINITY;
   #isSetting = false;
@@ -61,12 +61,19 @@ export class AckBoundKeeper {
     return true;
   }
 
+  /** Begins the pause that recent writes call for. Call it about once a second. */
+  beginPause(): void {
+    if (this.#owedPauseMs === 0) return;
+    const endMs = this.#options.clock.monotonicMs() + this.#owedPauseMs;
+    this.#nextChangeMs = Math.max(this.#nextChangeMs, endMs);
+    this.#owedPauseMs = 0;
+  }
+
   /** Sets or renews the bound if that is due. Call it whenever a replica has confirmed something. */
   refresh(): void {
     const { clock, file, writableEpoch, awaitsReplicas } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (this.#owedPauseMs > 0) this.#nextChangeMs = Math.max(this.#nextChangeMs, nowMs + this.#owedPauseMs);
-    this.#owedPauseMs = 0;
+    this.beginPause();
     const epoch = writableEpoch();
     if (epoch === undefined || nowMs < this.#nextChangeMs || this.#isSetting) return;
     const bound = file.current;

@@ -129,6 +129,21 @@ describe('the tail of an old primary', () => {
     await pair.cluster.stopAll();
   });
 
+  it('raises no alert for a write at ack=local from long before the replica came', async () => {
+    const cluster = new MemoryCluster();
+    const a = cluster.machine('a', STEP);
+    await a.start();
+    startWrite(a, 'weak', 'local');
+    await cluster.clock.advance(12_000);
+    const b = cluster.machine('b', { ...STEP, follow: a.url });
+    await b.start();
+    await cluster.clock.advance(2_000);
+    await cutOffAndWrite({ cluster, a, b });
+    await killAndReplace({ cluster, a, b });
+    expect(verdictOf(a)).to.equal('quiet');
+    await cluster.stopAll();
+  });
+
   it('raises an alert after a forced promotion', async () => {
     const pair = await settledPair(ONE);
     const { cluster, a, b } = pair;
