@@ -58,7 +58,7 @@ export interface ArbitrationParts {
   readonly role: Pick<Role, 'changes'>;
   readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream' | 'releaseWaiters'>;
   readonly upstream: UpstreamLink;
-  readonly step: Pick<StepReadsApi, 'isSure'>;
+  readonly step: Pick<StepReadsApi, 'isSure' | 'untilSure'>;
   readonly facts: NodeFacts;
   readonly fencing: Fencing;
   readonly following: Following;

@@ -3,14 +3,12 @@
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
-import { deadlineAfter } from '../../env/time/clock.ts';
 import type { PromoteEvent } from '../../protocol/promotion-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import { PeerCalls, peerAnswer, readPeerCall } from '../failover/peer-calls.ts';
 import { Promotion, type PromotionParts } from '../failover/promotion.ts';
-import { isChanging } from '../role-machine.ts';
-import type { Role } from '../role.ts';
+import type { StepReadsApi } from '../step/step-reads-api.ts';
 import type { FailoverFile } from './failover-file.ts';
 import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
 import type { Takeover } from './takeover.ts';
@@ -19,19 +17,22 @@ import type { Takeover } from './takeover.ts';
 export const SUCCEED_ROUTE = '/peer/succeed';
 
 const SWITCHOVER_TIMEOUT_MS = 4_000;
-/** After the switchover, the node waits this long to become a replica, which forwards the writes it holds. */
-const FOLLOW_TIMEOUT_MS = 1_000;
+/**
+ * After the switchover, the node waits at most this long to be in step with its successor. It can then give
+ * up its lease as it stops, so that the successor's writes need not wait for that lease to expire.
+ */
+const IN_STEP_TIMEOUT_MS = 1_000;
 
 export interface HandOverParts extends ReplicaSurveyParts {
   readonly node: Pick<ClusterOptions, 'environment' | 'logger'>;
   readonly facts: NodeFacts;
-  readonly role: Pick<Role, 'changes'>;
+  readonly step: Pick<StepReadsApi, 'untilSure'>;
   readonly file: Pick<FailoverFile, 'pause'>;
 }
 
 /** Asks the holder with the longest log to take over. Never rejects. */
 export async function handOver(parts: HandOverParts): Promise<void> {
-  const { node, facts, members, role, file } = parts;
+  const { node, facts, members, step, file } = parts;
   const { environment, logger } = node;
   if (facts.state !== 'primary' || file.pause.isPaused) return;
   const lsnOf = (nodeId: string): number => facts.confirmedLsn(nodeId) ?? 0;
@@ -51,12 +52,8 @@ export async function handOver(parts: HandOverParts): Promise<void> {
       reason: messageOf(error),
     });
   }
-  const deadline = deadlineAfter(environment.clock, FOLLOW_TIMEOUT_MS, () => new Error('the deadline'));
-  while (isChanging(facts.state) && !deadline.signal.aborted) {
-    // A timeout only ends the wait. The node stops in any case.
-    await role.changes.next(deadline.signal).catch(() => {});
-  }
-  deadline.cancel();
+  // A timeout only ends the wait. The node stops in any case.
+  await step.untilSure(IN_STEP_TIMEOUT_MS).catch(() => {});
 }
 
 export interface SucceedParts extends Omit<PromotionParts, 'environment' | 'logger'> {

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { LEASE_MS } from '../../../lib/cluster/step/step-lease.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 import { promote, promotionEvents, stateOf } from '../failover/three-nodes.ts';
 import { ArbitratedCluster, obstaclesOf, reasonsOf } from './arbitrated-cluster.ts';
@@ -138,12 +139,13 @@ describe('the pause of automatic failover', () => {
 describe('the handover before a stop', () => {
   it('makes a holder the primary at once', async () => {
     const { cluster, a, b, c } = await ArbitratedCluster.of(3);
+    cluster.network.latencyMs = () => 1;
     const startMs = cluster.clock.monotonicMs();
     await cluster.clock.until(a.node.admin.handOver());
     expect(stateOf(a)).to.equal('following');
-    await a.stop();
+    a.node.beginStop();
     await cluster.untilWritesAreBack(b, c);
-    expect(cluster.clock.monotonicMs() - startMs).to.be.below(1_000);
+    expect(cluster.clock.monotonicMs() - startMs).to.be.below(LEASE_MS);
   });
 
   it('leaves the primary in place if the arbiter is down, or failover is paused', async () => {
