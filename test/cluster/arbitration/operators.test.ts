@@ -143,7 +143,10 @@ describe('the handover before a stop', () => {
     const startMs = cluster.clock.monotonicMs();
     await cluster.clock.until(a.node.admin.handOver());
     expect(stateOf(a)).to.equal('following');
+    // The memory network drops the last messages of a node that stops in one go.
     a.node.beginStop();
+    await cluster.clock.advance(5);
+    await a.stop();
     await cluster.untilWritesAreBack(b, c);
     expect(cluster.clock.monotonicMs() - startMs).to.be.below(LEASE_MS);
   });
