@@ -1,5 +1,6 @@
 /** One `shiplog serve` as a real process, for tests. Ended by its pid only. */
 import { type ChildProcess, spawn } from 'node:child_process';
+import type { NodeStatus } from '../../lib/protocol/status-document.ts';
 import { freePort } from './free-port.ts';
 import { LAUNCHER } from './program.ts';
 
@@ -65,6 +66,10 @@ export class ServeProcess {
       async (response) => (await response.text()) !== '' && response.ok,
       () => false,
     );
+  }
+
+  async status(): Promise<NodeStatus> {
+    return (await (await fetch(`${this.url}/status`)).json()) as NodeStatus;
   }
 
   /** Undefined where there is no such key. */
