@@ -21,9 +21,19 @@ export interface Finding {
    * lost: an effective write is gone, or a client is told so. stale: an older value is there instead of it.
    * unsynced: a 200 left before the sync that covers its write. phantom: a value that nobody sent, or
    * that was refused. misplaced: a write with a wrong position. different: the nodes, or a node and its
-   * log, do not hold the same. late: nothing is wrong but the time it took.
+   * log, do not hold the same. late: nothing is wrong but the time it took. held-twice: two clients had the
+   * same lock. client-error: a call of the JavaScript client threw.
    */
-  readonly kind: 'lost' | 'stale' | 'unsynced' | 'phantom' | 'misplaced' | 'different' | 'late';
+  readonly kind:
+    | 'lost'
+    | 'stale'
+    | 'unsynced'
+    | 'phantom'
+    | 'misplaced'
+    | 'different'
+    | 'late'
+    | 'held-twice'
+    | 'client-error';
   readonly key: string;
   readonly detail: string;
 }

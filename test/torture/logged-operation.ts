@@ -124,7 +124,7 @@ export function parseSalvage(text: string): readonly LoggedOperation[] {
       key: string;
       value?: string;
     };
-    if (kind === 'epoch-begin' || kind === 'epoch-end') return [];
+    if (kind === 'answer' || kind === 'epoch-begin' || kind === 'epoch-end') return [];
     if (kind !== 'put' && kind !== 'delete') {
       throw new Error(`${position} is of kind ${kind}, which is unknown`);
     }

@@ -39,12 +39,17 @@ export interface NodeProcessOptions {
 /** What the rig looks at in `GET /status`. */
 export interface StatusShown {
   readonly name: string;
+  readonly nodeId: string;
   readonly state: string;
   readonly epoch: { readonly number: number; readonly id: string } | null;
   readonly history: readonly { readonly number: number; readonly id: string }[];
   readonly positions: { readonly visible: string };
   readonly upstream: { readonly connected: boolean } | null;
   readonly followers: readonly { readonly connected: boolean }[];
+  readonly failover: {
+    readonly isPossible: boolean;
+    readonly record: { readonly holders: readonly string[] } | null;
+  } | null;
 }
 
 export class NodeProcess {

@@ -7,6 +7,7 @@
  */
 import type { Finding } from './history-check.ts';
 import { History, type Outcome, type WriteRecord } from './history.ts';
+import { LOCK_PREFIX } from './lock-check.ts';
 import { RovingWorkload } from './roving-workload.ts';
 import type { RowContext, RowResult } from './row.ts';
 import { type JudgedRound, RovingCheck } from './roving-check.ts';
@@ -20,6 +21,7 @@ export interface RovingRound {
   readonly settled: SettledCluster;
   readonly load: Load;
   readonly workload: RovingWorkload;
+  readonly history: History;
 }
 
 export interface RovingCampaign {
@@ -29,6 +31,8 @@ export interface RovingCampaign {
   readonly mayBeSetAside: boolean;
   /** See `RovingWorkloadOptions`. */
   readonly mayBeAlone?: boolean;
+  /** See `RovingCheckOptions`. */
+  readonly unrecordedKeys?: readonly string[];
   /**
    * Breaks something while the load goes on, and mends it.
    * @returns when it struck, if the writes before that have to have succeeded.
@@ -70,9 +74,10 @@ class RovingRun {
   async run(): Promise<RowResult> {
     const { random, firstRound, rounds, onRound } = this.#context;
     const { ack, mayBeSetAside, mayBeAlone = false, onAcknowledged, beforeJudging, judge } = this.#campaign;
+    const { unrecordedKeys = [] } = this.#campaign;
     const history = this.#history;
     let settled = await this.#cluster.settled();
-    const check = new RovingCheck({ history, random, mayBeSetAside }, settled.visibleLsn);
+    const check = new RovingCheck({ history, random, mayBeSetAside, unrecordedKeys }, settled.visibleLsn);
     const workload = new RovingWorkload({
       urls: this.#cluster.urls,
       ack,
@@ -83,7 +88,7 @@ class RovingRun {
     });
 
     for (let round = firstRound; round < firstRound + rounds; round += 1) {
-      await this.#disturb({ round, settled, workload, load: workload.start(round) });
+      await this.#disturb({ round, settled, workload, history, load: workload.start(round) });
       settled = await this.#cluster.settled();
       beforeJudging?.(this.#cluster);
       const judged = await check.judgeRound(round, this.#cluster, settled);
@@ -108,8 +113,9 @@ class RovingRun {
 
   /** A fault that strikes a cluster which is broken already proves nothing. */
   #requireLoad({ round, load }: RovingRound, strikeMs: number): void {
+    // All attempts at a lock but one are refused in a healthy cluster, too.
     const undisturbed = this.#history.records.filter(
-      (write) => write.round === round && write.endMs < strikeMs,
+      (write) => write.round === round && write.endMs < strikeMs && !write.key.startsWith(LOCK_PREFIX),
     );
     const succeeded = undisturbed.filter(({ outcome }) => outcome === 'acknowledged' || outcome === 'absent');
     if (succeeded.length < undisturbed.length * SUCCEEDED_SHARE_MIN) {

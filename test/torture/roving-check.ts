@@ -37,6 +37,8 @@ export interface RovingCheckOptions {
   readonly history: History;
   readonly random: SeededRandom;
   readonly mayBeSetAside: boolean;
+  /** Keys whose writes are not in the history. The check only compares them between nodes and logs. */
+  readonly unrecordedKeys?: readonly string[];
 }
 
 export class RovingCheck {
@@ -76,11 +78,12 @@ export class RovingCheck {
 
   /** Everything once more, from every side. The nodes are stopped at the end of it. */
   async finish(cluster: RovingCluster, settled: SettledCluster): Promise<readonly Finding[]> {
-    const { history } = this.#options;
-    const keys = [...new Set([...history.keys, ...RovingWorkload.sharedKeys])];
+    const { history, unrecordedKeys = [] } = this.#options;
+    const keys = [...new Set([...history.keys, ...RovingWorkload.sharedKeys, ...unrecordedKeys])];
     const readings = await readKeys(settled.primary.url, keys);
+    const recorded = readings.filter(({ key }) => !unrecordedKeys.includes(key));
     const findings = [
-      ...onNode(settled.primary, this.#judgeReadings(readings)),
+      ...onNode(settled.primary, this.#judgeReadings(recorded)),
       ...checkPositions(history.records),
       ...checkOneHistory(history.records),
       ...(await verifyNodes(cluster.urls)),
@@ -89,15 +92,19 @@ export class RovingCheck {
     return [...findings, ...compareLogs(cluster.seats, readings)];
   }
 
-  #checkFates(round: number, cluster: RovingCluster, { primary, visibleLsn, epochTags }: SettledCluster): Fates {
-    const { history, mayBeSetAside } = this.#options;
+  #checkFates(
+    round: number,
+    cluster: RovingCluster,
+    { primary, visibleLsn, epochTags }: SettledCluster,
+  ): Fates {
+    const { history, mayBeSetAside, unrecordedKeys = [] } = this.#options;
     return checkFates({
       writes: history.records.filter((write) => write.round === round),
       surviving: readLog(primary.dataDirectory, {
         afterLsn: this.#judgedLsn,
         throughLsn: visibleLsn,
         epochTags,
-      }),
+      }).filter(({ key }) => !unrecordedKeys.includes(key)),
       setAside: cluster.seats.flatMap((seat) => readSalvage(seat.dataDirectory)),
       mayBeSetAside,
     });

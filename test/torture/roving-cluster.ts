@@ -9,6 +9,7 @@ import { freePort } from '../support/free-port.ts';
 import { LoopDisk } from './loop-disk.ts';
 import { NodeLink } from './node-link.ts';
 import { NodeProcess, type StatusShown } from './node-process.ts';
+import type { Machine } from './routed-network.ts';
 import type { Workbench } from './workbench.ts';
 
 const NAMES = ['one', 'two', 'three'] as const;
@@ -25,6 +26,8 @@ export interface Seat {
   readonly link: NodeLink | null;
   /** Null where its data lies beside that of the others. */
   readonly disk: LoopDisk | null;
+  /** Null if the node listens on the loopback of this process. */
+  readonly machine: Machine | null;
   process: NodeProcess;
 }
 
@@ -44,6 +47,8 @@ export interface RovingClusterOptions {
   readonly hasLinks: boolean;
   /** Has each node a disk of its own, that can break? Else they share one. */
   readonly hasDisks?: boolean;
+  /** One node runs on each of these machines. Without them, three nodes run on the loopback. */
+  readonly machines?: readonly Machine[];
 }
 
 export class RovingCluster {
@@ -64,28 +69,31 @@ export class RovingCluster {
     nodeEnvironment,
     hasLinks,
     hasDisks = false,
+    machines,
   }: RovingClusterOptions): Promise<RovingCluster> {
     const environment = withCompileCache(nodeEnvironment);
     const places: Omit<Seat, 'process'>[] = [];
-    for (const name of NAMES) {
+    for (const [index, name] of NAMES.slice(0, machines?.length).entries()) {
+      const machine = machines?.[index] ?? null;
       const port = await freePort();
       const link = hasLinks ? await NodeLink.open(await freePort(), port) : null;
       const disk = hasDisks ? await LoopDisk.make(workbench, `disk-${name}`, { size: DISK_SIZE }) : null;
       places.push({
         name,
         dataDirectory: disk === null ? workbench.path(name) : `${disk.mountPoint}/data`,
-        url: `http://127.0.0.1:${port}`,
+        url: `http://${machine?.address ?? '127.0.0.1'}:${port}`,
         link,
         disk,
+        machine,
       });
     }
     const firstUrl = places[0]!.link?.url ?? places[0]!.url;
     const start = (
-      { name, dataDirectory, url, link }: Omit<Seat, 'process'>,
+      { name, dataDirectory, url, link, machine }: Omit<Seat, 'process'>,
       launcher: readonly string[] = [],
     ): NodeProcess =>
       new NodeProcess({
-        launcher,
+        launcher: [...(machine?.launcher ?? []), ...launcher],
         workbench,
         environment,
         name,
@@ -93,6 +101,7 @@ export class RovingCluster {
         port: Number(new URL(url).port),
         ...(name === NAMES[0] ? {} : { followUrl: firstUrl }),
         ...(link === null ? {} : { advertiseUrl: link.url }),
+        ...(machine === null ? {} : { host: machine.address, advertiseUrl: url }),
       });
     const cluster = new RovingCluster(
       places.map((place) => ({ ...place, process: start(place) })),

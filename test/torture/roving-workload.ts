@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { SeededRandom } from '../support/seeded-random.ts';
 import type { History, WriteRecord } from './history.ts';
+import { LOCK_PREFIX } from './lock-check.ts';
 import { Load, padded } from './workload.ts';
 import { WriteClient } from './write-client.ts';
 
@@ -16,6 +17,7 @@ const OWN_SHARE = 0.45;
 const DELETE_SHARE = 0.1;
 /** So that writers don't spin while there is no primary. */
 const REFUSED_PAUSE_MS = 20;
+const LOCK_RACE_INTERVAL_MS = 50;
 const SHOWN_TIMEOUT_MS = 30_000;
 const POLL_INTERVAL_MS = 5;
 
@@ -53,6 +55,15 @@ export class RovingWorkload {
   }
 
   /**
+   * Asks all nodes at once for a new lock, at a fixed interval, until the load stops. Two primaries would both
+   * grant it. No race waits for an earlier one, so the races also show when the cluster takes writes again
+   * while all other writers wait for a node that hangs.
+   */
+  startLockRaces(load: Load, round: number): void {
+    load.add(this.#runLockRaces(load, round));
+  }
+
+  /**
    * One more write, through one node. Resolves when that node shows it; whoever waits for its answer is
    * `load`.
    * @throws Error when that takes too long.
@@ -74,6 +85,26 @@ export class RovingWorkload {
     } finally {
       reader.close();
     }
+  }
+
+  async #runLockRaces(load: Load, round: number): Promise<void> {
+    const attempts: Promise<void>[] = [];
+    for (let race = 0; !load.isStopping; race += 1) {
+      const key = `${LOCK_PREFIX}${round}-${race}`;
+      attempts.push(...this.#options.urls.map((url) => this.#askForLock(url, key, round)));
+      await sleep(LOCK_RACE_INTERVAL_MS);
+    }
+    await Promise.all(attempts);
+  }
+
+  async #askForLock(url: string, key: string, round: number): Promise<void> {
+    const { ack, history, onAcknowledged } = this.#options;
+    const client = new WriteClient(url, 1, `?ack=${ack}`);
+    const value = `${key}:${url}`;
+    const record = history.begin({ round, key, value });
+    history.end(record, await client.create(key, value));
+    client.close();
+    if (record.outcome === 'acknowledged') await onAcknowledged?.(record);
   }
 
   async #write(client: WriteClient, record: WriteRecord, load: Load): Promise<void> {

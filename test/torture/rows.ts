@@ -1,3 +1,4 @@
+import { autoFailoverPair, autoFailoverTrio } from './auto-failover.ts';
 import { chaos, chaosAckStep } from './chaos.ts';
 import { clock } from './clock-jump.ts';
 import { damage } from './damage.ts';
@@ -50,6 +51,8 @@ export const ROWS: readonly Row[] = [
   failoverAck1,
   failoverAckLocal,
   failoverAckStep,
+  autoFailoverPair,
+  autoFailoverTrio,
   switchoverStorm,
   damage,
   fuzz,

@@ -19,7 +19,7 @@ export class SureReads {
 
   async follow({ key, value }: WriteRecord, urls: readonly string[]): Promise<void> {
     // Others write the shared ones meanwhile.
-    if (!key.startsWith('own-')) return;
+    if (key.startsWith('shared-')) return;
     const url = this.#random.pick(urls);
     const client = this.#clients.get(url) ?? new WriteClient(url, 8);
     this.#clients.set(url, client);

@@ -73,7 +73,10 @@ class SwitchoverStorm {
   async run(): Promise<RowResult> {
     const { random, rounds } = this.#context;
     const before = await this.#cluster.settled();
-    const check = new RovingCheck({ history: this.#history, random, mayBeSetAside: false }, before.visibleLsn);
+    const check = new RovingCheck(
+      { history: this.#history, random, mayBeSetAside: false },
+      before.visibleLsn,
+    );
     const readers = this.#cluster.urls.map((url) => ({
       url,
       client: new WriteClient(url, CONNECTIONS_PER_NODE),

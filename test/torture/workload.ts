@@ -115,11 +115,11 @@ export class Load {
   }
 
   /**
-   * From now on some hundred writes a second: after the strike, the processors belong to the nodes that get
-   * over it.
+   * Slows the writers down, by default to some hundred writes a second. That leaves the processors to the
+   * nodes that recover from a fault.
    */
-  ease(): void {
-    this.#pauseMsMax = EASED_PAUSE_MS_MAX;
+  ease(pauseMsMax = EASED_PAUSE_MS_MAX): void {
+    this.#pauseMsMax = pauseMsMax;
   }
 
   add(writer: Promise<void>): void {

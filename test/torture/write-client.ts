@@ -39,14 +39,24 @@ export class WriteClient {
   }
 
   /** Never throws: whatever happens is an outcome. */
-  async write(key: string, value: string | null): Promise<WriteAnswer> {
+  write(key: string, value: string | null): Promise<WriteAnswer> {
+    return this.#write(key, value, '');
+  }
+
+  /** Writes the key only if it does not exist, which is how a client takes a lock. Never throws. */
+  create(key: string, value: string): Promise<WriteAnswer> {
+    return this.#write(key, value, 'If-None-Match: *\r\n');
+  }
+
+  async #write(key: string, value: string | null, condition: string): Promise<WriteAnswer> {
     try {
       const answer =
         value === null
-          ? await this.#exchange(`DELETE /del/${key}${this.#writeQuery}`)
+          ? await this.#exchange(`DELETE /del/${key}${this.#writeQuery}`, condition)
           : await this.#exchange(
               `POST /set/${key}${this.#writeQuery}`,
-              `Content-Type: text/plain; charset=utf-8\r\nContent-Length: ${Buffer.byteLength(value)}\r\n`,
+              `${condition}Content-Type: text/plain; charset=utf-8\r\n` +
+                `Content-Length: ${Buffer.byteLength(value)}\r\n`,
               value,
             );
       const { status, position, isAlone } = answer;

@@ -1,0 +1,76 @@
+/**
+ * Automatic failover against a real etcd, with each node and etcd in a network namespace of its own:
+ *
+ *   load → a fault strikes the primary → writes are back → the fault ends → all nodes are holders → judge
+ *
+ * A holder is a node that the record in etcd lists as having every acknowledged write. No command is sent to
+ * any node: the cluster has to elect a primary and take the old one back by itself.
+ */
+import { EtcdServer } from '../support/etcd-server.ts';
+import { ClientProgram } from './client-program.ts';
+import { FailoverRounds } from './failover-rounds.ts';
+import { checkLocks } from './lock-check.ts';
+import { primaryFaults } from './primary-faults.ts';
+import { type Machine, RoutedNetwork } from './routed-network.ts';
+import { runRovingCampaign } from './roving-campaign.ts';
+import { RovingCluster } from './roving-cluster.ts';
+import type { Row, RowContext, RowResult } from './row.ts';
+import { SureReads } from './sure-reads.ts';
+
+export const autoFailoverPair: Row = {
+  name: 'auto-failover-2',
+  summary: 'the primary of two nodes is killed, frozen or cut off, and the cluster heals by itself with etcd',
+  requirements: ['root', 'ip', 'nft', 'etcd'],
+  rounds: { full: 50, short: 3 },
+  isOneCluster: true,
+  run: (context) => runAutoFailover(context, 2),
+};
+
+export const autoFailoverTrio: Row = {
+  ...autoFailoverPair,
+  name: 'auto-failover-3',
+  summary: 'the same with three nodes',
+  rounds: { full: 50, short: 0 },
+  run: (context) => runAutoFailover(context, 3),
+};
+
+async function runAutoFailover(context: RowContext, nodeCount: number): Promise<RowResult> {
+  const { workbench, random, nodeEnvironment } = context;
+  const network = await RoutedNetwork.open(workbench, random);
+  const machines: Machine[] = [];
+  while (machines.length < nodeCount) machines.push(await network.addMachine());
+  const { address: arbiterAddress, launcher } = await network.addMachine();
+  const etcd = await EtcdServer.start({
+    host: arbiterAddress,
+    launcher,
+    directory: workbench.path('etcd'),
+    onSpawn: (child) => workbench.addProcess(child),
+  });
+  const cluster = await RovingCluster.start({
+    workbench,
+    nodeEnvironment: {
+      ...nodeEnvironment,
+      SHIPLOG_ACK_DEFAULT: 'step',
+      SHIPLOG_ARBITER: etcd.arbiterUrl(),
+    },
+    hasLinks: false,
+    machines,
+  });
+  const program = new ClientProgram(cluster.urls);
+  const faults = primaryFaults({ cluster, network, arbiterAddress });
+  const rounds = new FailoverRounds({ context, cluster, faults, program });
+  const reads = new SureReads(random.fork());
+  return runRovingCampaign(context, cluster, {
+    ack: 'step',
+    mayBeSetAside: false,
+    unrecordedKeys: ClientProgram.keys,
+    disturb: (round) => rounds.disturb(round),
+    onAcknowledged: (write) => reads.follow(write, cluster.urls),
+    judge: (round, _judged, history) => [
+      ...checkLocks(history.records.filter((write) => write.round === round)),
+      ...program.findings,
+      ...reads.judge(round),
+    ],
+    notes: ({ setAside }) => [...rounds.notes, `${setAside} writes were found in salvage files`],
+  });
+}
