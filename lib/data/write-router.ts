@@ -51,6 +51,7 @@ export interface RoutingHost extends Pick<EngineSource, 'state' | 'engine'> {
   /** Returns the URL of the node that this node follows, or null if it follows none. */
   readonly upstreamUrl: () => string | null;
   readonly upstreamStatus: () => UpstreamLink['status'];
+  readonly hasArbiter: boolean;
   /** Returns true if a replica would take over by itself, should the primary be gone. */
   readonly expectsFailover: () => boolean;
   /** Returns the error that explains why the node serves no requests in its current state. */
@@ -88,10 +89,12 @@ export class WriteRouter implements WriteRouting {
 
   /**
    * True while a new primary is taking over. Also true on a replica that has no node to replicate from, which
-   * happens just before that replica is promoted.
+   * happens just before that replica is promoted. With an arbiter, a node that has voted for a new primary
+   * counts too, because a takeover soon follows the vote.
    */
   get isPrimaryChanging(): boolean {
     const state = this.#host.state();
+    if (state === 'promised') return this.#host.hasArbiter;
     return isChanging(state) || (state === 'following' && this.#host.upstreamUrl() === null);
   }
 

@@ -62,6 +62,7 @@ export function dataHostOf(parts: DataHostParts): DataHost {
     members: () => members.all,
     upstreamUrl: () => upstreamAddress.url,
     upstreamStatus: () => upstream.status,
+    hasArbiter: parts.arbitration !== undefined,
     expectsFailover: () => parts.arbitration?.status().isPossible === true,
 
     triggers: [step.minAppliedChanges, role.changes],

@@ -34,7 +34,7 @@ describe('a pair of real nodes with an arbiter', () => {
     await eventually(async () => {
       primary.signal('SIGSTOP');
       const entry = await store.get('record', AbortSignal.timeout(30_000));
-      if ((parseRecord(entry!.text) as FailoverRecord).holders.length === 2) return true;
+      if ((parseRecord(entry!.text!) as FailoverRecord).holders.length === 2) return true;
       primary.signal('SIGCONT');
       await pause(1_000);
       return false;
