@@ -247,7 +247,8 @@ export class Arbitration {
       this.#isWanted = false;
       let restMs = TICK_MS;
       try {
-        restMs = await this.#round();
+        // A tiny fraction of a millisecond would vanish in the deadline, and the loop would spin.
+        restMs = Math.ceil(await this.#round());
         this.#failure.end();
       } catch (error) {
         if (!isEnding(facts.state)) this.#failure.note(error);
