@@ -132,14 +132,17 @@ export class Membership {
    * have saved the current member list. If they have, the primary flags every member as known to all
    * (`isSettled`). Only members with that flag count toward acknowledging a write.
    *
-   * With an arbiter, only the holders in its record must have saved the list.
+   * With an arbiter, only the holders in its record must have saved the list. A holder that has come back
+   * under a new id never will. If the record is gone too, the primary can make it again only with that new id.
    */
   noteConfirmation(): void {
     const { members, followers, isPrimary, logger } = this.#options;
     this.#hasConfirmation = true;
     if (!isPrimary() || members.all.every((member) => member.isSettled === true)) return;
     const recordedIds = this.#options.recordedIds();
-    const candidates = this.others.filter(({ nodeId }) => recordedIds?.includes(nodeId) ?? true);
+    const candidates = this.others.filter(
+      (member) => recordedIds === null || (recordedIds.includes(member.nodeId) && !this.#isReplaced(member)),
+    );
     if (!candidates.every((member) => followers.get(member.nodeId)?.members === members.all)) return;
     // Flag every member as known to all replicas. If saving the flags fails, just log a warning. After a
     // restart, the replicas confirm the member list again, which restores the flags.
@@ -148,6 +151,14 @@ export class Membership {
       .catch((error: unknown) =>
         logger.warn('the list of members could not be written', { reason: messageOf(error) }),
       );
+  }
+
+  /** Returns true if the member is away, and another node follows under its name. */
+  #isReplaced({ nodeId, name }: Member): boolean {
+    const isStreaming = (id: string): boolean => this.#options.followers.get(id)?.streamId != null;
+    return (
+      !isStreaming(nodeId) && this.others.some((other) => other.name === name && isStreaming(other.nodeId))
+    );
   }
 
   /**

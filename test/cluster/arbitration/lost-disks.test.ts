@@ -17,6 +17,21 @@ describe('a pair with an arbiter', () => {
     await cluster.expectWritten(a, 'key', 'all');
   });
 
+  it('makes a deleted record again, though the replica was emptied and the primary has restarted', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(2);
+    cluster.arbiter.fault = 'refusing';
+    b.kill();
+    b.mount(undefined);
+    await b.start();
+    await cluster.until(() => memberCountOf(a) === 3);
+    a.kill();
+    cluster.arbiter.stored = null;
+    cluster.heal();
+    await a.start();
+    await cluster.untilHealed(a, b);
+    await cluster.expectWritten(a, 'key', 'all');
+  });
+
   it('heals without an operator after a machine with another name has replaced the primary', async () => {
     const { cluster, a, b, c } = await ArbitratedCluster.of(2);
     a.losePower();
