@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { describeFailure, runCampaign } from './campaign.ts';
-import { addCounts, missingIn, noCounts } from './counters.ts';
+import { COUNTED_WITH_ARBITER, addCounts, missingIn, noCounts } from './counters.ts';
 import type { SimulationPlan } from './plan.ts';
 import { STEPS_DEFAULT } from './simulation.ts';
 
@@ -16,6 +16,7 @@ const SEEDS_MIN = 30;
 const SEEDS_MAX = 300;
 /** For clusters whose machines change, of each kind. */
 const CHANGES_SEEDS = 4;
+const FAILOVER_SEEDS = 24;
 
 const CHANGES: readonly (readonly [string, Partial<SimulationPlan>])[] = [
   ['nodes join meanwhile', { newcomers: 2 }],
@@ -70,6 +71,16 @@ describe('simulated clusters', () => {
       counters.calmSuccesses / counters.calmOperations,
       'success outside of fault windows',
     ).to.be.at.least(0.8);
+  });
+
+  it('keep the promises of automatic failover, whatever befalls them and their arbiter', async () => {
+    const { failures, counters } = await runCampaign({
+      ...WORLD,
+      profile: 'failover',
+      seeds: FAILOVER_SEEDS,
+    });
+    expect(failures.map((failure) => describeFailure(failure, ' --failover'))).to.deep.equal([]);
+    expect(missingIn(counters, COUNTED_WITH_ARBITER), 'what never came about').to.deep.equal([]);
   });
 
   for (const [what, plan] of CHANGES) {

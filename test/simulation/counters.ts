@@ -18,6 +18,19 @@ export const COUNTED = [
   'batchesUnknown',
 ] as const;
 
+/** Worlds with an arbiter have to show these instead. */
+export const COUNTED_WITH_ARBITER = [
+  'takeovers',
+  'switchovers',
+  'swaps',
+  'lateSwaps',
+  'forks',
+  'drills',
+  'locksHeld',
+  'readsInStep',
+  'doubtfulReads',
+] as const;
+
 /** Of interest, but not asked for. */
 export const ALSO_COUNTED = [
   'clusters',
@@ -28,20 +41,23 @@ export const ALSO_COUNTED = [
   'divergences',
   'calmOperations',
   'calmSuccesses',
-  'doubtfulReads',
   'heldReads',
   'heldWrites',
   'watchedBatches',
   'compactedWatches',
   'lostWatches',
+  'arbiterRestores',
+  'interventions',
 ] as const;
 
-export type CounterName = (typeof COUNTED)[number] | (typeof ALSO_COUNTED)[number];
+const ALL_NAMES = [...COUNTED, ...COUNTED_WITH_ARBITER, ...ALSO_COUNTED];
+
+export type CounterName = (typeof ALL_NAMES)[number];
 
 export type Counters = Record<CounterName, number>;
 
 export function noCounts(): Counters {
-  return Object.fromEntries([...COUNTED, ...ALSO_COUNTED].map((name) => [name, 0])) as Counters;
+  return Object.fromEntries(ALL_NAMES.map((name) => [name, 0])) as Counters;
 }
 
 export function addCounts(into: Counters, more: Counters): void {
@@ -49,6 +65,6 @@ export function addCounts(into: Counters, more: Counters): void {
 }
 
 /** Names of what never came about. */
-export function missingIn(counters: Counters): readonly string[] {
-  return COUNTED.filter((name) => counters[name] === 0);
+export function missingIn(counters: Counters, names: readonly CounterName[] = COUNTED): readonly string[] {
+  return names.filter((name) => counters[name] === 0);
 }

@@ -142,6 +142,8 @@ export interface SalvageFile {
   readonly name: string;
   /** False where the log no longer reached back to the fork: then it holds rows, not every operation. */
   readonly isComplete: boolean;
+  /** True if the node found that no client was told that any of these operations had succeeded. */
+  readonly isUnacknowledged?: boolean;
   /** The last position that both histories share. */
   readonly forkLsn: number;
   /** End of the log that was set aside. */
@@ -228,6 +230,7 @@ export type ViolationCode =
   | 'duplicate'
   | 'loss-beyond-accepted'
   | 'wrong-salvage'
+  | 'lost-in-silence'
   // 4 reads against the history
   | 'wrong-read'
   | 'wrong-condition'
@@ -244,4 +247,9 @@ export type ViolationCode =
   | 'torn-batch'
   | 'wrong-batch'
   // 8 counters
-  | 'wrong-count';
+  | 'wrong-count'
+  // 9 locks
+  | 'lock-held-twice'
+  // 10 protected writes
+  | 'protected-write-lost'
+  | 'stale-in-step';

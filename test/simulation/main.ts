@@ -4,7 +4,7 @@ import { parseArgs } from 'node:util';
 
 import { SingleBar } from 'cli-progress';
 import { type CampaignResult, runCampaign } from './campaign.ts';
-import { COUNTED, type CounterName, missingIn } from './counters.ts';
+import { COUNTED, COUNTED_WITH_ARBITER, type CounterName, missingIn } from './counters.ts';
 import { MUTANTS } from './mutants/mutants.ts';
 import { survivors } from './mutants/report.ts';
 import type { ProfileName, SimulationPlan } from './plan.ts';
@@ -13,8 +13,8 @@ import type { SimulationViolation } from './world.ts';
 
 const MUTANT_SEEDS_DEFAULT = 4_000;
 
-const HELP = `npm run simulate -- --seed N [--swarm] [--steps N] [--plan JSON]
-npm run simulate -- --seeds COUNT [--from N] [--swarm] [--steps N] [--minutes M] [--plan JSON]
+const HELP = `npm run simulate -- --seed N [--swarm | --failover] [--steps N] [--plan JSON]
+npm run simulate -- --seeds COUNT [--from N] [--swarm | --failover] [--steps N] [--minutes M] [--plan JSON]
 npm run simulate -- --mutants [NAME …] [--seeds N] [--from N]
 
 Runs whole clusters in one process, with clients, operators and faults, everything drawn from the seed,
@@ -24,6 +24,7 @@ and judges what the clients saw. Exit code 1 where a promise was broken, 2 when 
   --seeds    so many seeds, on all cores, with a progress bar; prints those that fail
   --from     the first of them (default 1)
   --swarm    each seed takes another subset of faults, with other rates
+  --failover like --swarm, but the nodes have an arbiter, which has faults of its own
   --steps    client operations of each run while faults happen (default ${STEPS_DEFAULT})
   --minutes  ends after so long
   --plan     in place of what the seeds draw, such as '{"newcomers":2}'
@@ -88,7 +89,7 @@ async function replay(seed: number, order: Order): Promise<number> {
       `${(result.simulatedMs / 1000).toFixed(1)} simulated seconds\n`,
   );
   process.stdout.write(
-    `${countersText(result.counters)}\n${result.verdict === 'passed' ? 'passed' : violationsText(result.violations)}\n`,
+    `${countersText(result.counters, order)}\n${result.verdict === 'passed' ? 'passed' : violationsText(result.violations)}\n`,
   );
   return result.verdict === 'passed' ? 0 : 1;
 }
@@ -121,17 +122,17 @@ async function runMany(order: Order): Promise<number> {
   });
   bar.stop();
   process.stdout.write(`${summaryText(result, order)}\n`);
-  return result.failures.length === 0 && missingIn(result.counters).length === 0 ? 0 : 1;
+  return result.failures.length === 0 && missingIn(result.counters, countedIn(order)).length === 0 ? 0 : 1;
 }
 
 function summaryText(result: CampaignResult, order: Order): string {
   const { done, failures, counters, elapsedMs } = result;
-  const missing = missingIn(counters);
+  const missing = missingIn(counters, countedIn(order));
   return [
     `${done} clusters of ${(counters.operations / Math.max(1, done)).toFixed(0)} operations and ` +
       `${(counters.faults / Math.max(1, done)).toFixed(1)} faults in ${(elapsedMs / 1000).toFixed(0)} ` +
       `s, commit ${commit()}`,
-    countersText(counters),
+    countersText(counters, order),
     `${((100 * counters.calmSuccesses) / Math.max(1, counters.calmOperations)).toFixed(1)} % of ` +
       `${counters.calmOperations} operations outside of fault windows succeeded`,
     ...(missing.length > 0 ? [`never came about: ${missing.join(', ')}`] : []),
@@ -144,11 +145,17 @@ function summaryText(result: CampaignResult, order: Order): string {
 
 function replayFlags({ profile, steps, plan }: Order): string {
   const planFlag = Object.keys(plan).length === 0 ? '' : ` --plan '${JSON.stringify(plan)}'`;
-  return `${profile === 'swarm' ? ' --swarm' : ''}${steps === STEPS_DEFAULT ? '' : ` --steps ${steps}`}${planFlag}`;
+  return `${profile === 'default' ? '' : ` --${profile}`}${steps === STEPS_DEFAULT ? '' : ` --steps ${steps}`}${planFlag}`;
 }
 
-function countersText(counters: Readonly<Record<CounterName, number>>): string {
-  return COUNTED.map((name) => `${name} ${counters[name]}`).join(' · ');
+function countedIn({ profile }: Order): readonly CounterName[] {
+  return profile === 'failover' ? COUNTED_WITH_ARBITER : COUNTED;
+}
+
+function countersText(counters: Readonly<Record<CounterName, number>>, order: Order): string {
+  return countedIn(order)
+    .map((name) => `${name} ${counters[name]}`)
+    .join(' · ');
 }
 
 function violationsText(violations: readonly SimulationViolation[]): string {
@@ -180,6 +187,7 @@ function readOrder(): Order | undefined {
       steps: { type: 'string' },
       minutes: { type: 'string' },
       swarm: { type: 'boolean' },
+      failover: { type: 'boolean' },
       quiet: { type: 'boolean' },
       plan: { type: 'string' },
       mutants: { type: 'boolean' },
@@ -208,7 +216,7 @@ function readOrder(): Order | undefined {
     from: wholeNumber('--from', values.from ?? '1'),
     steps: wholeNumber('--steps', values.steps ?? String(STEPS_DEFAULT)),
     minutes: wholeNumber('--minutes', values.minutes ?? '100000'),
-    profile: values.swarm === true ? 'swarm' : 'default',
+    profile: (['failover', 'swarm'] as const).find((name) => values[name] === true) ?? 'default',
     isQuiet: values.quiet === true,
     plan: values.plan === undefined ? {} : (JSON.parse(values.plan) as Partial<SimulationPlan>),
     mutants: isForMutants ? positionals : undefined,

@@ -1,8 +1,8 @@
 /** What befalls machines, disks and the network, drawn from the seed. Every fault has an end of its own. */
-import { unreachable } from '../../lib/base/errors.ts';
 import type { ExchangeInfo, Fault } from '../support/memory-transport.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
-import { type FaultName, pickWeighted } from './plan.ts';
+import { ArbiterFaults } from './failover/arbiter-faults.ts';
+import { type ArbiterFaultName, type FaultName, pickWeighted } from './plan.ts';
 import { type CrashKind, DATA_DIRECTORY, type SimulatedMachine, roleOn } from './simulated-machine.ts';
 import type { World } from './world.ts';
 
@@ -13,12 +13,14 @@ export class Nemesis {
   readonly #world: World;
   readonly #random: SeededRandom;
   readonly #exchangeRandom: SeededRandom;
+  readonly #arbiterFaults: ArbiterFaults | undefined;
   #badness = 0;
 
   constructor(world: World) {
     this.#world = world;
     this.#random = world.random.fork();
     this.#exchangeRandom = world.random.fork();
+    this.#arbiterFaults = world.arbiter && new ArbiterFaults(world, world.arbiter);
     world.network.faultOf = (exchange) => this.#exchangeFault(exchange);
   }
 
@@ -34,7 +36,7 @@ export class Nemesis {
     await Promise.all(lasting);
   }
 
-  async #befall(fault: FaultName): Promise<void> {
+  async #befall(fault: FaultName | ArbiterFaultName): Promise<void> {
     const { world } = this;
     const machine = this.#random.pick(world.machines);
     const end = world.disturb();
@@ -50,7 +52,7 @@ export class Nemesis {
     return this.#world;
   }
 
-  async #carryOut(fault: FaultName, machine: SimulatedMachine): Promise<void> {
+  async #carryOut(fault: FaultName | ArbiterFaultName, machine: SimulatedMachine): Promise<void> {
     const { network, trace } = this.#world;
     trace.event('nemesis', `${fault} ${machine.name}`);
     switch (fault) {
@@ -144,7 +146,8 @@ export class Nemesis {
       case 'bit-rot':
         return await this.#bitRot(machine);
       default:
-        return unreachable(fault);
+        if (this.#arbiterFaults === undefined) throw new Error(`the fault ${fault} needs an arbiter`);
+        return await this.#arbiterFaults.carryOut(fault, machine);
     }
   }
 

@@ -6,6 +6,7 @@ import { isShiplogError, messageOf } from '../../lib/base/errors.ts';
 import type { PromoteEvent, PromoteOptions } from '../../lib/protocol/promotion-document.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Connection } from './connection.ts';
+import { ArbiterOperator } from './failover/arbiter-operator.ts';
 import { type ActionName, pickWeighted } from './plan.ts';
 import type { SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';
@@ -15,6 +16,7 @@ const PATIENCE_MS = 40_000;
 export type PromotionEnd = Extract<PromoteEvent, { type: 'promoted' } | { type: 'refused' }>;
 
 export class Operators {
+  readonly arbiterOperator: ArbiterOperator | undefined;
   readonly #world: World;
   readonly #random: SeededRandom;
   readonly #connection: Connection;
@@ -24,16 +26,18 @@ export class Operators {
     this.#world = world;
     this.#random = world.random.fork();
     this.#connection = new Connection(world, 'http://operator');
+    this.arbiterOperator = world.arbiter && new ArbiterOperator(world, world.arbiter);
   }
 
-  /** Somebody waits for a promotion to end. */
-  get isPromoting(): boolean {
-    return this.#promotions > 0;
+  /** True while an operator waits for a promotion to end, or has yet to resume automatic failover. */
+  get isBusy(): boolean {
+    return this.#promotions > 0 || this.arbiterOperator?.isDone === false;
   }
 
   /** One thing after the other, as long as `mayGoOn` says so; what takes long goes on beside the next. */
   async run(mayGoOn: () => boolean): Promise<void> {
     const { actionMs, actions } = this.#world.plan;
+    if (actions.length === 0) return;
     while (mayGoOn()) {
       await this.#world.sleep(-actionMs * Math.log(1 - this.#random.uniform()));
       if (!mayGoOn()) return;
@@ -78,6 +82,10 @@ export class Operators {
         if (diverged.length > 0) await this.rejoin(this.#random.pick(diverged));
         return;
       }
+      case 'pause':
+      case 'restore-arbiter':
+        await this.arbiterOperator?.pause({ restores: action === 'restore-arbiter' });
+        return;
     }
   }
 
@@ -107,6 +115,7 @@ export class Operators {
       'operator',
       `promote ${machine.name}${options.force ? ` --force --accept-loss ${options.acceptLoss}` : ''}`,
     );
+    this.#world.hasForced ||= options.force;
     // The command may die at any moment.
     const timeoutMs = this.#random.chance(0.1) ? this.#random.below(2_000) : PATIENCE_MS;
     const outcome = await this.#connection.call(

@@ -4,6 +4,8 @@
  */
 import type { AckLevel } from '../../lib/protocol/ack-level.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
+import type { DrillName } from './failover/drills.ts';
+import { withArbiter } from './failover/failover-plan.ts';
 
 export const FAULTS = [
   'kill',
@@ -32,7 +34,32 @@ export type FaultName = (typeof FAULTS)[number];
 
 export const ACTIONS = ['promote', 'promote-two', 'promote-when-dead', 'force', 'forget', 'rejoin'] as const;
 
-export type ActionName = (typeof ACTIONS)[number];
+/** Only worlds with an arbiter have these faults: see `ArbiterFaults`. */
+export type ArbiterFaultName =
+  | 'arbiter-away'
+  | 'arbiter-slow'
+  | 'arbiter-flaky'
+  | 'arbiter-wiped'
+  | 'arbiter-cut'
+  | 'cut-off'
+  | 'hung-disk'
+  | 'crash-at-swap'
+  | 'freeze-at-swap'
+  | 'cut-off-at-swap'
+  | 'holder-set-back';
+
+/** Only worlds with an arbiter have `pause` and `restore-arbiter`. */
+export type ActionName = (typeof ACTIONS)[number] | 'pause' | 'restore-arbiter';
+
+export interface ArbiterPlan {
+  readonly failoverAfterMs?: number;
+  /** The number of clients whose reads without a `Shiplog-Step` header are judged. */
+  readonly readers?: number;
+  /** The number of clients that compete for a lock. */
+  readonly lockClients?: number;
+  /** These drills follow when the cluster has come to rest. */
+  readonly drills?: readonly DrillName[];
+}
 
 export interface SimulationPlan {
   readonly nodeCount: number;
@@ -42,8 +69,12 @@ export interface SimulationPlan {
    * their own: they have a world to themselves.
    */
   readonly only?: 'expiring' | 'listing' | 'stepping' | 'watching';
+  /** If set, all nodes have an arbiter, and the cluster has to recover without an operator. */
+  readonly arbiter?: ArbiterPlan;
   /** Client operations while faults happen. */
   readonly operations: number;
+  /** If set, faults happen for at most this long, even if the clients have operations left. */
+  readonly troubleMs?: number;
   /** Client operations before the first fault. */
   readonly calmOperations: number;
   /** Mean time that a client takes between two operations. */
@@ -98,13 +129,13 @@ export interface SimulationPlan {
   readonly faultMs: number;
   /** At least so many faults, however soon the clients are done. */
   readonly faultsMin: number;
-  readonly faults: readonly (readonly [FaultName, number])[];
+  readonly faults: readonly (readonly [FaultName | ArbiterFaultName, number])[];
   /** Mean time between two things that operators do. */
   readonly actionMs: number;
   readonly actions: readonly (readonly [ActionName, number])[];
 }
 
-export type ProfileName = 'default' | 'swarm' | 'calm';
+export type ProfileName = 'default' | 'swarm' | 'calm' | 'failover';
 
 const FAULT_WEIGHTS: Readonly<Record<FaultName, number>> = {
   kill: 8,
@@ -129,7 +160,7 @@ const FAULT_WEIGHTS: Readonly<Record<FaultName, number>> = {
   'bit-rot': 1,
 };
 
-const ACTION_WEIGHTS: Readonly<Record<ActionName, number>> = {
+const ACTION_WEIGHTS: Readonly<Record<(typeof ACTIONS)[number], number>> = {
   promote: 6,
   'promote-two': 2,
   'promote-when-dead': 8,
@@ -186,6 +217,8 @@ export function drawPlan(random: SeededRandom, profile: ProfileName, operations:
       return swarmed(plan, random);
     case 'calm':
       return { ...plan, faults: [], faultsMin: 0, actions: [['promote', 1]] };
+    case 'failover':
+      return withArbiter(plan, random);
   }
 }
 

@@ -1,6 +1,9 @@
 /**
  * After the faults: everything heals, everybody is started again, an operator does what the runbooks
  * say, and then the cluster has to come to rest with one primary, and to go on.
+ *
+ * A cluster with an arbiter has to do so without promotions, rejoins or forgotten members. The operator steps
+ * in only where the product calls for that: see `#mayNeedOperator`.
  */
 import { type Operators, PLAIN } from './operators.ts';
 import type { SimulatedMachine } from './simulated-machine.ts';
@@ -11,6 +14,8 @@ const PATIENCE_MS = 120_000;
 const LOOK_MS = 500;
 /** So long an operator watches before doing something about it. */
 const HESITATION_MS = 8_000;
+/** A cluster with an arbiter gets at least this long to recover by itself. */
+const UNATTENDED_MS = 15_000;
 
 export class Settlement {
   readonly #world: World;
@@ -32,12 +37,14 @@ export class Settlement {
     const { world } = this;
     world.trace.event('settlement', 'everything heals');
     world.healAll();
-    const endMs = world.clock.monotonicMs() + PATIENCE_MS;
+    const startMs = world.clock.monotonicMs();
+    const endMs = startMs + PATIENCE_MS;
     for (;;) {
       world.judgeClusters();
+      void this.#operators.arbiterOperator?.resume();
       const primary = this.#primaryOfAll();
       // One that began before may be forced, and leave somebody behind who then waits for an operator.
-      if (primary !== undefined && !this.#operators.isPromoting && (await this.#goesOn(primary))) {
+      if (primary !== undefined && !this.#operators.isBusy && (await this.#goesOn(primary))) {
         return primary;
       }
       if (world.clock.monotonicMs() > endMs) {
@@ -48,7 +55,7 @@ export class Settlement {
         );
         return undefined;
       }
-      await this.#tend();
+      await this.#tend(startMs);
       await world.sleep(LOOK_MS);
     }
   }
@@ -93,7 +100,7 @@ export class Settlement {
   }
 
   /** What the runbooks say for what an operator sees. */
-  async #tend(): Promise<void> {
+  async #tend(startMs: number): Promise<void> {
     const { world } = this;
     const nowMs = world.clock.monotonicMs();
     for (const machine of world.machines) {
@@ -109,15 +116,31 @@ export class Settlement {
     if (primaries.length > 0) this.#withoutPrimarySinceMs = undefined;
     else this.#withoutPrimarySinceMs ??= nowMs;
     const hasPrimary = primaries.length === 1;
+    const mayStepIn =
+      world.arbiter === undefined || (nowMs - startMs > UNATTENDED_MS && this.#mayNeedOperator());
+    if (mayStepIn && world.arbiter !== undefined) world.counters.interventions = 1;
     for (const machine of world.machines) {
-      if (hasPrimary && machine.node?.report.status().state === 'diverged') await this.#allow(machine);
+      if (mayStepIn && hasPrimary && machine.node?.report.status().state === 'diverged') {
+        await this.#allow(machine);
+      }
     }
     if (world.machines.some(({ formerUrls }) => formerUrls.length > 0)) await this.#reunite(primaries, nowMs);
+    if (!mayStepIn) return;
     if (hasPrimary) await this.#forgetStrangers(primaries[0]!);
     if (hasPrimary) await this.#freeStuck(primaries[0]!, nowMs);
     if (this.#withoutPrimarySinceMs !== undefined && nowMs - this.#withoutPrimarySinceMs > HESITATION_MS) {
       await this.#promoteSomebody();
     }
+  }
+
+  /**
+   * A lost disk may have held the only copy of a write. And only a primary ends a pause or makes a deleted
+   * record again, so a cluster that has no primary at such a time waits for a promotion.
+   */
+  #mayNeedOperator(): boolean {
+    const { machines, ruins } = this.#world;
+    const obstacles = machines.flatMap(({ node }) => node?.report.status().failover?.obstacles ?? []);
+    return ruins.size > 0 || obstacles.some(({ kind }) => kind === 'paused' || kind === 'no-record');
   }
 
   /**

@@ -153,7 +153,7 @@ export class SimulatedClient {
       `${kindOf(operation)} #${id} ${describeAnswer(answer)}${reasonOf(outcome)}`,
     );
     world.noteAnswer(errorOf(outcome));
-    world.records.push(
+    world.noteRecord(
       this.#recordOf({ sent, nodeId, invokedAt, endedAt, ackAsked: durability.ack }, answer, outcome),
     );
     this.#learn([sent], [answer]);
@@ -195,7 +195,7 @@ export class SimulatedClient {
         this.#clientId,
         `${name(index)} ${kindOf(sent.operation)} #${sent.id} ${describeAnswer(answer)}${reasonOf(outcome)}`,
       );
-      world.records.push(
+      world.noteRecord(
         this.#recordOf(
           {
             sent,
@@ -324,7 +324,7 @@ export class SimulatedClient {
       position: value?.position ?? null,
       keyPosition: value?.keyPosition ?? null,
     };
-    world.records.push(record);
+    world.noteRecord(record);
     if (value !== null) this.#saw(value.position);
     if (value?.keyPosition != null) this.#keyPositions.set(key, value.keyPosition);
     if (readOutcome === 'position-lost') this.#beginSession();

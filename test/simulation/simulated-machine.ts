@@ -110,6 +110,8 @@ export class SimulatedMachine {
   #incarnation: Incarnation | undefined;
   #isFirstStart = true;
   #armed: ArmedFault[] = [];
+  /** While the disk hangs, its writes wait for this promise. */
+  #diskHang: PromiseWithResolvers<void> | undefined;
   #haltAs: CrashKind = 'kill';
   /** What it last called durable, on this disk. */
   #durable: Position | undefined;
@@ -179,10 +181,12 @@ export class SimulatedMachine {
 
   /**
    * Nobody can tell a clock that is set while no process runs, or right before it ends, from the time that
-   * passes: where keys expire, that is left out.
+   * passes: where keys or locks expire, that is left out.
    */
   #putClockRight(): void {
-    if (this.#world.plan.only !== 'expiring' || this.#clockSetMs < this.#endedMs - CLOCK_NOTICED_MS) return;
+    const { only, arbiter } = this.#world.plan;
+    const keysExpire = only === 'expiring' || (arbiter?.lockClients ?? 0) > 0;
+    if (!keysExpire || this.#clockSetMs < this.#endedMs - CLOCK_NOTICED_MS) return;
     const identity = this.disk.contents(DATA_DIRECTORY).get('node.json')?.toString('utf8') ?? '';
     this.wallOffsetMs = Number(/"clockAheadMs": (-?\d+)/.exec(identity)?.[1] ?? 0);
   }
@@ -259,7 +263,7 @@ export class SimulatedMachine {
   }
 
   #nodeOptions(process: Incarnation): NodeOptions {
-    const { plan, mutation } = this.#world;
+    const { plan, mutation, arbiter } = this.#world;
     const isNewCluster =
       this.#isFirstStart &&
       this.config.follow === undefined &&
@@ -294,9 +298,11 @@ export class SimulatedMachine {
         readyLagMs: 5_000,
         forwardTimeoutMs: 5_000,
         queueBytesMax: 1 << 26,
-        ackDefault: plan.only === 'stepping' ? 'step' : 'local',
+        ackDefault: plan.only === 'stepping' || arbiter !== undefined ? 'step' : 'local',
         ackMinimum: 'local',
       },
+      arbiter: arbiter?.connect(this, process.clock),
+      failoverAfterMs: plan.arbiter?.failoverAfterMs,
     };
     return mutation.nodeOptions?.(options) ?? options;
   }
@@ -353,6 +359,11 @@ export class SimulatedMachine {
     const process = this.#incarnation;
     if (node === undefined || process === undefined) return this.crash('kill');
     this.#world.trace.event(this.name, 'stops');
+    if (this.#world.arbiter !== undefined) {
+      await Promise.race([node.admin.handOver(), process.ended]);
+      // The process may have crashed meanwhile, or a second signal may have stopped it.
+      if (this.node !== node) return;
+    }
     node.beginStop();
     await Promise.race([sleep(this.#world.clock, 20), process.ended]);
     if (process.isOver) return;
@@ -401,12 +412,22 @@ export class SimulatedMachine {
 
   #keepImage(): void {
     if (!this.#random.chance(0.25)) return;
+    this.images.push(this.#takeImage());
+    if (this.images.length > 3) this.images.shift();
+  }
+
+  /** Kills the process, and returns a snapshot of its volume. */
+  crashForImage(): DiskImage {
+    this.crash('kill');
+    return this.#takeImage();
+  }
+
+  #takeImage(): DiskImage {
     const disk = this.disk.kill(this.#diskOptions());
     this.disk = this.disk.kill(this.#diskOptions());
     const stores = this.#newStores();
     stores.copyFrom(this.stores);
-    this.images.push({ disk, stores });
-    if (this.images.length > 3) this.images.shift();
+    return { disk, stores };
   }
 
   /** The disk that is found at the next start, in place of this machine's own. Only while it is down. */
@@ -466,8 +487,20 @@ export class SimulatedMachine {
     this.arm({ names: [], countdown, fault: { kind: 'halt', effect: isEffective } });
   }
 
+  /** Lets no write or sync return, until the returned function is called. */
+  hangDisk(): () => void {
+    this.#diskHang ??= Promise.withResolvers();
+    return () => this.#endDiskHang();
+  }
+
+  #endDiskHang(): void {
+    this.#diskHang?.resolve();
+    this.#diskHang = undefined;
+  }
+
   /** No fault of the disk is left. */
   mendDisk(): void {
+    this.#endDiskHang();
     this.#armed = [];
     this.diskSlowness = 1;
     this.disk.setCapacity(Number.POSITIVE_INFINITY);
@@ -510,7 +543,9 @@ export class SimulatedMachine {
     if (!isWrite && this.diskSlowness === 1) return DONE;
     const clock = this.#incarnation?.clock;
     if (clock === undefined) return DONE;
-    return sleep(clock, this.#world.plan.diskMs * this.diskSlowness * (0.5 + this.#random.uniform()));
+    const delayMs = this.#world.plan.diskMs * this.diskSlowness * (0.5 + this.#random.uniform());
+    if (this.#diskHang !== undefined) return this.#diskHang.promise.then(() => sleep(clock, delayMs));
+    return sleep(clock, delayMs);
   }
 
   /** One line on what it is doing. */
@@ -528,7 +563,8 @@ export class SimulatedMachine {
       `epoch ${status.epoch?.number ?? '-'}, follows ` +
       `${status.upstream?.url ?? '-'}${status.upstream?.connected === false ? ' (no stream)' : ''}, ` +
       `promise ${status.promise?.epoch.number ?? '-'}, fence ${status.fence?.kind ?? '-'}, ` +
-      `members ${status.members.map((member) => member.name).join(',')}`
+      `members ${status.members.map((member) => member.name).join(',')}` +
+      (status.failover?.obstacles ?? []).map(({ kind, reason }) => `; ${kind}: ${reason}`).join('')
     );
   }
 }

@@ -3,6 +3,8 @@
  *
  *   found and join ▶ calm work ▶ faults, operators, clients ▶ everything heals ▶ rest ▶ calm work ▶ judgement
  *
+ * With an arbiter, drills follow the rest (failover/drills).
+ *
  * What runs is the class that `serve` starts. Only clock, disk, transport, random and the store are
  * others; see simulated-machine.
  */
@@ -17,6 +19,9 @@ import { Lineages } from './checkers/lineages.ts';
 import { confirmations } from './checkers/mutation.ts';
 import { CountingClient } from './counting-client.ts';
 import type { Counters } from './counters.ts';
+import { Drills, isHealthy } from './failover/drills.ts';
+import { FailoverClients } from './failover/failover-clients.ts';
+import type { SimulatedArbiter } from './failover/simulated-arbiter.ts';
 import { ListingClient } from './listing-client.ts';
 import { StepClient } from './step-client.ts';
 import { WatchingClient } from './watching-client.ts';
@@ -128,6 +133,7 @@ class Run {
   readonly #operators: Operators;
   readonly #clients: readonly { run(mayGoOn: () => boolean): Promise<void> }[];
   readonly #countingClients: readonly CountingClient[];
+  readonly #failoverClients: FailoverClients | undefined;
 
   constructor(world: World) {
     this.#world = world;
@@ -149,6 +155,7 @@ class Run {
       { length: world.plan.countingClients ?? 0 },
       (_, index) => new CountingClient(world, `c${index + 1}`),
     );
+    this.#failoverClients = world.arbiter && new FailoverClients(world);
   }
 
   #addMachines(): void {
@@ -165,8 +172,9 @@ class Run {
   }
 
   async run(): Promise<void> {
-    const { plan, machines, counters } = this.#world;
+    const { plan, machines, counters, arbiter } = this.#world;
     await this.#begin();
+    this.#failoverClients?.start();
     await this.#work(plan.calmOperations);
 
     let isOver = false;
@@ -178,14 +186,16 @@ class Run {
       this.#grow(mayGoOn),
       new Upheavals(this.#world, this.#operators).run(mayGoOn),
     ]);
-    await this.#work(plan.operations);
+    await this.#work(plan.operations, plan.troubleMs);
     isOver = true;
     await troubles;
 
     const primary = await new Settlement(this.#world, this.#operators).run();
     if (primary === undefined) return;
+    if (arbiter !== undefined && !(await this.#drill(arbiter))) return;
     await counting;
     await this.#work(plan.calmOperations);
+    await this.#failoverClients?.stop();
     await this.#judge(
       machines.find((machine) => machine.node?.report.status().state === 'primary') ?? primary,
     );
@@ -208,6 +218,17 @@ class Run {
     await this.#until('all know each other', () =>
       machines.every((machine) => machine.node?.report.status().members.length === members),
     );
+    if (this.#world.arbiter !== undefined) await this.#until('all are holders', () => isHealthy(this.#world));
+  }
+
+  /** Runs the drills while the clients work. Returns false if the cluster did not heal. */
+  async #drill(arbiter: SimulatedArbiter): Promise<boolean> {
+    let isOver = false;
+    const working = Promise.all(this.#clients.map((client) => client.run(() => !isOver)));
+    const isHealed = await new Drills(this.#world, arbiter).run();
+    isOver = true;
+    await working;
+    return isHealed;
   }
 
   /** Somebody adds machines, each told to follow who is the primary just then. */
@@ -232,13 +253,15 @@ class Run {
     }
   }
 
-  async #work(operations: number): Promise<void> {
+  async #work(operations: number, durationMs = Number.POSITIVE_INFINITY): Promise<void> {
+    const { clock } = this.#world;
+    const endMs = clock.monotonicMs() + durationMs;
     let left = operations;
     await Promise.all(
       this.#clients.map((client) =>
         client.run(() => {
           left -= 1;
-          return left >= 0;
+          return left >= 0 && clock.monotonicMs() < endMs;
         }),
       ),
     );
@@ -290,6 +313,7 @@ class Run {
         this.#countingClients.flatMap(({ records }) => records),
         truth,
       ),
+      ...(this.#failoverClients?.judge(truth) ?? []),
     );
     if (world.plan.only !== undefined) {
       world.violations.push(...checkEndState([], new Lineages(truth)).violations);

@@ -96,6 +96,12 @@ export class StampedCalls {
     return this.#get(`/get/${key}`);
   }
 
+  /** Reads a key that holds any text. The value is null if the key does not exist. */
+  async getText(key: string): Promise<Omit<StampedAnswer, 'value'> & { readonly value: string | null }> {
+    const answer = await this.#call('GET', `/get/${key}`, [200, 404]);
+    return { ...answer, value: answer.status === 404 ? null : answer.body };
+  }
+
   getInStep(key: string): Promise<StampedAnswer> {
     return this.#get(`/get/${key}?read=step&wait=300ms`);
   }

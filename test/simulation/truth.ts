@@ -176,10 +176,8 @@ export class TruthFinder {
   #readSalvage(machine: SimulatedMachine): void {
     const disks = [machine.disk, ...machine.archive.disks];
     for (const disk of disks) {
-      const files = ['salvage', 'salvage/unacknowledged'].flatMap((directory) => [
-        ...disk.contents(`${DATA_DIRECTORY}/${directory}`),
-      ]);
-      for (const [name, content] of files) {
+      const unacknowledged = disk.contents(`${DATA_DIRECTORY}/salvage/unacknowledged`);
+      for (const [name, content] of [...disk.contents(`${DATA_DIRECTORY}/salvage`), ...unacknowledged]) {
         if (!name.endsWith('.ndjson')) continue;
         const lines = content
           .toString('utf8')
@@ -199,6 +197,7 @@ export class TruthFinder {
           nodeId,
           name,
           isComplete: header['isComplete'] === true,
+          isUnacknowledged: unacknowledged.has(name),
           forkLsn: positionIn(header['forkPosition']).lsn,
           throughPosition: positionIn(header['throughPosition']),
           operations,

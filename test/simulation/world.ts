@@ -4,6 +4,7 @@
  */
 import { type ErrorCode, type ShiplogError, isShiplogError, messageOf } from '../../lib/base/errors.ts';
 import { MIB } from '../../lib/base/limits.ts';
+import type { SyncedAck } from '../../lib/protocol/ack-level.ts';
 import { type Position, formatPosition, parsePosition } from '../../lib/protocol/position.ts';
 import { sleep } from '../../lib/env/time/clock.ts';
 import type { NodeStatus } from '../../lib/protocol/status-document.ts';
@@ -14,6 +15,7 @@ import type { SeededRandom } from '../support/seeded-random.ts';
 import { hasForgotten } from './checkers/durability.ts';
 import { Connection } from './connection.ts';
 import { type Counters, noCounts } from './counters.ts';
+import { ARBITER_URL, SimulatedArbiter } from './failover/simulated-arbiter.ts';
 import { heldBuffersBytes } from './held-buffers.ts';
 import type { HistoryRecord } from './history-record.ts';
 import type { SimulationMutation } from './mutation.ts';
@@ -52,6 +54,9 @@ const DISK_COPIES_MAX = 64;
 /** Calm begins so long after the last fault is over: silent peers are dropped after 10 s. */
 const CALM_AFTER_MS = 12_000;
 
+/** The key that `World.probe` writes. */
+export const PROBE_KEY = 'rest';
+
 const RESYNC_MS = 2_000;
 const RESYNCS_MAX = 10;
 
@@ -70,6 +75,7 @@ export class World {
   readonly mutation: SimulationMutation;
   readonly trace: Trace;
   readonly network: MemoryNetwork;
+  readonly arbiter: SimulatedArbiter | undefined;
   readonly counters: Counters = noCounts();
   readonly machines: SimulatedMachine[] = [];
   readonly records: HistoryRecord[] = [];
@@ -86,6 +92,8 @@ export class World {
   readonly forgotten = new Set<string>();
   /** Nodes that a primary has forgotten by itself, since others had taken their places. */
   readonly replaced = new Set<string>();
+  /** True once an operator has tried to force a promotion, which gives up what an arbiter promises. */
+  hasForced = false;
   /** Everything takes so many times as long on its way. */
   networkSlowness = 1;
   /** Faults that last at this moment. */
@@ -118,6 +126,7 @@ export class World {
     this.network = new MemoryNetwork(this.clock);
     const latency = this.random.fork();
     this.network.latencyMs = () => this.plan.networkMs * this.networkSlowness * (0.5 + latency.uniform());
+    this.arbiter = this.plan.arbiter === undefined ? undefined : new SimulatedArbiter(this);
   }
 
   machine(name: string): SimulatedMachine {
@@ -132,6 +141,7 @@ export class World {
       ...this.machines.map((machine) => machine.url),
       ...Array.from({ length: this.plan.clientCount }, (_, index) => `http://c${index + 1}`),
       'http://operator',
+      ...(this.arbiter === undefined ? [] : [ARBITER_URL]),
     ];
   }
 
@@ -142,6 +152,11 @@ export class World {
   nextRecordId(): number {
     this.#recordCount += 1;
     return this.#recordCount;
+  }
+
+  noteRecord(record: HistoryRecord): void {
+    this.records.push(record);
+    this.arbiter?.holderJudge.noteAnswer(record);
   }
 
   // ——— faults that last ———
@@ -231,6 +246,7 @@ export class World {
     this.networkSlowness = 1;
     this.network.faultOf = () => undefined;
     this.network.heal();
+    this.arbiter?.heal();
     for (const machine of this.machines) {
       machine.thaw();
       machine.mendDisk();
@@ -243,19 +259,23 @@ export class World {
    * chain is given by an operator, or remains where a full disk kept a replica from noting that it follows
    * the primary.
    */
-  async writeAtAll(primary: SimulatedMachine): Promise<boolean> {
+  writeAtAll(primary: SimulatedMachine): Promise<boolean> {
+    const direct = this.machines.filter(({ node }) => node?.report.status().upstream?.url === primary.url);
+    return this.probe(primary, direct.length === this.machines.length - 1 ? 'all' : direct.length, 5_000);
+  }
+
+  /** Returns true if the machine acknowledges a write. The write is judged like those of clients. */
+  async probe(primary: SimulatedMachine, ack: SyncedAck, timeoutMs: number): Promise<boolean> {
     const id = this.nextRecordId();
     const client = `settlement${id}`;
-    const key = 'rest';
+    const key = PROBE_KEY;
     const value = String(id);
-    const direct = this.machines.filter(({ node }) => node?.report.status().upstream?.url === primary.url);
-    const ack = direct.length === this.machines.length - 1 ? 'all' : direct.length;
     const invokedAt = this.trace.event(client, `write #${id} ${key} ack=${ack} at ${primary.name}`);
     const nodeId = primary.node?.nodeId ?? primary.name;
     const outcome = await new Connection(this, 'http://operator').call(
       primary,
-      (node) => executeSingle(node.writes, { kind: 'put', key, value }, {}, { ack, timeoutMs: 5_000 }),
-      10_000,
+      (node) => executeSingle(node.writes, { kind: 'put', key, value }, {}, { ack, timeoutMs }),
+      2 * timeoutMs,
     );
     const result =
       outcome.kind === 'answered' && outcome.value.outcome === 'written' ? outcome.value : undefined;
@@ -263,7 +283,7 @@ export class World {
       client,
       `write #${id} ${outcome.kind}${outcome.kind === 'refused' ? ` ${messageOf(outcome.error)}` : ''}`,
     );
-    this.records.push({
+    this.noteRecord({
       id,
       clientId: client,
       nodeId,
@@ -380,6 +400,8 @@ export class World {
       if (to === 'bootstrapping' && fields['because'] !== 'recovered-without-data') counters.reseeds += 1;
     } else if (message === 'opening an epoch') {
       this.#notePromotion(fields);
+    } else if (message === 'the primary is gone: this node takes over') {
+      counters.takeovers += 1;
     } else if (message.startsWith('dropping a torn tail')) {
       counters.tornTails += 1;
     } else if (/^operations that .* were set aside/.test(message)) {

@@ -17,6 +17,16 @@ export function isStored(record: MutationRecord): boolean {
   return record.outcome === 'ack-timeout' || (record.outcome === 'ok' && record.ackReached !== 'memory');
 }
 
+/** The write was acknowledged at `step` or more. With an arbiter, no failover may lose it. */
+export function isProtected(record: HistoryRecord): boolean {
+  return (
+    isMutation(record) &&
+    record.outcome === 'ok' &&
+    record.ackAsked !== 'local' &&
+    record.ackAsked !== 'memory'
+  );
+}
+
 /** It may be in the log, now or later. */
 export function mayBeStored(record: MutationRecord): boolean {
   return record.outcome !== 'failed' && record.outcome !== 'not-found';

@@ -19,6 +19,15 @@ const LOST = write('a', 'v9', [3, 4], '1.aaaa-3');
 const LOST_AT_1 = write('a', 'v9', [3, 4], '1.aaaa-3', { ackAsked: 1, ackReached: 1 });
 
 describe('check of the set of writes', () => {
+  it('finds a write that succeeded in a tail that was set aside as unacknowledged', () => {
+    const truth = truthOf({
+      log: '1.aaaa: a=v1 | 2.bbbb:',
+      salvage: [{ ...SET_ASIDE, isUnacknowledged: true }],
+    });
+    expect(judge(truth, V1, LOST)).to.deep.equal(['lost-in-silence']);
+    expect(judge(truth, V1, { ...LOST, outcome: 'ack-timeout' })).to.deep.equal([]);
+  });
+
   it('accepts a log that holds what was answered, and nothing else', () => {
     expect(
       judge(

@@ -24,6 +24,7 @@ import type {
 import { isCounter } from './counts.ts';
 import { describeRecord, violation } from './describe-record.ts';
 import type { Lineages } from './lineages.ts';
+import { isLock } from './locks.ts';
 import { confirmations, isAnsweredRead, isMutation, isStored, mayBeStored } from './mutation.ts';
 
 export function checkSet(records: readonly HistoryRecord[], lineages: Lineages): CheckReport {
@@ -36,6 +37,7 @@ export function checkSet(records: readonly HistoryRecord[], lineages: Lineages):
     ...mutations.filter(isStored).flatMap((record) => judgeStored(record, lineages)),
     ...lossesBeyondAccepted(lineages),
     ...wrongSalvage(lineages),
+    ...acknowledgedAfterAll(mutations, lineages),
     ...reads.flatMap((read) => judgeSeen(read, sent, lineages)),
     ...judgeLog(sent, lineages),
     ...judgeDeletes(mutations, lineages),
@@ -179,6 +181,30 @@ function wrongSalvage(lineages: Lineages): readonly Violation[] {
   );
 }
 
+/**
+ * A tail that was set aside as unacknowledged raises no alert, so it must hold no write that succeeded.
+ * A node can't always know that if another node has lost its disk.
+ */
+function acknowledgedAfterAll(
+  mutations: readonly MutationRecord[],
+  { truth }: Lineages,
+): readonly Violation[] {
+  if (truth.ruins.length > 0) return [];
+  const positions = new Set(
+    truth.salvage
+      .filter(({ isUnacknowledged }) => isUnacknowledged === true)
+      .flatMap(({ operations }) => operations.map(({ position }) => formatPosition(position))),
+  );
+  return mutations
+    .filter(
+      ({ outcome, position }) =>
+        outcome === 'ok' && position !== null && positions.has(formatPosition(position)),
+    )
+    .map((record) =>
+      violation('lost-in-silence', `it was set aside as unacknowledged: ${describeRecord(record)}`, record),
+    );
+}
+
 function judgeSeen(
   read: ReadRecord,
   sent: ReadonlyMap<string, MutationRecord>,
@@ -234,7 +260,7 @@ function judgeLog(sent: ReadonlyMap<string, MutationRecord>, lineages: Lineages)
   };
   for (const logged of lineages.truth.log) {
     const { operation } = logged;
-    if (operation.kind !== 'put' || isCounter(operation.key)) continue;
+    if (operation.kind !== 'put' || hasOwnCheck(operation.key)) continue;
     const where = `at ${formatPosition(lineages.positionOf(logged))} of the log`;
     judge(operation.key, operation.value, where);
     const other = seen.get(operation.value);
@@ -251,7 +277,7 @@ function judgeLog(sent: ReadonlyMap<string, MutationRecord>, lineages: Lineages)
   }
   for (const file of lineages.truth.salvage) {
     for (const { position, operation } of file.operations) {
-      if (operation.kind !== 'put' || isCounter(operation.key)) continue;
+      if (operation.kind !== 'put' || hasOwnCheck(operation.key)) continue;
       const where = `at ${formatPosition(position)} in ${file.name} of ${file.nodeId}`;
       judge(operation.key, operation.value, where);
       const other = seen.get(operation.value);
@@ -280,6 +306,7 @@ function judgeDeletes(mutations: readonly MutationRecord[], lineages: Lineages):
     ...lineages.truth.log.flatMap(({ operation }) => (operation.kind === 'delete' ? [operation.key] : [])),
   ]);
   return [...keys].flatMap((key) => {
+    if (hasOwnCheck(key)) return [];
     const deletes = asked.get(key) ?? [];
     const logged = lineages.survivingWritesOf(key).filter(({ value }) => value === null).length;
     const setAside = lineages.salvagedWritesOf(key).filter(({ value }) => value === null).length;
@@ -315,6 +342,10 @@ function judgeDeletes(mutations: readonly MutationRecord[], lineages: Lineages):
     }
     return [];
   });
+}
+
+function hasOwnCheck(key: string): boolean {
+  return isCounter(key) || isLock(key);
 }
 
 function phantomReason(key: string, write: MutationRecord | undefined): string | undefined {

@@ -33,6 +33,9 @@ export const BUGS = {
   B33: 'a list of keys leaves one out, or shows one twice',
   B34: 'a node shows less than another one has answered',
   B35: 'a watcher misses a change, or gets one twice',
+  B36: "the arbiter's record names a holder that lacks an acknowledged write",
+  B37: 'a node becomes the primary though the record does not entitle it',
+  B38: 'writes stop after a fault that the cluster can tolerate',
 } as const;
 
 export type Bug = keyof typeof BUGS;

@@ -32,6 +32,9 @@ const ALL_BUGS: readonly Bug[] = [
   'B33',
   'B34',
   'B35',
+  'B36',
+  'B37',
+  'B38',
 ];
 
 describe('the mutants', () => {

@@ -3,6 +3,7 @@
  */
 import type { Store } from '../../../lib/storage/table/store.ts';
 import type { MemoryStore } from '../../support/memory-store.ts';
+import { FAILOVER_MUTANTS } from './failover-mutants.ts';
 import type { Mutant } from './mutant.ts';
 import {
   COUNTING,
@@ -60,7 +61,7 @@ export const MUTANTS: readonly Mutant[] = [
       ],
       actionMs: 300,
     },
-    caughtAt: 9,
+    caughtAt: 10,
   },
   {
     name: 'cached-tail-trusted',
@@ -116,7 +117,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: { ...POWER_CUTS, clientCount: 4, thinkMs: 30, valueBytes: 6_000 },
-    caughtAt: 9,
+    caughtAt: 10,
   },
   {
     name: 'directory-not-synced',
@@ -434,7 +435,7 @@ export const MUTANTS: readonly Mutant[] = [
       ],
       actions: [['promote', 1]],
     },
-    caughtAt: 107,
+    caughtAt: 192,
   },
   {
     name: 'histories-not-compared',
@@ -472,7 +473,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: '  if (!continues && !isAtEnd && firstLsn < 0) {\n',
       },
     ],
-    caughtAt: 36,
+    caughtAt: 49,
   },
   {
     name: 'nothing-set-aside',
@@ -709,7 +710,7 @@ export const MUTANTS: readonly Mutant[] = [
       thinkMs: 50,
       faultMs: 250,
     },
-    caughtAt: 25,
+    caughtAt: 43,
   },
   {
     name: 'batches-in-several-frames',
@@ -849,7 +850,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: '      if (row !== undefined && (row === null || row.lsn <= this.visible.lsn)) return row;\n',
       },
     ],
-    caughtAt: 1,
+    caughtAt: 2,
   },
   {
     name: 'time-jumps-with-the-clock',
@@ -964,7 +965,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: { ...IN_STEP, operations: FEW, networkMs: 40, actions: [['rejoin', 1]] },
-    caughtAt: 4,
+    caughtAt: 9,
   },
   {
     name: 'lease-not-waited-for',
@@ -1014,7 +1015,7 @@ export const MUTANTS: readonly Mutant[] = [
       ],
       actions: [['promote-when-dead', 1]],
     },
-    caughtAt: 20,
+    caughtAt: 27,
   },
   {
     name: 'reads-do-not-wait',
@@ -1071,8 +1072,9 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: { ...WATCHED_KEYS, operations: 200 },
-    caughtAt: 13,
+    caughtAt: 22,
   },
+  ...FAILOVER_MUTANTS,
 ];
 
 /** Says that everything applied is durable, and does nothing for it. */

@@ -147,3 +147,19 @@ export const WATCHED_KEYS = {
     ['rejoin', 2],
   ],
 } as const satisfies Partial<SimulationPlan>;
+
+/** A pair with an arbiter and without an operator. Each mutant adds the faults that reach its safeguard. */
+export const WITH_ARBITER = {
+  arbiter: { readers: 1, lockClients: 2 },
+  nodeCount: 2,
+  hasCascade: false,
+  clientCount: 3,
+  keyCount: 2,
+  thinkMs: 150,
+  acks: [['step', 1]],
+  calmOperations: 6,
+  troubleMs: 10_000,
+  faultMs: 1_500,
+  faultsMin: 0,
+  actions: [],
+} as const satisfies Partial<SimulationPlan>;

@@ -1,0 +1,47 @@
+/** The clients that a world with an arbiter has beside the usual ones, and the verdict on what they saw. */
+import { Lineages } from '../checkers/lineages.ts';
+import { checkLocks } from '../checkers/locks.ts';
+import { checkProtectedWrites } from '../checkers/protected-writes.ts';
+import type { HistoryTruth, Violation } from '../history-record.ts';
+import type { World } from '../world.ts';
+import { LockClient } from './lock-client.ts';
+import { StampedReader } from './stamped-reader.ts';
+
+export class FailoverClients {
+  readonly #world: World;
+  readonly #readers: readonly StampedReader[];
+  readonly #lockClients: readonly LockClient[];
+  #isStopping = false;
+  #running: Promise<unknown> | undefined;
+
+  constructor(world: World) {
+    this.#world = world;
+    const { readers = 0, lockClients = 0 } = world.plan.arbiter ?? {};
+    this.#readers = Array.from({ length: readers }, (_, index) => new StampedReader(world, `c${index + 1}`));
+    this.#lockClients = Array.from(
+      { length: lockClients },
+      (_, index) => new LockClient(world, `c${index + 1}`),
+    );
+  }
+
+  start(): void {
+    const clients = [...this.#readers, ...this.#lockClients];
+    this.#running = Promise.all(clients.map((client) => client.run(() => !this.#isStopping)));
+  }
+
+  /** Resolves when the clients have ended, and have left no lock behind. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    await this.#running;
+    await this.#lockClients[0]?.clear();
+  }
+
+  judge(truth: HistoryTruth): readonly Violation[] {
+    const { records, hasForced } = this.#world;
+    const reads = this.#readers.flatMap(({ readsInStep }) => readsInStep);
+    return [
+      ...checkProtectedWrites(records, reads, new Lineages(truth)),
+      ...(hasForced ? [] : checkLocks(this.#lockClients.flatMap(({ tenures }) => tenures))),
+    ];
+  }
+}

@@ -1,0 +1,274 @@
+/** Takes each safeguard of automatic failover away once: see mutant.ts. */
+import type { Mutant } from './mutant.ts';
+import { WITH_ARBITER } from './plans.ts';
+
+const HOLDER_PLAN = 'cluster/arbitration/holder-plan.ts';
+const RECORD_KEEPER = 'cluster/arbitration/record-keeper.ts';
+const TAKEOVER_PLAN = 'cluster/arbitration/takeover-plan.ts';
+const LEASE_GRANTER = 'cluster/step/lease-granter.ts';
+
+const DRILLS_ONLY = { ...WITH_ARBITER, troubleMs: 0, faults: [] } as const;
+
+/** The primary and its replica race for the record, because each has lost the other. */
+const RACE_FOR_THE_RECORD = {
+  ...WITH_ARBITER,
+  faultMs: 700,
+  faults: [
+    ['partition', 1],
+    ['arbiter-slow', 1],
+  ],
+} as const;
+
+export const FAILOVER_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'released-by-the-end-of-a-lease',
+    bug: 'B36',
+    story: 'writes stop waiting for a holder when its lease ends, though the record still names it',
+    edits: [{ file: LEASE_GRANTER, from: 'Math.min(lsn, this.#heldLsn(recordedIds))', to: 'lsn' }],
+    plan: { ...WITH_ARBITER, faults: [['cut-off', 1]] },
+    caughtAt: 1,
+  },
+  {
+    name: 'added-before-caught-up',
+    bug: 'B36',
+    story: 'a replica becomes a holder before it has the writes that were acknowledged without it',
+    edits: [
+      {
+        file: HOLDER_PLAN,
+        from: 'replica.hasCaughtUp && mayJoin(replica)',
+        to: 'replica.isAwaited && mayJoin(replica)',
+      },
+      {
+        file: HOLDER_PLAN,
+        from: 'return hasLease && isFollowing && knowsMembers &&',
+        to: 'return knowsMembers &&',
+      },
+    ],
+    plan: {
+      ...WITH_ARBITER,
+      diskMs: 20,
+      faultMs: 600,
+      faults: [
+        ['kill', 1],
+        ['slow-disk', 1],
+      ],
+    },
+    caughtAt: 3,
+  },
+  {
+    name: 'added-before-waited-for',
+    bug: 'B36',
+    story: 'writes begin to wait for a new holder only when the arbiter has confirmed it',
+    edits: [
+      { file: HOLDER_PLAN, from: 'mayGrow && mayJoin(replica)', to: 'false' },
+      { file: HOLDER_PLAN, from: 'replica.hasCaughtUp && mayJoin(replica)', to: 'mayJoin(replica)' },
+    ],
+    plan: { ...DRILLS_ONLY, arbiter: { drills: ['primary-cut-off-as-it-adds-a-holder'] } },
+    caughtAt: 1,
+  },
+  {
+    name: 'timeout-taken-for-a-failed-swap',
+    bug: 'B36',
+    story: 'a primary that gets no answer to a swap goes on as if the record had not changed',
+    edits: [
+      {
+        file: RECORD_KEEPER,
+        from: 'this.#knowledge = doubt;',
+        to: 'const before = this.#knowledge; this.#knowledge = doubt;',
+      },
+      {
+        file: RECORD_KEEPER,
+        from: 'if (record === undefined || this.#knowledge !== doubt) return false;',
+        to: 'if (this.#knowledge !== doubt) return false; if (record === undefined) { this.#knowledge = before; return false; }',
+      },
+    ],
+    plan: { ...DRILLS_ONLY, arbiter: { drills: ['primary-cut-off-as-it-adds-a-holder'] } },
+    caughtAt: 1,
+  },
+  {
+    name: 'restart-forgets-its-doubt',
+    bug: 'B36',
+    story: 'a restarted primary waits only for the holders of the last record that it has saved',
+    edits: [
+      {
+        file: RECORD_KEEPER,
+        from: 'new Set([...members.all.map(({ nodeId }) => nodeId), ...known.holders])',
+        to: 'new Set(known.holders)',
+      },
+    ],
+    plan: { ...DRILLS_ONLY, arbiter: { drills: ['primary-restarts-as-it-adds-a-holder'] } },
+    caughtAt: 1,
+  },
+  {
+    name: 'any-one-holder-is-enough',
+    bug: 'B36',
+    story: 'a primary acknowledges what one of two holders has confirmed',
+    edits: [
+      {
+        file: LEASE_GRANTER,
+        from: 'Math.min(lsn, this.#heldLsn(recordedIds))',
+        to: 'Math.min(lsn, Math.max(this.#heldLsn(recordedIds), ...recordedIds.map((id) => this.#heldLsn([id]))))',
+      },
+    ],
+    plan: {
+      ...WITH_ARBITER,
+      nodeCount: 3,
+      faults: [
+        ['partition', 1],
+        ['arbiter-away', 1],
+      ],
+    },
+    caughtAt: 3,
+  },
+  {
+    name: 'non-holder-takes-over',
+    bug: 'B37',
+    story: 'a replica takes over though the record does not name it',
+    edits: [
+      { file: 'cluster/arbitration/claim-plan.ts', from: 'if (!hasEveryWrite) {', to: 'if (false) {' },
+      {
+        file: 'cluster/arbitration/takeover.ts',
+        from: '.includes(facts.nodeId) === false',
+        to: '.length < 0',
+      },
+    ],
+    plan: { ...WITH_ARBITER, faults: [['partition', 1]] },
+    caughtAt: 1,
+  },
+  {
+    name: 'fresh-version-with-an-old-verdict',
+    bug: 'B37',
+    story: 'a replica judges one version of the record, and swaps on a later one',
+    edits: [
+      {
+        file: 'cluster/arbitration/takeover.ts',
+        from: 'claims.swapIn(plan.judged,',
+        to: "claims.swapIn(await this.#parts.register.read().then((fresh) => fresh.kind === 'current' ? fresh : plan.judged),",
+      },
+    ],
+    plan: RACE_FOR_THE_RECORD,
+    caughtAt: 5,
+  },
+  {
+    name: 'conflict-retried-blindly',
+    bug: 'B37',
+    story: 'a node that loses a swap sends the same record again, on the version of the winner',
+    edits: [
+      {
+        file: 'cluster/arbitration/record-register.ts',
+        from: 'arbiter.compareAndSwap(judged.version, encodeRecord(record), signal)',
+        to:
+          'arbiter.compareAndSwap(judged.version, encodeRecord(record), signal).then(async (first) => ' +
+          "first.kind === 'swapped' ? first : " +
+          'arbiter.compareAndSwap((await arbiter.read(signal))?.version ?? null, encodeRecord(record), signal))',
+      },
+    ],
+    plan: RACE_FOR_THE_RECORD,
+    caughtAt: 1,
+  },
+  {
+    name: 'absent-means-free',
+    bug: 'B37',
+    story: 'a replica takes over when it finds neither a primary nor a record',
+    edits: [
+      {
+        file: TAKEOVER_PLAN,
+        from: "if (reading.kind !== 'current') return",
+        to:
+          "if (reading.kind === 'absent' && facts.silentMs >= facts.timeoutMs && !peers.some(isPrimary)) " +
+          "return { kind: 'take-over', judged: reading, replicas: [] }; if (reading.kind !== 'current') return",
+      },
+    ],
+    plan: {
+      ...WITH_ARBITER,
+      faults: [
+        ['partition', 2],
+        ['arbiter-wiped', 1],
+      ],
+    },
+    caughtAt: 1,
+  },
+  {
+    name: 'rolled-back-holder-takes-over',
+    bug: 'B37',
+    story: 'a holder takes over right after a restart, though its disk may have been rolled back',
+    edits: [{ file: TAKEOVER_PLAN, from: 'if (!hasBeenInStep &&', to: 'if (false &&' }],
+    plan: { ...WITH_ARBITER, faultMs: 2_000, faults: [['holder-set-back', 1]] },
+    caughtAt: 1,
+  },
+  {
+    name: 'successor-does-not-wait',
+    bug: 'B34',
+    story: "a successor answers while the old primary's leases still run",
+    edits: [{ file: 'cluster/arbitration/epoch-claims.ts', from: 'if (leftMs > 0)', to: 'if (false)' }],
+    plan: { ...DRILLS_ONLY, arbiter: { readers: 3, drills: ['primary-returns-during-the-takeover'] } },
+    caughtAt: 1,
+  },
+  {
+    name: 'one-holder-keeps-the-primary-in-step',
+    bug: 'B34',
+    story: 'a primary stays in step while one holder follows it, though the other has taken over',
+    edits: [
+      {
+        file: LEASE_GRANTER,
+        from: 'for (const nodeId of nodeIds) if (!this.#leases.isFollowedBy(nodeId)) return false; return true;',
+        to: 'return nodeIds.length === 0 || this.#leases.isFollowed;',
+      },
+    ],
+    plan: {
+      ...DRILLS_ONLY,
+      arbiter: { readers: 3, drills: ['one-replica-reaches-the-arbiter', 'primary-killed'] },
+      nodeCount: 3,
+    },
+    caughtAt: 1,
+  },
+  {
+    name: 'arbiter-error-demotes',
+    bug: 'B38',
+    story: 'a primary steps down because the arbiter does not answer',
+    edits: [
+      {
+        file: RECORD_KEEPER,
+        from: 'if (!hasVersion(reading)) return false;',
+        to: "if (!hasVersion(reading)) { if (known !== null) this.#parts.fencing.fence('superseded', 'no arbiter'); return false; }",
+      },
+    ],
+    plan: { ...DRILLS_ONLY, arbiter: { drills: ['arbiter-away'] } },
+    caughtAt: 2,
+  },
+  {
+    name: 'emptied-node-stays-a-holder',
+    bug: 'B38',
+    story: 'a holder stays in the record because a node of its name is back, though with an empty disk',
+    edits: [
+      {
+        file: HOLDER_PLAN,
+        from: 'replica.isAwaited && replica.hasLease',
+        to: 'replica.isAwaited && (replica.hasLease || replica.isReplaced)',
+      },
+    ],
+    plan: { ...DRILLS_ONLY, arbiter: { drills: ['replica-emptied'] } },
+    caughtAt: 1,
+  },
+  {
+    name: 'local-writes-called-unacknowledged',
+    bug: 'B14',
+    story: 'a tail counts as never acknowledged, though it holds writes that were answered at ack=local',
+    edits: [
+      {
+        file: 'write/ack-bound-keeper.ts',
+        from: 'this.#owedPauseMs = PAUSE_AFTER_LOCAL_MS; this.#options.file.set(undefined);',
+        to: '',
+      },
+    ],
+    plan: {
+      ...WITH_ARBITER,
+      acks: [
+        ['step', 1],
+        ['local', 3],
+      ],
+      faults: [['cut-off', 1]],
+    },
+    caughtAt: 3,
+  },
+];
