@@ -34,6 +34,7 @@ export class Nemesis {
       lasting.push(this.#befall(pickWeighted(this.#random, faults)));
     }
     await Promise.all(lasting);
+    if (this.#arbiterFaults !== undefined) await this.#arbiterFaults.finish();
   }
 
   async #befall(fault: FaultName | ArbiterFaultName): Promise<void> {

@@ -17,6 +17,8 @@ export class ArbiterFaults {
   readonly #world: World;
   readonly #arbiter: SimulatedArbiter;
   readonly #random: SeededRandom;
+  /** The faults that traps have started. They begin after `carryOut` has returned. */
+  readonly #sprung: Promise<void>[] = [];
 
   constructor(world: World, arbiter: SimulatedArbiter) {
     this.#world = world;
@@ -44,18 +46,18 @@ export class ArbiterFaults {
         return this.#arbiter.trapNextSwap((caller) => {
           caller.crash(this.#random.pick(['kill', 'power-cut'] as const));
           // A machine may come up before its network does.
-          if (this.#random.chance(0.5)) void this.#during(cutOff(this.#world, caller));
+          if (this.#random.chance(0.5)) this.#sprung.push(this.#during(cutOff(this.#world, caller)));
           return this.#heldSwapMs();
         });
       case 'freeze-at-swap':
         return this.#arbiter.trapNextSwap((caller) => {
           caller.freeze();
-          void this.#during(() => caller.thaw());
+          this.#sprung.push(this.#during(() => caller.thaw()));
           return this.#heldSwapMs();
         });
       case 'cut-off-at-swap':
         return this.#arbiter.trapNextSwap((caller) => {
-          void this.#during(cutOff(this.#world, caller));
+          this.#sprung.push(this.#during(cutOff(this.#world, caller)));
           return this.#heldSwapMs();
         });
       case 'holder-set-back':
@@ -63,6 +65,12 @@ export class ArbiterFaults {
       default:
         return unreachable(fault);
     }
+  }
+
+  /** Removes the remaining traps, and waits for the end of the faults that traps have started. */
+  async finish(): Promise<void> {
+    this.#arbiter.heal();
+    await Promise.all(this.#sprung);
   }
 
   /** A replica and the primary go down together. The replica is back first, on an older or an empty disk. */

@@ -6,6 +6,7 @@
  * up, crashed or restarted.
  */
 import type { Arbiter, StoredText, SwapResult } from '../../../lib/arbiter/arbiter.ts';
+import { messageOf } from '../../../lib/base/errors.ts';
 import { type Clock, sleep } from '../../../lib/env/time/clock.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { SimulatedMachine } from '../simulated-machine.ts';
@@ -120,7 +121,7 @@ export class SimulatedArbiter {
         });
       this.#exchange(machine, name === 'swap', execute).then(
         (value) => deliver(() => resolve(value)),
-        (error: unknown) => deliver(() => reject(error as Error)),
+        (error: unknown) => deliver(() => reject(new Error(messageOf(error)))),
       );
     });
   }
