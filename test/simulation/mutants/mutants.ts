@@ -145,7 +145,7 @@ export const MUTANTS: readonly Mutant[] = [
         ['promote-when-dead', 3],
       ],
     },
-    caughtAt: 16,
+    caughtAt: 29,
   },
   {
     name: 'segment-names-not-synced',
