@@ -119,7 +119,9 @@ describe('the manual', () => {
         .map((block) => block.code.trim().split('\n')[0])
         .join(' · ')}`, () => {
         expect(
-          blocks.filter(({ language }) => !['sh', 'console', 'json', 'yaml', 'js', 'ts', ''].includes(language)),
+          blocks.filter(
+            ({ language }) => !['sh', 'console', 'json', 'yaml', 'js', 'ts', ''].includes(language),
+          ),
         ).to.deep.equal([]);
       });
 
