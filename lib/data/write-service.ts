@@ -227,6 +227,9 @@ export class WriteService implements Writes {
 
   async *deleteKeys(range: KeyRange, durability: WriteDurability = {}): AsyncGenerator<KeyRemoval, void> {
     const engine = await this.#reads.appliedEngine();
+    // A node that is no longer the primary may lack keys of the range, and must not report it as empty.
+    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
+    this.#writable([], undefined);
     yield* deleteKeys(
       {
         listed: listedOf(engine),

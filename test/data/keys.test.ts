@@ -69,6 +69,15 @@ describe('keys of a node', () => {
     await cluster.stopAll();
   });
 
+  it('are deleted only by the primary, also if the node finds none in the range', async () => {
+    const { cluster, replica } = await MemoryCluster.pair();
+    const outcome = await cluster.clock.until(
+      Array.fromAsync(replica.node.writes.deleteKeys({ prefix: 'a' })).catch((error: unknown) => error),
+    );
+    expect(outcome).to.have.property('code', 'not-primary');
+    await cluster.stopAll();
+  });
+
   it('survive a range delete if they are written after it began', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await primary.fill(5_000, 'a');
