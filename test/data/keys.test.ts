@@ -71,9 +71,8 @@ describe('keys of a node', () => {
 
   it('are deleted only by the primary, also if the node finds none in the range', async () => {
     const { cluster, replica } = await MemoryCluster.pair();
-    const outcome = await cluster.clock.until(
-      Array.fromAsync(replica.node.writes.deleteKeys({ prefix: 'a' })).catch((error: unknown) => error),
-    );
+    const removal = replica.node.writes.deleteKeys({ prefix: 'a' })[Symbol.asyncIterator]();
+    const outcome = await cluster.clock.until(removal.next().catch((error: unknown) => error));
     expect(outcome).to.have.property('code', 'not-primary');
     await cluster.stopAll();
   });
