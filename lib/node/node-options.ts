@@ -1,3 +1,4 @@
+import type { ArchiveOptions } from '../archive/archive-options.ts';
 import type { AckLevel } from '../protocol/ack-level.ts';
 import type { ClusterOptions } from '../cluster/cluster-options.ts';
 
@@ -21,6 +22,8 @@ export interface NodeOptions extends ClusterOptions {
     readonly bytesMax: number;
     readonly msMax: number;
   };
+  /** Where and how this node archives while it is the primary. Without it, the node archives nothing. */
+  readonly archive?: ArchiveOptions | undefined;
   /** Returns the memory that request bodies currently use. The HTTP server supplies it for the metrics. */
   readonly requestBodyBytes?: () => number;
   /**

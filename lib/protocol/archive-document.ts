@@ -1,0 +1,22 @@
+/** What a primary reports about its archive: the `archive` field of `GET /status`. */
+
+export interface ArchiveStatus {
+  /** The archive's URL, without secrets. */
+  readonly url: string;
+  /**
+   * How long the oldest write that can't be restored from the archive yet has been waiting. It is 0 if the
+   * archive has every write, however long the cluster has been idle.
+   */
+  readonly ageMs: number;
+  /** The latest position that can be restored, or null if there is none yet. */
+  readonly position: string | null;
+  /** The earliest time from which every moment can be restored (ISO 8601), or null if there is none yet. */
+  readonly restorableSince: string | null;
+  /** The time of the latest snapshot (ISO 8601), or null if there is none yet. */
+  readonly snapshotAt: string | null;
+  /** How many ranges of time between the oldest snapshot and now can't be restored. */
+  readonly gapCount: number;
+  readonly sizeBytes: number;
+  /** Why the latest upload or clean-up failed, or null if it succeeded. */
+  readonly error: string | null;
+}
