@@ -35,7 +35,7 @@ export class PointReader {
    * refresh blocks the event loop for a few milliseconds, so each transaction allows only one refresh.
    */
   #hasFilterRead = false;
-  readonly #hasIdempotencyRecords: Statement<[], number>;
+  readonly #isInSchema: Statement<[string], number>;
   readonly #begin: Statement<[]>;
   readonly #commit: Statement<[]>;
   readonly #pageCount: Statement<[], number>;
@@ -48,8 +48,8 @@ export class PointReader {
     this.#database = database;
     this.#selectAt = database.prepare(`SELECT ${ROW_FIELDS} FROM kv WHERE rowid = ? AND key = ?`);
     this.#select = database.prepare(`SELECT rowid AS rowId, ${ROW_FIELDS} FROM kv WHERE key = ?`);
-    this.#hasIdempotencyRecords = database
-      .prepare<[], number>("SELECT 1 FROM sqlite_schema WHERE name = 'answers'")
+    this.#isInSchema = database
+      .prepare<[string], number>('SELECT 1 FROM sqlite_schema WHERE name = ?')
       .pluck();
     this.#begin = database.prepare('BEGIN');
     this.#commit = database.prepare('COMMIT');
@@ -76,12 +76,15 @@ export class PointReader {
    */
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
     this.#beginReads();
-    // Prepare the statement on first use, because it needs the index `kv_by_deadline`. That index does not
-    // exist until the first row with an expiry time is written.
-    this.#selectDue ??= this.#database.prepare(
-      'SELECT key, expires_at_ms AS expiresAtMs FROM kv INDEXED BY kv_by_deadline WHERE expires_at_ms ' +
-        '<= ? AND (expires_at_ms, key) > (?, ?) ORDER BY expires_at_ms, key LIMIT ?',
-    );
+    if (this.#selectDue === undefined) {
+      // The writer creates the index with the first row that has an expiry time. The expirer may ask before
+      // that, because it starts as soon as such a row is visible.
+      if (this.#isInSchema.get('kv_by_deadline') === undefined) return [];
+      this.#selectDue = this.#database.prepare(
+        'SELECT key, expires_at_ms AS expiresAtMs FROM kv INDEXED BY kv_by_deadline WHERE expires_at_ms ' +
+          '<= ? AND (expires_at_ms, key) > (?, ?) ORDER BY expires_at_ms, key LIMIT ?',
+      );
+    }
     return this.#selectDue.all(untilMs, after?.expiresAtMs ?? -1, after?.key ?? '', countMax);
   }
 
@@ -89,7 +92,7 @@ export class PointReader {
     if (this.#idempotencyFilter?.mayHave(requestId) === false) return undefined;
     this.#beginReads();
     if (this.#selectRecord === undefined) {
-      if (this.#hasIdempotencyRecords.get() === undefined) return undefined;
+      if (this.#isInSchema.get('answers') === undefined) return undefined;
       this.#selectRecord = this.#database.prepare(
         'SELECT lsn, lower(hex(fingerprint)) AS fingerprint, outcome FROM answers WHERE request_id = ?',
       );
