@@ -39,8 +39,6 @@ export class FailoverFile {
   readonly #file: DurableJsonFile;
   #content: Content;
   #saved: Content;
-  /** The queued save that has not started yet, if there is one. */
-  #nextSave: Promise<void> | undefined;
 
   private constructor(file: DurableJsonFile, content: Content) {
     this.#file = file;
@@ -102,16 +100,10 @@ export class FailoverFile {
 
   /** Writes the file if it is out of date. Changes that arrive during one write share the next write. */
   save(): Promise<void> {
-    this.#nextSave ??= this.#file.write(
-      () => {
-        this.#nextSave = undefined;
-        return this.isSaved ? undefined : this.#content;
-      },
-      (content) => {
-        this.#saved = content;
-      },
+    return this.#file.writeLatest(
+      () => (this.isSaved ? undefined : this.#content),
+      (content) => (this.#saved = content),
     );
-    return this.#nextSave;
   }
 
   set onDiskFailed(listener: DurableJsonFile['onDiskFailed']) {

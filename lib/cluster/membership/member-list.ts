@@ -94,8 +94,6 @@ const FILE_NAME = 'members.json';
 export class MemberList {
   readonly #file: DurableJsonFile;
   #content: MemberListContent;
-  /** The queued save that has not started yet, if there is one. */
-  #nextSave: Promise<void> | undefined;
   /** The content that was last written to the file. */
   #saved: MemberListContent;
   readonly #listeners = new Set<() => void>();
@@ -203,16 +201,10 @@ export class MemberList {
    * unbounded work.
    */
   save(): Promise<void> {
-    this.#nextSave ??= this.#file.write(
-      () => {
-        this.#nextSave = undefined;
-        return this.isSaved ? undefined : this.#content;
-      },
-      (content) => {
-        this.#saved = content;
-      },
+    return this.#file.writeLatest(
+      () => (this.isSaved ? undefined : this.#content),
+      (content) => (this.#saved = content),
     );
-    return this.#nextSave;
   }
 
   set onDiskFailed(listener: DurableJsonFile['onDiskFailed']) {

@@ -24,6 +24,8 @@ export class DurableJsonFile {
    */
   onDiskFailed: (error: unknown) => void = () => {};
   #writing: Promise<void> = Promise.resolve();
+  /** The write that `writeLatest` has queued and that has not started yet, if there is one. */
+  #queuedLatest: Promise<void> | undefined;
   #isClosed = false;
 
   constructor(disk: Disk, directory: string, name: string) {
@@ -63,6 +65,21 @@ export class DurableJsonFile {
     });
     this.#writing = writing.catch(() => {});
     return writing;
+  }
+
+  /**
+   * Like `write`, but all calls that arrive before the write starts share it, so at most one write is queued.
+   * The shared write uses the callbacks of the first call. `content` must therefore return the latest state.
+   */
+  writeLatest<Content extends object>(
+    content: () => Content | undefined,
+    onDurable: (content: Content) => void,
+  ): Promise<void> {
+    this.#queuedLatest ??= this.write(() => {
+      this.#queuedLatest = undefined;
+      return content();
+    }, onDurable);
+    return this.#queuedLatest;
   }
 
   /**

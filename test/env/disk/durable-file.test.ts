@@ -29,4 +29,24 @@ describe('a small durable file of a running node', () => {
     ]);
     expect(await readDurableJson(disk, '/node', 'count.json')).to.deep.equal({ format: 1, count: 1 });
   });
+
+  it('writes all changes that arrive during one write with the next write', async () => {
+    const disk = new MemoryDisk({ seed: 1 });
+    await disk.makeDirectory('/node');
+    const file = new DurableJsonFile(disk, '/node', 'count.json');
+    let count = 0;
+    const written: number[] = [];
+    const increment = (): Promise<void> => {
+      count += 1;
+      return file.writeLatest(
+        () => ({ count }),
+        (content) => written.push(content.count),
+      );
+    };
+    const first = increment();
+    await Promise.resolve();
+    await Promise.all([first, increment(), increment(), increment()]);
+    expect(written).to.deep.equal([1, 4]);
+    expect(await readDurableJson(disk, '/node', 'count.json')).to.deep.equal({ format: 1, count: 4 });
+  });
 });
