@@ -26,8 +26,18 @@ const PACK = 'npm ci && npm pack';
 const INSTALLS = COMMANDS.filter((command) => command.includes('npm install '));
 const FROM_GIT = INSTALLS.filter((command) => command.includes('git+'));
 const CLONE = COMMANDS.find((command) => command.startsWith('git clone '))!;
-/** The manual's remaining commands. They run in the checkout that its `git clone` command makes. */
-const IN_CHECKOUT = COMMANDS.filter((command) => ![PACK, CLONE, ...INSTALLS].includes(command));
+/**
+ * The manual's remaining commands. They run in the checkout that its `git clone` command makes. A command that
+ * is also the end of a longer one runs only as part of that one.
+ */
+const IN_CHECKOUT = COMMANDS.filter((command) => ![PACK, CLONE, ...INSTALLS].includes(command)).filter(
+  (command) => !COMMANDS.some((other) => other.endsWith(` && ${command}`)),
+);
+/** package.long.test.ts runs these two commands, and checks far more of their result. */
+const INTO_PROJECT = [
+  'npm install PATH/TO/shiplog-VERSION.tgz',
+  'npm install --allow-git=root git+https://YOUR-GIT-HOST/shiplog.git',
+];
 
 describe('the install commands of the manual', () => {
   let directory: string;
@@ -38,7 +48,11 @@ describe('the install commands of the manual', () => {
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'shiplog-install-'));
     repository = join(directory, 'shiplog.git');
-    environment = { ...(await userEnvironment(directory)), npm_config_prefer_offline: 'true' };
+    environment = {
+      ...(await userEnvironment(directory)),
+      npm_config_prefer_offline: 'true',
+      npm_config_audit: 'false',
+    };
     await commitProjectTo(repository);
 
     expect(COMMANDS).to.include(PACK);
@@ -56,7 +70,7 @@ describe('the install commands of the manual', () => {
     expect(INSTALLS.some((command) => /^npm install -g .*git\+https:/.test(command))).to.equal(true);
   });
 
-  for (const command of INSTALLS) {
+  for (const command of INSTALLS.filter((each) => !INTO_PROJECT.includes(each))) {
     it(`installs with: ${command}`, async () => {
       const machine = await newMachine();
       // The manual also uses its `--prefix` commands for upgrades, so run them over an installed package.
