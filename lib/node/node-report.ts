@@ -158,6 +158,7 @@ export class NodeReport {
       promise: book.latest,
       fence: directory.identity.fence,
       failover: this.#options.arbitration?.status() ?? null,
+      archive: null,
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
       salvage: this.#options.salvage.pending,
       tasks: [...snapshots.tasks, ...replacement.tasks],
@@ -278,6 +279,7 @@ export class NodeReport {
     const { engine } = generation;
     const upstream = this.#upstreamStatus();
     const disk = this.#diskStatus();
+    const { failover, archive } = this.status();
     const endLsn = engine?.wal.end.lsn ?? 0;
     return {
       isPrimary: this.role === 'primary',
@@ -299,7 +301,8 @@ export class NodeReport {
       segmentCount: engine?.wal.segments.length ?? 0,
       isTableSound: engine?.tableHealth.finding?.isSound ?? null,
       isInStep: keepsStep(live()) ? step.isInStep : null,
-      failover: this.status().failover,
+      failover,
+      archive,
       requestBodyBytes: node.requestBodyBytes?.() ?? 0,
       upstreamLagOperations: upstream?.lagOperations ?? null,
       upstreamLagSeconds: upstream?.lagMs == null ? null : upstream.lagMs / 1000,

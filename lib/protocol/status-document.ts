@@ -1,4 +1,5 @@
 /** The body of `GET /status`. */
+import type { ArchiveStatus } from './archive-document.ts';
 import type { EpochHistory, EpochRef } from './epoch-history.ts';
 import type { FailoverStatus } from './failover-document.ts';
 
@@ -57,6 +58,8 @@ export interface NodeStatus {
   readonly fence: FenceStatus | null;
   /** The state of automatic failover, or null if this node has no arbiter. */
   readonly failover: FailoverStatus | null;
+  /** The state of the archive, or null if this node has no archive or is not the primary. */
+  readonly archive: ArchiveStatus | null;
   /** Whether the table is damaged, meaning that its rows differ from what was written to the log. */
   readonly table: TableStatus & { readonly reason: string | null };
   /** The names of the salvage files. They hold writes that a failover set aside for an operator to review. */

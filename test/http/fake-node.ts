@@ -461,6 +461,7 @@ export class FakeNode implements NodeApi {
       fence: null,
       table: { verdict: 'unchecked', position: null, reason: null },
       failover: this.failover,
+      archive: null,
       salvage: [],
       log: { segments: 1, bytes: 0, firstLsn: 1 },
       disk: { usedBytes: 0, freeBytes: null },

@@ -103,6 +103,8 @@ export interface NodeGauges {
   readonly isInStep: boolean | null;
   /** The state of automatic failover, or null if the node has no arbiter. */
   readonly failover: FailoverGauges | null;
+  /** The state of the archive, or null if the node has no archive or is not the primary. */
+  readonly archive: ArchiveGauges | null;
   /** How many operations this replica lags behind the primary, as of the primary's last heartbeat. */
   readonly upstreamLagOperations: number | null;
   readonly upstreamLagSeconds: number | null;
@@ -115,6 +117,15 @@ export interface FailoverGauges {
   /** The kinds are safe to use as metric labels, because there are only a few of them. */
   readonly obstacles: readonly { readonly kind: string }[];
   readonly record: { readonly holders: readonly string[] } | null;
+}
+
+export interface ArchiveGauges {
+  readonly ageMs: number;
+  /** The earliest time from which every moment can be restored, in ISO 8601. */
+  readonly restorableSince: string | null;
+  readonly gapCount: number;
+  readonly sizeBytes: number;
+  readonly error: string | null;
 }
 
 export interface FollowerGauges {

@@ -239,6 +239,7 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
   );
   const fillFollowers = followerGauges(registry);
   const fillFailover = failoverGauges(registry);
+  const fillArchive = archiveGauges(registry);
 
   return (node) => {
     isPrimary.set(node.isPrimary ? 1 : 0);
@@ -265,6 +266,7 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
     setOrRemove(upstreamLagSeconds, node.upstreamLagSeconds);
     fillFollowers(node.followers);
     fillFailover(node.failover);
+    fillArchive(node.archive);
   };
 }
 
@@ -360,6 +362,34 @@ function failoverGauges(registry: Registry): (failover: NodeGauges['failover']) 
     setOrRemove(holders, failover?.record?.holders.length ?? null);
     obstacle.reset();
     for (const { kind } of failover?.obstacles ?? []) obstacle.set({ kind }, 1);
+  };
+}
+
+function archiveGauges(registry: Registry): (archive: NodeGauges['archive']) => void {
+  const onPrimary = (name: string, help: string): Gauge =>
+    gauge(registry, name, `${help} Only a primary with an archive has it.`);
+  const age = onPrimary(
+    'shiplog_archive_age_seconds',
+    'Seconds for which the oldest write that the archive can not restore has been waiting.',
+  );
+  const failing = onPrimary(
+    'shiplog_archive_failing',
+    '1 while uploads to the archive or its clean-up fail, else 0.',
+  );
+  const gaps = onPrimary('shiplog_archive_gaps', 'Ranges of time in the archive that can not be restored.');
+  const bytes = onPrimary('shiplog_archive_bytes', "Bytes of this cluster's objects in the archive.");
+  const restorableSince = onPrimary(
+    'shiplog_archive_restorable_since_timestamp_seconds',
+    'The earliest time from which every moment can be restored, in seconds since 1970.',
+  );
+
+  return (archive) => {
+    const since = archive?.restorableSince ?? null;
+    setOrRemove(age, archive === null ? null : archive.ageMs / 1000);
+    setOrRemove(failing, archive === null ? null : Number(archive.error !== null));
+    setOrRemove(gaps, archive?.gapCount ?? null);
+    setOrRemove(bytes, archive?.sizeBytes ?? null);
+    setOrRemove(restorableSince, since === null ? null : Date.parse(since) / 1000);
   };
 }
 

@@ -26,6 +26,7 @@ const GAUGES: NodeGauges = {
   isTableSound: true,
   isInStep: true,
   failover: null,
+  archive: null,
   followers: [],
 };
 
