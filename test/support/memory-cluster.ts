@@ -2,6 +2,7 @@
  * Whole nodes in one process on fake time, disk and network: what the product runs, but for SQLite,
  * HTTP and the operating system.
  */
+import type { ArchiveOptions } from '../../lib/archive/archive-options.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { formatPosition } from '../../lib/protocol/position.ts';
 import type {
@@ -17,6 +18,7 @@ import { executeBy } from './execute-by.ts';
 import { FakeClock } from './fake-clock.ts';
 import { MemoryArbiter } from './memory-arbiter.ts';
 import { MemoryDisk, type CrashOptions, type MemoryDiskOptions } from './memory-disk.ts';
+import { MemoryObjectStore } from './memory-object-store.ts';
 import { MemoryNetwork } from './memory-transport.ts';
 import { MemoryStores } from './memory-stores.ts';
 import { noMetrics } from './no-metrics.ts';
@@ -29,6 +31,8 @@ export class MemoryCluster {
   readonly network = new MemoryNetwork(this.clock);
   /** The arbiter of the machines whose `usesArbiter` is set. */
   readonly arbiter = new MemoryArbiter();
+  /** The archive's store for the machines whose `archive` is set. */
+  readonly objectStore = new MemoryObjectStore();
   readonly random: SeededRandom;
   readonly machines: Machine[] = [];
   /** What stands between a node and the network. */
@@ -88,6 +92,8 @@ export class Machine {
   metrics = noMetrics();
   /** If true, the node starts with the cluster's arbiter, and with the default ack level `step`. */
   usesArbiter = false;
+  /** If set, the node archives to the cluster's object store: by default every second, and for a week. */
+  archive: Partial<ArchiveOptions> | undefined;
   #node: Node | undefined;
   #incarnation: { readonly clock: { end(): void }; readonly transport: { end(): void } } | undefined;
 
@@ -154,6 +160,15 @@ export class Machine {
         ackMinimum: 'local',
       },
       ...(this.usesArbiter && { arbiter: this.#cluster.arbiter.connect(this.name, clock) }),
+      ...(this.archive && {
+        archive: {
+          store: this.#cluster.objectStore.connect(this.name, clock),
+          intervalMs: 1_000,
+          retentionMs: 7 * 24 * 3_600_000,
+          sizeBytesMax: undefined,
+          ...this.archive,
+        },
+      }),
       ...this.#options,
       ...more,
     });
