@@ -21,7 +21,7 @@ import type { VoteBook } from './vote-book.ts';
 export interface NodeFactsOptions {
   readonly node: ClusterOptions;
   readonly directory: Pick<DataDirectory, 'identity' | 'isCopy'>;
-  readonly members: Pick<MemberList, 'all'>;
+  readonly members: Pick<MemberList, 'all' | 'formerUrls'>;
   readonly book: VoteBook;
   readonly time: ClusterTime;
   readonly role: Pick<Role, 'state'>;
@@ -105,6 +105,11 @@ export class NodeFacts {
   get peerUrls(): readonly string[] {
     const { peers, follow } = this.#options.node;
     return [...peers, ...[follow, this.formerUrl].filter((url) => url !== undefined)];
+  }
+
+  /** The URLs of the nodes that have left this node's member list. */
+  get formerMemberUrls(): readonly string[] {
+    return this.#options.members.formerUrls;
   }
 
   /**

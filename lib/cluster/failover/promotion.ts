@@ -32,6 +32,7 @@ import type { Member } from '../membership/member-list.ts';
 import type { RoleChange } from './change-lock.ts';
 import { epochNumbersOf, nextEpochNumber } from './epoch-numbers.ts';
 import type { Failover } from './failover.ts';
+import { judgePeer } from './judge-peer.ts';
 import { type PeerState, rolledBackTargets, parsePeerState } from './peer-state.ts';
 import type { Vote } from './vote-book.ts';
 import type {
@@ -150,6 +151,10 @@ export class Promotion {
    * Asks all members for their state. Nodes from the other members' lists are asked too, because the primary
    * may have added a member while this node was cut off. Each member is returned with the URL at which it
    * answered.
+   *
+   * A replica without a stream may have been forgotten, and then its list can lack any member. So it also asks
+   * its former members, and adopts the list of any node whose log is further. With an arbiter, the record
+   * stops a forgotten node instead.
    */
   async #askEveryone(): Promise<Asked> {
     const { peerUrls, upstreamUrl, nodeId } = this.#facts;
@@ -158,6 +163,13 @@ export class Promotion {
     const members = new Map(peerState.members.map((member) => [member.nodeId, member]));
     members.set(peerState.nodeId, { nodeId: peerState.nodeId, name: peerState.name, url: peerState.url });
     for (const state of [peerState, ...this.#failover.strangers]) this.#addMembers(members, state);
+    const mayBeForgotten =
+      this.#parts.claims === undefined && peerState.state !== 'primary' && !peerState.isFollowing;
+    const otherUrls = [
+      ...peerUrls,
+      ...(upstreamUrl === null ? [] : [upstreamUrl]),
+      ...(mayBeForgotten ? this.#facts.formerMemberUrls : []),
+    ];
     const states = new Map<string, PeerState>();
     const askedUrls = new Set<string>();
     for (let knownCount = 0; knownCount < members.size;) {
@@ -165,15 +177,14 @@ export class Promotion {
       const memberUrls = [...members.values()].flatMap((member) =>
         member.nodeId === nodeId ? [] : [member.url],
       );
-      const urls = [...memberUrls, ...peerUrls, ...(upstreamUrl === null ? [] : [upstreamUrl])].filter(
-        (url) => !askedUrls.has(url),
-      );
+      const urls = [...memberUrls, ...otherUrls].filter((url) => !askedUrls.has(url));
       for (const url of urls) askedUrls.add(url);
       for (const answer of (await this.#failover.peers.askStates(urls)).values()) {
         states.set(answer.nodeId, answer);
       }
       for (const answer of states.values()) {
-        if (members.has(answer.nodeId) && answer.clusterId === peerState.clusterId) {
+        const isMember = members.has(answer.nodeId) && answer.clusterId === peerState.clusterId;
+        if (isMember || (mayBeForgotten && isAhead(answer, peerState))) {
           this.#addMembers(members, answer);
         }
       }
@@ -598,6 +609,12 @@ export class Promotion {
     this.#parts.logger.warn('the promotion was refused', { code: refusal.code, reason: refusal.message });
     this.#emit({ type: 'refused', ...refusal });
   }
+}
+
+/** Returns true if `peer` is in the same cluster as `own`, and has a longer log or a later epoch. */
+function isAhead(peer: PeerState, own: PeerState): boolean {
+  const { kind } = judgePeer(own, peer);
+  return kind === 'ahead' || kind === 'superseded';
 }
 
 /**

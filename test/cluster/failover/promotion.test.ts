@@ -44,6 +44,33 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
+  it('is refused on a forgotten node if a former member has come back and is further', async () => {
+    const { cluster, a, b, c } = await threeNodes();
+    const { clock } = cluster;
+    const crashAndForget = async (machine: typeof a): Promise<void> => {
+      const { nodeId } = machine.node;
+      machine.crash();
+      await clock.advance(15_000);
+      await clock.until(a.node.admin.forget(nodeId));
+      await clock.advance(3_000);
+    };
+    // The last list of members that c gets names only a and c.
+    await crashAndForget(b);
+    await crashAndForget(c);
+    await b.start();
+    await clock.advance(3_000);
+    await clock.until(
+      executeSingle(a.node.writes, { kind: 'put', key: 'k', value: 'v' }, {}, { ack: 1, timeoutMs: 5_000 }),
+    );
+    a.crash();
+    await clock.advance(15_000);
+    await c.start();
+    expect(await promote(cluster, c)).to.include({ type: 'refused', betterUrl: b.url });
+    expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
+    expect(b.get('k')).to.equal('v');
+    await cluster.stopAll();
+  });
+
   it('that was interrupted withdraws its vote, and the node follows again', async () => {
     const file = new FaultyFile();
     const { cluster, a, b, c } = await threeNodes({}, file.disk);
