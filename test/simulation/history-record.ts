@@ -135,6 +135,8 @@ export interface OpenedEpoch {
    * nothing.
    */
   readonly safeAck: number | null;
+  /** When an operator forgot the node that opened the epoch. It is absent if that node has followed since. */
+  readonly forgottenAt?: number | undefined;
 }
 
 export interface SalvageFile {

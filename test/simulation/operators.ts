@@ -159,9 +159,17 @@ export class Operators {
   }
 
   async forget(machine: SimulatedMachine, nodeId: string): Promise<boolean> {
-    this.#world.trace.event('operator', `forget ${nodeId.slice(0, 6)} at ${machine.name}`);
+    const askedAt = this.#world.trace.event('operator', `forget ${nodeId.slice(0, 6)} at ${machine.name}`);
     this.#world.forgotten.add(nodeId);
-    const outcome = await this.#connection.call(machine, (node) => node.admin.forget(nodeId), PATIENCE_MS);
+    const outcome = await this.#connection.call(
+      machine,
+      async (node) => {
+        await node.admin.forget(nodeId);
+        const isMember = node.report.status().members.some((member) => member.nodeId === nodeId);
+        if (!isMember) this.#world.forgottenSince.set(nodeId, askedAt);
+      },
+      PATIENCE_MS,
+    );
     this.#world.trace.event('operator', `forget: ${outcome.kind}`);
     return outcome.kind === 'answered';
   }

@@ -312,7 +312,7 @@ export class SimulatedMachine {
       (level: string) =>
       (message: string, fields: LogFields = {}): void => {
         if (process.isOver) return;
-        this.#world.noteLog(message, fields);
+        this.#world.noteLog(this, message, fields);
         if (message.startsWith('operations that are in no surviving history')) {
           this.#setAsideAfterLsn = Number(fields['afterLsn']);
         }

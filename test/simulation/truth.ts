@@ -168,6 +168,7 @@ export class TruthFinder {
         acceptedLoss,
         announcedLsn: promotion?.announcedLsn ?? null,
         safeAck: promotion?.safeAck ?? null,
+        forgottenAt: promotion?.forgottenAt,
       });
     }
     return [...epochs.values()];

@@ -35,6 +35,7 @@ export interface PromotionRecord {
    * nothing.
    */
   readonly safeAck: number | null;
+  readonly forgottenAt: number | undefined;
 }
 
 /** What a run found wrong, by itself or by a checker. */
@@ -90,6 +91,8 @@ export class World {
   readonly returns = new Map<string, number>();
   /** Nodes of which an operator has said that they are gone for good. */
   readonly forgotten = new Set<string>();
+  /** The forgotten nodes that have not followed any node since, with the event of the operator's command. */
+  readonly forgottenSince = new Map<string, number>();
   /** Nodes that a primary has forgotten by itself, since others had taken their places. */
   readonly replaced = new Set<string>();
   /** True once an operator has tried to force a promotion, which gives up what an arbiter promises. */
@@ -391,7 +394,7 @@ export class World {
     }
   }
 
-  noteLog(message: string, fields: LogFields): void {
+  noteLog(machine: SimulatedMachine, message: string, fields: LogFields): void {
     const { counters } = this;
     if (message === 'the node changes its state') {
       const to = fields['to'];
@@ -399,7 +402,9 @@ export class World {
       if (to === 'diverged') counters.divergences += 1;
       if (to === 'bootstrapping' && fields['because'] !== 'recovered-without-data') counters.reseeds += 1;
     } else if (message === 'opening an epoch') {
-      this.#notePromotion(fields);
+      this.#notePromotion(machine.nodeId ?? '', fields);
+    } else if (message === 'following') {
+      this.forgottenSince.delete(machine.nodeId ?? '');
     } else if (message === 'the primary is gone: this node takes over') {
       counters.takeovers += 1;
     } else if (message.startsWith('dropping a torn tail')) {
@@ -433,13 +438,14 @@ export class World {
     }
   }
 
-  #notePromotion(fields: LogFields): void {
+  #notePromotion(nodeId: string, fields: LogFields): void {
     const unsafe = /writes at ack > (\d+) are safe/.exec(String(fields['warnings']))?.[1];
     this.#promotions.push({
       epochId: String(fields['epochId']),
       kind: String(fields['kind']),
       announcedLsn: Number(fields['announcedLsn']),
       safeAck: unsafe === undefined ? null : Number(unsafe) + 1,
+      forgottenAt: this.forgottenSince.get(nodeId),
     });
   }
 

@@ -143,6 +143,12 @@ describe('check of the set of writes', () => {
       expect(judge(backAt(11), V1, LOST_AT_1), 'it had its disk again, too late').to.deep.equal([]);
     });
 
+    it('accepts its loss to a node that was forgotten before the answer, if it is in a salvage file', () => {
+      expect(judge(afterFork({ forgottenAt: 2 }), V1, LOST_AT_1)).to.deep.equal([]);
+      expect(judge(afterFork({ forgottenAt: 5 }), V1, LOST_AT_1), 'after the answer').to.deep.equal(['lost']);
+      expect(judge(afterFork({ forgottenAt: 2 }, false), V1, LOST_AT_1), 'no file').to.deep.equal(['lost']);
+    });
+
     it('finds any write that a switchover left behind', () => {
       expect(judge(afterFork({ begin: 'switchover' }), V1, LOST)).to.deep.equal(['lost']);
     });

@@ -10,6 +10,9 @@
  *   confirmed by at least `safeAck` replicas. Salvage may be missing only where the disk of the primary that
  *   took the write was destroyed, or where its file says that it is incomplete.
  *
+ * A node that an operator has forgotten can't know which replicas have confirmed writes since. If the operator
+ * promotes it all the same, those writes need only be in a salvage file.
+ *
  * Deletes have no value: one is known by its position. Those without one are counted by key.
  */
 import { formatPosition } from '../../../lib/protocol/position.ts';
@@ -110,6 +113,9 @@ function complaintAbout(
   ) {
     return undefined;
   }
+  const wasForgotten = ({ begin, forgottenAt }: OpenedEpoch): boolean =>
+    begin === 'failover' && forgottenAt !== undefined && forgottenAt < (record.endedAt ?? record.invokedAt);
+  if ([by, ...unforced].every(wasForgotten)) return undefined;
   if (unforced.length > 0) {
     return (
       `epoch ${unforced[0]!.epoch.number} (${unforced[0]!.begin}) was not forced, ` +
