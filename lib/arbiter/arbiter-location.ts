@@ -7,9 +7,9 @@
  *   s3://bucket/shop?region=eu-west-1
  *   https://witness:4455/shop                       or http://
  */
-import { resolve } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
 import { unreachable } from '../base/errors.ts';
+import { parseFileUrl } from '../base/file-url.ts';
 import { type S3Location, formatS3Url, parseS3Url } from '../s3/s3-location.ts';
 
 export type ArbiterLocation =
@@ -86,13 +86,8 @@ export function withoutSecrets(url: string): string {
 }
 
 function parseDirectory(text: string): ArbiterLocation | string {
-  const expected = 'an absolute path after file://, like "file:///var/lib/shiplog/arbiter"';
-  if (!/^file:\/\/\/[^?#]+$/.test(text) || text.includes('%00')) return expected;
-  try {
-    return { kind: 'directory', path: resolve(fileURLToPath(text)) };
-  } catch {
-    return `${expected}, with % written as %25`;
-  }
+  const file = parseFileUrl(text, 'file:///var/lib/shiplog/arbiter');
+  return typeof file === 'string' ? file : { kind: 'directory', path: file.path };
 }
 
 function parseEtcd(protocol: string, rest: string): ArbiterLocation | string {

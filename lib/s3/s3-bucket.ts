@@ -1,17 +1,22 @@
 /** Reads and writes the objects of one bucket, at Amazon S3 or a compatible store. */
-import { hash } from 'node:crypto';
-import type { Transport } from '../env/network/transport.ts';
-import { type WholeResponse, quoteService, requestWhole } from '../env/network/whole-response.ts';
-import type { Clock } from '../env/time/clock.ts';
+import { createHash } from 'node:crypto';
+import { KIB, MIB } from '../base/limits.ts';
+import { type Transport, type TransportRequest, readBody } from '../env/network/transport.ts';
+import { type WholeResponse, quoteService } from '../env/network/whole-response.ts';
+import { type Clock, nextTurn } from '../env/time/clock.ts';
+import { TimeLimit } from '../env/time/time-limit.ts';
 import type { S3CredentialSource } from './s3-credentials.ts';
+import { type S3ListingPage, parseListingPage } from './s3-listing.ts';
 import { type S3Location, endpointOf } from './s3-location.ts';
-import { type UnsignedRequest, signedHeaders } from './s3-signature.ts';
+import { type UnsignedRequest, canonicalQuery, signedHeaders } from './s3-signature.ts';
 
 export interface S3BucketOptions {
   readonly clock: Clock;
   readonly transport: Transport;
   readonly location: S3Location;
   readonly credentials: S3CredentialSource;
+  /** The largest response to accept, which limits objects and the pages of a listing. Default: 1 MiB. */
+  readonly objectBytesMax?: number;
 }
 
 export interface S3Object {
@@ -34,6 +39,17 @@ export class S3Error extends Error {
   }
 }
 
+interface BucketRequest extends Omit<UnsignedRequest, 'path'> {
+  readonly body?: Uint8Array;
+}
+
+/** A request fails if the store sends nothing for this long. */
+const SILENCE_MS_MAX = 30_000;
+/** An upload shows no progress, so it gets the extra time that it would take at this speed. */
+const UPLOAD_BYTES_PER_S_MIN = 64 * KIB;
+/** The event loop gets a turn after each piece of a body has been hashed. */
+const HASHED_PIECE_BYTES = 1 * MIB;
+
 /** Keys are not escaped, so they may only have the characters that `parseS3Url` allows in a path. */
 export class S3Bucket {
   readonly #options: S3BucketOptions;
@@ -45,18 +61,14 @@ export class S3Bucket {
   }
 
   /**
-   * Returns an object of up to 1 MiB, or null if the bucket has none with this key.
+   * Returns an object, or null if the bucket has none with this key.
    * @throws S3Error or TransportError.
    */
   async get(key: string, signal: AbortSignal): Promise<S3Object | null> {
     try {
-      const { headers, body } = await this.#send(
-        key,
-        { method: 'GET', headers: {}, body: undefined },
-        signal,
-      );
+      const { headers, body } = await this.#send(key, { method: 'GET', headers: {} }, signal);
       const etag = headers['etag']?.replaceAll('"', '');
-      if (etag === undefined) throw new Error(`${this.#origin} does not answer like S3: it sent no ETag`);
+      if (etag === undefined) throw this.#unlikeS3('it sent no ETag');
       return { body, etag };
     } catch (error) {
       if (error instanceof S3Error && error.code === 'NoSuchKey') return null;
@@ -74,34 +86,107 @@ export class S3Bucket {
     headers: Readonly<Record<string, string>>,
     signal: AbortSignal,
   ): Promise<void> {
-    const checksum = { 'content-md5': hash('md5', body, 'base64') };
-    await this.#send(key, { method: 'PUT', headers: { ...headers, ...checksum }, body }, signal);
+    const { md5, bodySha256 } = await digestsOf(this.#options.clock, body);
+    const request = { method: 'PUT', headers: { ...headers, 'content-md5': md5 }, body, bodySha256 };
+    await this.#send(key, request, signal);
   }
 
-  async #send(
-    key: string,
-    { method, headers, body }: Omit<UnsignedRequest, 'path'>,
-    signal: AbortSignal,
-  ): Promise<WholeResponse> {
-    const { clock, transport, location } = this.#options;
+  /**
+   * Removes an object. An absent object is no error.
+   * @throws S3Error or TransportError.
+   */
+  async delete(key: string, signal: AbortSignal): Promise<void> {
+    try {
+      await this.#send(key, { method: 'DELETE', headers: {} }, signal);
+    } catch (error) {
+      if (!(error instanceof S3Error && error.code === 'NoSuchKey')) throw error;
+    }
+  }
+
+  /**
+   * Lists some of the objects whose keys begin with `prefix`. `token` comes from the previous page.
+   * @throws S3Error or TransportError.
+   */
+  async listPage(prefix: string, token: string | undefined, signal: AbortSignal): Promise<S3ListingPage> {
+    const query = canonicalQuery({
+      'list-type': '2',
+      prefix,
+      ...(token !== undefined && { 'continuation-token': token }),
+    });
+    const { body } = await this.#send('', { method: 'GET', query, headers: {} }, signal);
+    const page = parseListingPage(body.toString());
+    if (typeof page === 'string') throw this.#unlikeS3(page);
+    if (token !== undefined && page.nextToken === token) throw this.#unlikeS3('it repeats a page of a listing');
+    if (page.entries.some(({ key }) => !key.startsWith(prefix))) {
+      throw this.#unlikeS3('it ignores the prefix of a listing');
+    }
+    return page;
+  }
+
+  /** An empty key stands for the bucket itself. */
+  async #send(key: string, request: BucketRequest, signal: AbortSignal): Promise<WholeResponse> {
+    const { clock, location } = this.#options;
+    const { method, query, headers, body } = request;
     const credentials = await this.#options.credentials();
-    const path = `/${location.bucket}/${key}`;
+    const path = key === '' ? `/${location.bucket}` : `/${location.bucket}/${key}`;
     const signed = signedHeaders(
-      { method, path, headers: { ...headers, host: new URL(this.#origin).host }, body },
+      { ...request, path, headers: { ...headers, host: new URL(this.#origin).host } },
       { credentials, region: location.region, wallMs: clock.wallMs() },
     );
     // If a condition fails, MinIO closes the connection without saying so. The next request on it would fail.
     const isConditional = 'if-match' in headers || 'if-none-match' in headers;
-    const response = await requestWhole(transport, this.#origin, {
-      method,
-      target: path,
-      headers: isConditional ? { ...signed, connection: 'close' } : signed,
-      ...(body !== undefined && { body }),
+    const response = await this.#exchange(
+      {
+        method,
+        target: query === undefined ? path : `${path}?${query}`,
+        headers: isConditional ? { ...signed, connection: 'close' } : signed,
+        ...(body !== undefined && { body }),
+      },
       signal,
-    });
-    if (response.status === 200) return response;
+    );
+    if (response.status === 200 || (response.status === 204 && method === 'DELETE')) return response;
     const secrets = [credentials.accessKeyId, credentials.secretAccessKey, credentials.sessionToken];
     throw errorOf(`${method} ${this.#origin}${path}`, response, secrets);
+  }
+
+  /** Sends a request and reads its response, for as long as that makes progress. */
+  async #exchange(
+    request: TransportRequest & { readonly body?: Uint8Array },
+    signal: AbortSignal,
+  ): Promise<WholeResponse> {
+    const { clock, transport, objectBytesMax = 1 * MIB } = this.#options;
+    const limit = new TimeLimit(clock, signal, (ms) => new Error(`no answer for ${Math.round(ms / 1_000)} s`));
+    limit.restart(SILENCE_MS_MAX + (1_000 * (request.body?.length ?? 0)) / UPLOAD_BYTES_PER_S_MIN);
+    try {
+      const response = await transport.request(this.#origin, { ...request, signal: limit.signal });
+      return { ...response, body: await readBody(restarting(limit, response.body), objectBytesMax) };
+    } finally {
+      limit.end();
+    }
+  }
+
+  #unlikeS3(problem: string): Error {
+    return new Error(`${this.#origin} does not answer like S3: ${problem}`);
+  }
+}
+
+async function digestsOf(clock: Clock, body: Uint8Array): Promise<{ md5: string; bodySha256: string }> {
+  const md5 = createHash('md5');
+  const sha256 = createHash('sha256');
+  for (let offset = 0; offset < body.length; offset += HASHED_PIECE_BYTES) {
+    if (offset > 0) await nextTurn(clock);
+    const piece = body.subarray(offset, offset + HASHED_PIECE_BYTES);
+    md5.update(piece);
+    sha256.update(piece);
+  }
+  return { md5: md5.digest('base64'), bodySha256: sha256.digest('hex') };
+}
+
+/** Passes the chunks on, and restarts the time limit for each. */
+async function* restarting(limit: TimeLimit, chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for await (const chunk of chunks) {
+    limit.restart(SILENCE_MS_MAX);
+    yield chunk;
   }
 }
 

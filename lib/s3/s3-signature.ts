@@ -9,9 +9,12 @@ export interface UnsignedRequest {
   readonly method: string;
   /** The percent-encoded path, without a query. */
   readonly path: string;
+  /** The query, as `canonicalQuery` returns it. */
+  readonly query?: string;
   /** The headers, with names in lower case. They must include `host`. */
   readonly headers: Readonly<Record<string, string>>;
-  readonly body: Uint8Array | undefined;
+  /** The SHA-256 of the body, in hex. A request without a body leaves it out. */
+  readonly bodySha256?: string;
 }
 
 export interface Signer {
@@ -29,7 +32,7 @@ export function signedHeaders(
 ): Record<string, string> {
   const { accessKeyId, secretAccessKey, sessionToken } = credentials;
   const time = new Date(wallMs).toISOString().replaceAll(/[-:]|\.\d+/g, '');
-  const bodyHash = hash('sha256', request.body ?? '');
+  const bodyHash = request.bodySha256 ?? hash('sha256', '');
   const headers: Record<string, string> = {
     ...request.headers,
     'x-amz-content-sha256': bodyHash,
@@ -41,7 +44,7 @@ export function signedHeaders(
   const headerLines = names
     .map((name) => `${name}:${headers[name]!.trim().replaceAll(/ +/g, ' ')}\n`)
     .join('');
-  const query = '';
+  const query = request.query ?? '';
   const canonicalRequest = [request.method, request.path, query, headerLines, names.join(';'), bodyHash];
   const scope = [time.slice(0, 8), region, 's3', 'aws4_request'];
   const textToSign = [ALGORITHM, time, scope.join('/'), hash('sha256', canonicalRequest.join('\n'))];
@@ -52,6 +55,21 @@ export function signedHeaders(
     `${ALGORITHM} Credential=${accessKeyId}/${scope.join('/')}, ` +
     `SignedHeaders=${names.join(';')}, Signature=${signature}`;
   return { ...headers, authorization };
+}
+
+/** Returns a query in the one form that a signature can cover: sorted, and escaped as RFC 3986 says. */
+export function canonicalQuery(parameters: Readonly<Record<string, string>>): string {
+  return Object.keys(parameters)
+    .toSorted()
+    .map((name) => `${name}=${escaped(parameters[name]!)}`)
+    .join('&');
+}
+
+function escaped(text: string): string {
+  return encodeURIComponent(text).replaceAll(
+    /[!'()*]/g,
+    (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
 }
 
 function hmac(key: Buffer, text: string): Buffer {

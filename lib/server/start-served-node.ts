@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import type { AccessToken } from '../protocol/access-token.ts';
 import { LIMITS } from '../base/limits.ts';
 import { openConfiguredArbiter } from './arbiter/configured-arbiter.ts';
+import { openConfiguredArchive } from './archive/configured-archive.ts';
 import { type Config, urlOf } from './config/schema.ts';
 import { expiryOf } from './config/tls-files.ts';
 import { DataCalls } from '../http/data/data-calls.ts';
@@ -32,8 +33,9 @@ export async function startServedNode({
   neverTakesOver,
 }: ServeInput): Promise<ServedNode & { readonly node: Node }> {
   const { clock } = environment;
-  // The arbiter opens no connection before the node uses it, so a failed start has nothing to close.
+  // Arbiter and archive open no connection before the node uses them, so a failed start has nothing to close.
   const arbiter = await openConfiguredArbiter(config, environment, variables);
+  const archive = await openConfiguredArchive(config, environment, variables);
   // Determine and check the port before opening the data directory, for two reasons:
   // - Opening an empty directory can create a new cluster. That must not happen if the port is taken.
   // - The node needs its own URL to start, and port 0 ("any free port") must first become a real number.
@@ -74,6 +76,7 @@ export async function startServedNode({
       bytesMax: config.retentionBytesMax,
       msMax: config.retentionMsMax,
     },
+    archive: archive?.options,
     requestBodyBytes: () => requestBodies.usedBytes,
     peerTokens: () => peerTokens,
     live: liveOptions(config),
@@ -127,6 +130,7 @@ export async function startServedNode({
     } finally {
       metrics.close();
       await arbiter?.close();
+      await archive?.close();
     }
   };
   try {

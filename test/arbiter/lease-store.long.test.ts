@@ -4,7 +4,8 @@ import { expect } from 'chai';
 import type { Arbiter } from '../../lib/arbiter/arbiter.ts';
 import { LeaseStore } from '../../lib/arbiter/stores/lease-store.ts';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
-import { ArbiterTransport } from '../../lib/server/arbiter/arbiter-transport.ts';
+import { ARBITER_TLS_ADVICE } from '../../lib/server/arbiter/configured-arbiter.ts';
+import { ServiceTransport } from '../../lib/server/service-transport.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { makeTemporaryDirectory } from '../env/temporary-directory.ts';
 import { KubernetesServer } from '../support/kubernetes-server.ts';
@@ -94,7 +95,7 @@ describe('a Kubernetes Lease as the arbiter', () => {
       keyFile: undefined,
       clientCaFile: undefined,
     };
-    const transport = new ArbiterTransport(createRealEnvironment(), files);
+    const transport = new ServiceTransport(createRealEnvironment(), files, ARBITER_TLS_ADVICE);
     const store = new LeaseStore({
       transport,
       origin: kubernetes.origin,

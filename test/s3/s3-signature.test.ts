@@ -6,7 +6,6 @@ const REQUEST = {
   method: 'GET',
   path: '/test.txt',
   headers: { range: 'bytes=0-9', host: 'examplebucket.s3.amazonaws.com' },
-  body: undefined,
 };
 const SIGNER = {
   credentials: {

@@ -17,6 +17,7 @@ import { dirname } from 'node:path';
 import { DiskFullError, ShiplogError, assert } from '../../lib/base/errors.ts';
 import {
   type Disk,
+  type DiskEntry,
   type DiskFile,
   type DiskLock,
   type OpenOptions,
@@ -215,6 +216,14 @@ export class MemoryDisk implements Disk {
     return this.#call({ name: 'exists', path }, () => this.#find(path) !== undefined);
   }
 
+  describe(path: string): Promise<DiskEntry | undefined> {
+    return this.#call({ name: 'exists', path }, () => {
+      const node = this.#find(path);
+      if (node === undefined) return undefined;
+      return node instanceof Inode ? { kind: 'file', sizeBytes: node.size } : { kind: 'directory' };
+    });
+  }
+
   isStream(): Promise<boolean> {
     return Promise.resolve(false);
   }
@@ -233,6 +242,16 @@ export class MemoryDisk implements Disk {
     return this.#call({ name: 'remove', path }, () => {
       if (this.#find(path) === undefined) return;
       this.#directory(dirname(path)).change({ kind: 'remove', name: baseName(path) });
+    });
+  }
+
+  removeIfEmpty(directory: string): Promise<boolean> {
+    return this.#call({ name: 'remove', path: directory }, () => {
+      const node = this.#find(directory);
+      if (node === undefined) return true;
+      if (node instanceof Inode || node.entries.size > 0) return false;
+      this.#directory(dirname(directory)).change({ kind: 'remove', name: baseName(directory) });
+      return true;
     });
   }
 

@@ -54,7 +54,7 @@ export class MinioServer {
   /** Sends a signed request without a body, and returns the status of the response. */
   async request(method: string, path: string): Promise<number> {
     const headers = signedHeaders(
-      { method, path, headers: { host: new URL(this.origin).host }, body: undefined },
+      { method, path, headers: { host: new URL(this.origin).host } },
       { credentials: CREDENTIALS, region: 'us-east-1', wallMs: Date.now() },
     );
     const response = await fetch(`${this.origin}${path}`, { method, headers });

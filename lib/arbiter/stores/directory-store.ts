@@ -9,7 +9,7 @@
  * which fails if an entry is there. No process ever holds a lock, so one that is frozen or killed in the
  * middle of a write holds up no other.
  */
-import { Broadcast } from '../../base/async/broadcast.ts';
+import { DiskLane } from '../../env/disk/disk-lane.ts';
 import { type Disk, makeDurableDirectory, readWhole, writeFully } from '../../env/disk/disk.ts';
 import { type Random, randomId } from '../../env/random.ts';
 import { isMissing } from '../../env/system-error.ts';
@@ -25,8 +25,7 @@ export class DirectoryStore implements ConditionalStore<string> {
   readonly #disk: Disk;
   readonly #random: Random;
   readonly #directory: string;
-  readonly #finished = new Broadcast();
-  #isBusy = false;
+  readonly #lane = new DiskLane();
   /** The id of the last text that this process has read and knows to be durable. */
   #durableId: string | undefined;
 
@@ -37,27 +36,14 @@ export class DirectoryStore implements ConditionalStore<string> {
   }
 
   get(key: string, signal: AbortSignal): Promise<Entry<string> | null> {
-    return this.#oneAtATime(signal, () => this.#read(`${this.#directory}/${key}`));
+    return this.#lane.run(signal, () => this.#read(`${this.#directory}/${key}`));
   }
 
   put(key: string, text: string, expectedId: string | null, signal: AbortSignal): Promise<boolean> {
     const path = `${this.#directory}/${key}`;
-    return this.#oneAtATime(signal, () =>
+    return this.#lane.run(signal, () =>
       expectedId === null ? this.#create(path, text) : this.#replace(path, text, expectedId),
     );
-  }
-
-  /** If the directory's disk hangs, each call blocks a thread. The node's log needs the same few threads. */
-  async #oneAtATime<Result>(signal: AbortSignal, work: () => Promise<Result>): Promise<Result> {
-    while (this.#isBusy) await this.#finished.next(signal);
-    signal.throwIfAborted();
-    this.#isBusy = true;
-    try {
-      return await work();
-    } finally {
-      this.#isBusy = false;
-      this.#finished.fire();
-    }
   }
 
   async #read(path: string): Promise<Entry<string> | null> {

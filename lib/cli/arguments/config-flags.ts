@@ -14,6 +14,7 @@ import type { ConfigInput } from '../../server/config/load.ts';
 const HEADINGS: Readonly<Record<OptionGroup, string>> = {
   node: 'Options:',
   failover: 'Automatic failover:',
+  archive: 'Archive:',
   log: 'Log and database:',
   limits: 'Limits:',
 };
@@ -36,6 +37,8 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
   arbiterCaFile: 'file',
   arbiterCertFile: 'file',
   arbiterKeyFile: 'file',
+  archive: 'url',
+  archiveRetention: 'duration',
   allowedHosts: 'host,host',
   replicaWrites: 'what',
   logLevel: 'level',
@@ -55,7 +58,7 @@ export function addConfigFlags(command: Command): Command {
       fallback === undefined || isSwitch || Array.isArray(fallback)
         ? ''
         : ` (default: ${shownValue(name, fallback)})`;
-    const flags = isSwitch ? flagOf(name) : `${flagOf(name)} <${PLACEHOLDERS[name] ?? placeholderOf(name)}>`;
+    const flags = isSwitch ? flagOf(name) : `${flagOf(name)} <${placeholderOf(name)}>`;
     command.addOption(new Option(flags, description + ending).helpGroup(HEADINGS[group]));
   }
   return command;
@@ -77,12 +80,13 @@ export function configInput(
 export function shownValue(name: OptionName, value: Config[OptionName]): string {
   if (value === undefined) return '-';
   if (typeof value === 'object') return value.length === 0 ? '-' : value.join(',');
-  if (typeof value === 'number' && /Bytes(Min|Max)?$/.test(name)) return formatSize(value);
-  if (typeof value === 'number' && /Ms(Min|Max)?$/.test(name)) return formatDuration(value);
+  if (typeof value === 'number' && placeholderOf(name) === 'size') return formatSize(value);
+  if (typeof value === 'number' && placeholderOf(name) === 'duration') return formatDuration(value);
   return String(value);
 }
 
 function placeholderOf(name: OptionName): string {
+  if (PLACEHOLDERS[name] !== undefined) return PLACEHOLDERS[name];
   if (/Bytes(Min|Max)?$/.test(name)) return 'size';
   return /Ms(Min|Max)?$/.test(name) ? 'duration' : 'count';
 }

@@ -15,6 +15,8 @@ export interface Disk {
   /** Returns the sorted names in a directory, or an empty list if the directory does not exist. */
   list(directory: string): Promise<string[]>;
   exists(path: string): Promise<boolean>;
+  /** Says what is at a path, following symbolic links. Returns undefined if the path does not exist. */
+  describe(path: string): Promise<DiskEntry | undefined>;
   /**
    * Returns true if the path is a pipe, socket or terminal, which can be read only once. Returns false if the
    * path does not exist.
@@ -32,6 +34,8 @@ export interface Disk {
   makeDirectory(path: string): Promise<void>;
   /** Removes a file, or a directory with its contents. A missing path is not an error. */
   remove(path: string): Promise<void>;
+  /** Removes a directory if it is empty, in one atomic step. Returns true if the directory is gone. */
+  removeIfEmpty(directory: string): Promise<boolean>;
   /**
    * Renames a file, replacing `to` if it exists. The rename is durable after `syncDirectory` of the parent.
    */
@@ -45,6 +49,10 @@ export interface Disk {
    */
   lock(path: string): Promise<DiskLock>;
 }
+
+export type DiskEntry =
+  | { readonly kind: 'file'; readonly sizeBytes: number }
+  | { readonly kind: 'directory' | 'other' };
 
 export interface OpenOptions {
   /**

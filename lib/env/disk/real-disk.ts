@@ -3,13 +3,13 @@
  * uses numeric descriptors and the Node.js callback API, which cost less than a FileHandle.
  */
 import fs from 'node:fs';
-import { mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm, rmdir, stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { assert } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
 import { freeBytesOf } from './free-bytes.ts';
 import { descriptorReserve, isOutOfDescriptors } from './descriptor-reserve.ts';
-import type { Disk, DiskFile, DiskLock, OpenOptions } from './disk.ts';
+import type { Disk, DiskEntry, DiskFile, DiskLock, OpenOptions } from './disk.ts';
 import { describeSyncError, describeSystemError, isMissing } from '../system-error.ts';
 
 const { O_CREAT, O_DIRECTORY, O_DSYNC, O_RDONLY, O_RDWR } = fs.constants;
@@ -23,6 +23,8 @@ const FILE_MODE = 0o600;
  */
 const CACHE_PIECE_BYTES_MIN = 16 * 1024;
 const PIECE_BYTES = 64 * KIB;
+/** With these errors, rmdir says that the path has entries, is a mount point, or is a symbolic link. */
+const STAYS_CODES = ['ENOTEMPTY', 'EEXIST', 'EBUSY', 'ENOTDIR'];
 
 export class RealDisk implements Disk {
   async open(path: string, options: OpenOptions): Promise<DiskFile> {
@@ -39,11 +41,16 @@ export class RealDisk implements Disk {
   }
 
   async exists(path: string): Promise<boolean> {
+    return (await this.describe(path)) !== undefined;
+  }
+
+  async describe(path: string): Promise<DiskEntry | undefined> {
     try {
-      await stat(path);
-      return true;
+      const stats = await stat(path);
+      if (stats.isFile()) return { kind: 'file', sizeBytes: stats.size };
+      return { kind: stats.isDirectory() ? 'directory' : 'other' };
     } catch (error) {
-      if (isMissing(error)) return false;
+      if (isMissing(error)) return undefined;
       throw describeSystemError(error as Error, 'look at', path);
     }
   }
@@ -96,6 +103,18 @@ export class RealDisk implements Disk {
       await rm(path, { recursive: true, force: true });
     } catch (error) {
       throw describeSystemError(error as Error, 'remove', path);
+    }
+  }
+
+  async removeIfEmpty(directory: string): Promise<boolean> {
+    try {
+      await rmdir(directory);
+      return true;
+    } catch (error) {
+      const { code = '' } = error as NodeJS.ErrnoException;
+      if (code === 'ENOENT') return true;
+      if (STAYS_CODES.includes(code)) return false;
+      throw describeSystemError(error as Error, 'remove', directory);
     }
   }
 

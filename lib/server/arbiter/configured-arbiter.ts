@@ -7,7 +7,12 @@ import type { Environment } from '../../env/environment.ts';
 import { type Variables, variable } from '../../env/variables.ts';
 import type { Config } from '../config/schema.ts';
 import type { TlsFiles } from '../config/tls-files.ts';
-import { ArbiterTransport } from './arbiter-transport.ts';
+import { ServiceTransport, type TlsAdvice } from '../service-transport.ts';
+
+export const ARBITER_TLS_ADVICE: TlsAdvice = {
+  unknownCa: 'name the file of its CA in arbiterCaFile',
+  clientRefused: 'name one in arbiterCertFile and arbiterKeyFile',
+};
 
 /**
  * Returns the arbiter, or undefined if the configuration names none. The caller must close it.
@@ -21,7 +26,8 @@ export async function openConfiguredArbiter(
   if (config.arbiter === undefined) return undefined;
   const location = parseArbiterUrl(config.arbiter);
   assert(typeof location !== 'string', 'the configuration has validated the URL of the arbiter');
-  const transport = new ArbiterTransport(environment, tlsFilesOf(location, config, variables));
+  const tlsFiles = tlsFilesOf(location, config, variables);
+  const transport = new ServiceTransport(environment, tlsFiles, ARBITER_TLS_ADVICE);
   const arbiter = await openArbiter(location, {
     environment: { ...environment, transport },
     variables,

@@ -4,6 +4,7 @@
  * error messages.
  */
 import { formatArbiterUrl, parseArbiterUrl, withoutSecrets } from '../../arbiter/arbiter-location.ts';
+import { formatArchiveUrl, parseArchiveUrl } from '../../archive/stores/archive-location.ts';
 import { ACK_LEVEL_EXPECTED, type AckLevel, parseAckLevel } from '../../protocol/ack-level.ts';
 import { DURATION_UNITS } from '../../base/duration.ts';
 import { GIB, KIB, MIB } from '../../base/limits.ts';
@@ -119,13 +120,12 @@ export function nodeUrl(): OptionType<string> {
 
 /** Accepts the URL of an arbiter, and returns it in its normal form. */
 export function arbiterUrl(): OptionType<string> {
-  return (raw) => {
-    const url = typeof raw === 'string' ? raw : (JSON.stringify(raw) ?? '');
-    const location = parseArbiterUrl(url);
-    return typeof location === 'string'
-      ? new Refusal(location, withoutSecrets(url))
-      : formatArbiterUrl(location);
-  };
+  return storeUrl(parseArbiterUrl, formatArbiterUrl);
+}
+
+/** Accepts the URL of an archive, and returns it in its normal form. */
+export function archiveUrl(): OptionType<string> {
+  return storeUrl(parseArchiveUrl, formatArchiveUrl);
 }
 
 /** Accepts a JSON array or a comma-separated string. */
@@ -160,6 +160,17 @@ function optionType<Value>(
   return (raw) => {
     const value = parse(raw);
     return value === REFUSED ? new Refusal(expected, raw) : value;
+  };
+}
+
+function storeUrl<Location extends object>(
+  parse: (url: string) => Location | string,
+  format: (location: Location) => string,
+): OptionType<string> {
+  return (raw) => {
+    const url = typeof raw === 'string' ? raw : (JSON.stringify(raw) ?? '');
+    const location = parse(url);
+    return typeof location === 'string' ? new Refusal(location, withoutSecrets(url)) : format(location);
   };
 }
 

@@ -11,6 +11,7 @@ import {
   type OptionType,
   ackLevel,
   arbiterUrl,
+  archiveUrl,
   duration,
   flag,
   integer,
@@ -194,6 +195,31 @@ export const OPTIONS = {
     description: 'private key of that certificate, PEM, without a passphrase',
   }),
 
+  archive: optional({
+    type: archiveUrl(),
+    group: 'archive',
+    description:
+      'keep log and snapshots here, for restore and undo: file:///DIRECTORY, ' +
+      's3://BUCKET/PREFIX?region=… or s3://BUCKET/PREFIX?endpoint=…',
+  }),
+  archiveIntervalMs: option({
+    type: duration(100, 3_600_000),
+    fallback: 10_000,
+    group: 'archive',
+    description: 'time between two uploads of new log',
+  }),
+  archiveRetention: option({
+    type: duration(3_600_000, 3_650 * DAY_MS),
+    fallback: 7 * DAY_MS,
+    group: 'archive',
+    description: 'how far back every moment can be restored',
+  }),
+  archiveMaxBytes: optional({
+    type: size(1 * MIB, 1024 * 1024 * GIB),
+    group: 'archive',
+    description: 'size of the archive above which its oldest history goes early (default: no limit)',
+  }),
+
   segmentBytes: option({
     type: size(LIMITS.segmentBytesMin, 1 * GIB),
     fallback: LIMITS.segmentBytes,
@@ -311,7 +337,7 @@ export const OPTIONS = {
 } as const;
 
 export type OptionName = keyof typeof OPTIONS;
-export type OptionGroup = 'node' | 'failover' | 'log' | 'limits';
+export type OptionGroup = 'node' | 'failover' | 'archive' | 'log' | 'limits';
 
 /** The values of all options. Sizes are in bytes, and durations are in milliseconds. */
 export type Config = { readonly [Name in OptionName]: ValueOf<(typeof OPTIONS)[Name]> };

@@ -1,32 +1,41 @@
 /**
- * The connections to an arbiter. They are separate from those between nodes, so that the arbiter's CA can't
- * vouch for a node. The certificates are read again for each request, so replacing them takes no restart.
+ * The connections to an outside service: an arbiter, or the bucket of an archive. They are separate from those
+ * between nodes, so that the service's CA can't vouch for a node. The certificates are read again for each
+ * request, so replacing them takes no restart.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { CredentialFile } from '../../env/disk/credential-file.ts';
-import type { Environment } from '../../env/environment.ts';
-import { RealTransport } from '../../env/network/real-transport.ts';
-import { isUnknownCa } from '../../env/network/tls-client.ts';
-import { NO_TLS, type TlsCredentials } from '../../env/network/tls-credentials.ts';
+import { CredentialFile } from '../env/disk/credential-file.ts';
+import type { Environment } from '../env/environment.ts';
+import { RealTransport } from '../env/network/real-transport.ts';
+import { isUnknownCa } from '../env/network/tls-client.ts';
+import { NO_TLS, type TlsCredentials } from '../env/network/tls-credentials.ts';
 import {
   type Transport,
   TransportError,
   type TransportRequest,
   type TransportResponse,
-} from '../../env/network/transport.ts';
-import { type TlsFiles, namesOf, parseTls } from '../config/tls-files.ts';
+} from '../env/network/transport.ts';
+import { type TlsFiles, namesOf, parseTls } from './config/tls-files.ts';
 
 /** Matches the error codes of the TLS alerts with which a server refuses a client's certificate. */
 const CLIENT_REFUSED = /_ALERT_(BAD_CERTIFICATE|CERTIFICATE_\w+|UNKNOWN_CA)$/;
 
-export class ArbiterTransport implements Transport {
+/** What a message tells the user to do after a failed handshake. */
+export interface TlsAdvice {
+  readonly unknownCa: string;
+  readonly clientRefused: string;
+}
+
+export class ServiceTransport implements Transport {
+  readonly #advice: TlsAdvice;
   readonly #tlsFiles: TlsFiles;
   readonly #files: readonly CredentialFile[];
   readonly #transport: Transport;
   #texts = new Map<string, string>();
   #credentials: TlsCredentials = NO_TLS;
 
-  constructor({ clock, disk }: Pick<Environment, 'clock' | 'disk'>, tlsFiles: TlsFiles) {
+  constructor({ clock, disk }: Pick<Environment, 'clock' | 'disk'>, tlsFiles: TlsFiles, advice: TlsAdvice) {
+    this.#advice = advice;
     this.#tlsFiles = tlsFiles;
     this.#files = [...new Set(namesOf(tlsFiles))].map((path) => new CredentialFile(disk, path));
     this.#transport = new RealTransport({ clock, tls: () => this.#credentials });
@@ -49,7 +58,7 @@ export class ArbiterTransport implements Transport {
     } catch (error) {
       if (!(error instanceof TransportError)) throw error;
       const { cause, mayHaveArrived } = error;
-      const reason = certificateProblemOf(cause);
+      const reason = certificateProblemOf(cause, this.#advice);
       if (reason === undefined) throw error;
       throw new TransportError(`${baseUrl}: ${reason}`, { cause, mayHaveArrived, involvesTls: true });
     }
@@ -60,13 +69,13 @@ export class ArbiterTransport implements Transport {
   }
 }
 
-/** Explains a failed handshake in terms of the arbiter's options. Returns undefined for any other failure. */
-function certificateProblemOf(cause: unknown): string | undefined {
+/** Explains a failed handshake. Returns undefined for any other failure. */
+function certificateProblemOf(cause: unknown, advice: TlsAdvice): string | undefined {
   if (isUnknownCa(cause)) {
-    return 'no trusted CA has signed its certificate; name the file of its CA in arbiterCaFile';
+    return `no trusted CA has signed its certificate; ${advice.unknownCa}`;
   }
   if (CLIENT_REFUSED.test((cause as NodeJS.ErrnoException | undefined)?.code ?? '')) {
-    return 'it demands a client certificate that it trusts; name one in arbiterCertFile and arbiterKeyFile';
+    return `it demands a client certificate that it trusts; ${advice.clientRefused}`;
   }
   return undefined;
 }

@@ -1,0 +1,29 @@
+import { AssertionError } from 'node:assert';
+import { messageOf } from '../../base/errors.ts';
+
+/**
+ * A call of a store has failed. The class also keeps callers from taking a full or failed disk of the archive
+ * for the node's own.
+ */
+export class ObjectStoreError extends Error {
+  override name = 'ObjectStoreError';
+}
+
+/**
+ * Runs one call of a store. `action` names the object and the store, as in "read NAME from URL".
+ * @throws ObjectStoreError, or the signal's reason if the caller has given up.
+ */
+export async function callStore<Result>(
+  action: string,
+  signal: AbortSignal,
+  call: () => Promise<Result>,
+): Promise<Result> {
+  try {
+    signal.throwIfAborted();
+    return await call();
+  } catch (cause) {
+    if (cause instanceof AssertionError) throw cause;
+    signal.throwIfAborted();
+    throw new ObjectStoreError(`can not ${action}: ${messageOf(cause)}`, { cause });
+  }
+}

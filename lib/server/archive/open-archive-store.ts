@@ -1,0 +1,61 @@
+/** Opens the store that an archive's URL names, for a node or for a command. */
+import type { ObjectStore } from '../../archive/object-store.ts';
+import { parseArchiveUrl } from '../../archive/stores/archive-location.ts';
+import { BucketObjectStore } from '../../archive/stores/bucket-object-store.ts';
+import { DirectoryObjectStore } from '../../archive/stores/directory-object-store.ts';
+import { withoutSecrets } from '../../arbiter/arbiter-location.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import type { Environment } from '../../env/environment.ts';
+import { type Variables, variable } from '../../env/variables.ts';
+import { findS3Credentials } from '../../s3/s3-credentials.ts';
+import { ServiceTransport } from '../service-transport.ts';
+
+/** A `CommandContext` fits this type. */
+export interface OpenArchiveOptions {
+  readonly environment: Environment;
+  readonly variables: Variables;
+  /** The file with the access key for a bucket. It takes precedence over the variables. */
+  readonly credentialsFile?: string | undefined;
+  /** The file with CAs to trust for a bucket. It takes precedence over `AWS_CA_BUNDLE`. */
+  readonly caFile?: string | undefined;
+}
+
+export interface OpenedArchiveStore {
+  readonly store: ObjectStore;
+  /** Ends the store's connections, and the requests that are under way on them. */
+  close(): Promise<void>;
+}
+
+const TLS_ADVICE = {
+  unknownCa: 'name the file of its CA in AWS_CA_BUNDLE',
+  clientRefused: 'the archive does not support client certificates',
+};
+
+/**
+ * Reads the credentials once, so that a mistake shows at the start. It does not contact the store.
+ * @throws ShiplogError `bad-flag` if the URL is malformed.
+ * @throws ShiplogError `bad-config` if credentials or certificates are missing or malformed.
+ */
+export async function openArchiveStore(url: string, options: OpenArchiveOptions): Promise<OpenedArchiveStore> {
+  const { environment, variables } = options;
+  const location = parseArchiveUrl(url);
+  if (typeof location === 'string') {
+    const shown = JSON.stringify(withoutSecrets(url));
+    throw new ShiplogError('bad-flag', `the archive is ${shown}, expected ${location}`);
+  }
+  if (location.kind === 'directory') {
+    return { store: new DirectoryObjectStore(environment, location.path), close: async () => {} };
+  }
+
+  const credentials = await findS3Credentials(environment.disk, variables, options.credentialsFile);
+  await credentials();
+  const caFile = options.caFile ?? variable(variables, 'AWS_CA_BUNDLE');
+  const tlsFiles = { caFile, certFile: undefined, keyFile: undefined, clientCaFile: undefined };
+  const transport = new ServiceTransport(environment, tlsFiles, TLS_ADVICE);
+  await transport.readCertificates();
+  const { clock } = environment;
+  return {
+    store: new BucketObjectStore({ clock, transport, location: location.prefix, credentials }),
+    close: () => transport.close(),
+  };
+}
