@@ -116,7 +116,8 @@ export class S3Bucket {
     const { body } = await this.#send('', { method: 'GET', query, headers: {} }, signal);
     const page = parseListingPage(body.toString());
     if (typeof page === 'string') throw this.#unlikeS3(page);
-    if (token !== undefined && page.nextToken === token) throw this.#unlikeS3('it repeats a page of a listing');
+    if (token !== undefined && page.nextToken === token)
+      throw this.#unlikeS3('it repeats a page of a listing');
     if (page.entries.some(({ key }) => !key.startsWith(prefix))) {
       throw this.#unlikeS3('it ignores the prefix of a listing');
     }
@@ -155,7 +156,11 @@ export class S3Bucket {
     signal: AbortSignal,
   ): Promise<WholeResponse> {
     const { clock, transport, objectBytesMax = 1 * MIB } = this.#options;
-    const limit = new TimeLimit(clock, signal, (ms) => new Error(`no answer for ${Math.round(ms / 1_000)} s`));
+    const limit = new TimeLimit(
+      clock,
+      signal,
+      (ms) => new Error(`no answer for ${Math.round(ms / 1_000)} s`),
+    );
     limit.restart(SILENCE_MS_MAX + (1_000 * (request.body?.length ?? 0)) / UPLOAD_BYTES_PER_S_MIN);
     try {
       const response = await transport.request(this.#origin, { ...request, signal: limit.signal });

@@ -23,7 +23,9 @@ export function parseListingPage(xml: string): S3ListingPage | string {
   }
   if (textOf(xml, 'IsTruncated') !== 'true') return { entries, nextToken: undefined };
   const nextToken = textOf(xml, 'NextContinuationToken');
-  return nextToken === undefined ? 'it ends a listing early, without a token for the rest' : { entries, nextToken };
+  return nextToken === undefined
+    ? 'it ends a listing early, without a token for the rest'
+    : { entries, nextToken };
 }
 
 /** Returns the text in the first element with this name, or undefined if that is absent or empty. */

@@ -18,6 +18,7 @@ import { readCurrent, readIdentity } from '../../storage/directory/data-director
 import { printable } from '../../env/observe/printable.ts';
 import { ClusterNode, type NodeExit } from '../local-cluster/cluster-node.ts';
 import {
+  ARCHIVE_MAX_BYTES,
   type FoundData,
   type PlannedNode,
   REPLICAS_MAX,
@@ -46,6 +47,7 @@ interface ClusterFlags {
   readonly port: number;
   readonly dataDir?: string;
   readonly autoFailover?: boolean;
+  readonly archive: boolean;
 }
 
 /**
@@ -99,6 +101,10 @@ export function addClusterCommand(
       '--auto-failover',
       'let a replica take over when the primary dies; the arbiter is a directory beside the data',
     )
+    .option(
+      '--no-archive',
+      `keep no archive for undo and restore (default: a directory of up to ${ARCHIVE_MAX_BYTES} beside the data)`,
+    )
     .addHelpText(
       'after',
       `
@@ -108,10 +114,16 @@ Examples:
   $ ${COMMANDS.startClusterWith} --auto-failover
   $ shiplog cluster --port 5000 --data-dir /tmp/try`,
     )
-    .action(async ({ replicas, port, dataDir, autoFailover = false }: ClusterFlags) => {
+    .action(async ({ replicas, port, dataDir, autoFailover = false, archive }: ClusterFlags) => {
       const dataDirectory =
         dataDir === undefined ? options.defaultDataDirectory : resolve(options.workingDirectory, dataDir);
-      const plans = planCluster({ replicas, port, dataDirectory, hasAutoFailover: autoFailover });
+      const plans = planCluster({
+        replicas,
+        port,
+        dataDirectory,
+        hasAutoFailover: autoFailover,
+        hasArchive: archive,
+      });
       await new LocalCluster(context, options, plans).run(dataDirectory);
     });
 }
@@ -305,6 +317,7 @@ class LocalCluster {
         ...lines,
         '',
         `The console is at ${this.#plans[0].url} in a browser.`,
+        ...this.#archiveLines(),
         'Ctrl-C stops all nodes; their data stays.',
         '',
       ].join('\n'),
@@ -325,6 +338,12 @@ class LocalCluster {
     const primary = this.#plans[statuses.findIndex((status) => status !== undefined && takesWrites(status))];
     if (primary?.arbiter === undefined) return [];
     return [`kill -9 ${this.#nodeOf(primary)?.pid}    # a replica takes over, and this node returns`];
+  }
+
+  #archiveLines(): readonly string[] {
+    const { archiveDirectory } = this.#plans[0];
+    if (archiveDirectory === undefined) return [];
+    return [`The archive is in ${this.#shortPath(archiveDirectory)}; \`shiplog undo\` takes mistakes back.`];
   }
 
   #shortPath(path: string): string {

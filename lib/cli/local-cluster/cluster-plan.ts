@@ -17,6 +17,8 @@ export interface PlannedNode {
   readonly follow: string | undefined;
   /** The URL for `--arbiter`, or undefined without automatic failover. */
   readonly arbiter: string | undefined;
+  /** The directory for `--archive`, which all nodes share, or undefined without an archive. */
+  readonly archiveDirectory: string | undefined;
 }
 
 /** The state of a node's data directory before the node starts. */
@@ -45,11 +47,14 @@ export interface ClusterPlanInput {
   readonly port: number;
   readonly dataDirectory: string;
   readonly hasAutoFailover?: boolean;
+  readonly hasArchive?: boolean;
 }
 
 const HOST = '127.0.0.1';
 const PORT_STEP = 11;
 export const REPLICAS_MAX = 12;
+/** The archive shares a disk with everything else on this machine, so its size has a bound. */
+export const ARCHIVE_MAX_BYTES = '1GiB';
 
 /**
  * Plans the nodes, with the primary first.
@@ -61,6 +66,7 @@ export function planCluster({
   port,
   dataDirectory,
   hasAutoFailover = false,
+  hasArchive = false,
 }: ClusterPlanInput): readonly [PlannedNode, ...PlannedNode[]] {
   if (hasAutoFailover && replicas === 0) {
     throw new ShiplogError(
@@ -87,6 +93,7 @@ export function planCluster({
     logFile: `${dataDirectory}/${name}.log`,
     follow: index === 0 ? undefined : primaryUrl,
     arbiter: hasAutoFailover ? pathToFileURL(`${dataDirectory}/arbiter`).href : undefined,
+    archiveDirectory: hasArchive ? `${dataDirectory}/archive` : undefined,
   });
   return [
     planNode('primary', 0),
@@ -151,6 +158,7 @@ export function serveFlags(node: PlannedNode): readonly string[] {
     ...['--port', String(node.port)],
     ...(node.follow === undefined ? [] : ['--follow', node.follow]),
     ...(node.arbiter === undefined ? [] : ['--arbiter', node.arbiter]),
+    ...(node.archiveDirectory === undefined ? [] : ['--archive', node.archiveDirectory]),
     ...['--log-format', 'json'],
     '--exit-with-parent',
   ];
@@ -171,6 +179,7 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
   'SHIPLOG_PEERS',
   'SHIPLOG_NEW_CLUSTER',
   'SHIPLOG_ARBITER',
+  'SHIPLOG_ARCHIVE',
   // Do not inherit credentials either. If the user has set any, they are probably for another cluster.
   'SHIPLOG_TOKEN_FILE',
   'SHIPLOG_CERT_FILE',
@@ -187,13 +196,15 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
  * Returns the environment variables for a node's process. The node inherits settings such as the log level.
  *
  * By default it also gets `SHIPLOG_ACK_DEFAULT=step`, which makes each write wait until all up-to-date
- * replicas can serve it. A user can then write to one node and at once read the value from another.
+ * replicas can serve it. A user can then write to one node and at once read the value from another. The
+ * bound of the archive's size is such a default, too.
  */
 export function serveVariables(
   variables: Readonly<Record<string, string | undefined>>,
 ): Record<string, string | undefined> {
+  const defaults = { SHIPLOG_ACK_DEFAULT: 'step', SHIPLOG_ARCHIVE_MAX_BYTES: ARCHIVE_MAX_BYTES };
   return Object.fromEntries(
-    Object.entries({ SHIPLOG_ACK_DEFAULT: 'step', ...variables }).filter(
+    Object.entries({ ...defaults, ...variables }).filter(
       ([name]) => !OWN_VARIABLES.has(name) && !name.startsWith('NOTIFY_') && !name.startsWith('WATCHDOG_'),
     ),
   );

@@ -36,7 +36,10 @@ const TLS_ADVICE = {
  * @throws ShiplogError `bad-flag` if the URL is malformed.
  * @throws ShiplogError `bad-config` if credentials or certificates are missing or malformed.
  */
-export async function openArchiveStore(url: string, options: OpenArchiveOptions): Promise<OpenedArchiveStore> {
+export async function openArchiveStore(
+  url: string,
+  options: OpenArchiveOptions,
+): Promise<OpenedArchiveStore> {
   const { environment, variables } = options;
   const location = parseArchiveUrl(url);
   if (typeof location === 'string') {
