@@ -70,6 +70,7 @@ export const ERROR_KINDS = {
     retryable: false,
   },
   'position-lost': { status: 410, title: 'This position is in no surviving history', retryable: false },
+  'not-archived': { status: 410, title: 'The archive does not have this moment', retryable: false },
   'length-required': { status: 411, title: 'The request has no body', retryable: false },
   'precondition-failed': { status: 412, title: 'The condition does not hold', retryable: false },
   'value-too-large': { status: 413, title: 'The value is too large', retryable: false },
@@ -132,6 +133,11 @@ export const ERROR_KINDS = {
   'disk-full': { status: 507, title: 'The disk is full', retryable: true },
   internal: { status: 500, title: 'The node failed', retryable: false },
   'peer-protocol': { status: 502, title: 'The peer sent something that does not fit', retryable: true },
+  'archive-damaged': {
+    status: 502,
+    title: 'An object of the archive is missing or damaged',
+    retryable: false,
+  },
   // The errors below are failures of the node itself. A client sees their code, but never their message.
   'log-damaged': { status: 500, title: 'The log is damaged', retryable: false },
   'log-poisoned': {

@@ -1,0 +1,114 @@
+/** Encodes and decodes log objects. A log object holds consecutive whole frames of one epoch. */
+import { assert, ShiplogError } from '../../base/errors.ts';
+import { hex32 } from '../../base/integers.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
+import { checkOperations, operationCount, OperationFormatError } from '../../protocol/operation-codec.ts';
+import type { Batch } from '../../protocol/operation.ts';
+import {
+  chainOfFrame,
+  decodeFrameHeader,
+  encodeFrame,
+  FRAME_HEADER_BYTES,
+  lastLsnOf,
+} from '../../storage/wal/frame.ts';
+import { packBinary, unpackBinary } from './envelope.ts';
+import { damagedObject } from './object-errors.ts';
+import { type EncodedObject, logName, type LogObject, type LogRef } from './object-names.ts';
+
+const CHAIN_BYTES = 4;
+/** The frames of an archive have no salt, so their bytes don't depend on the node that uploads them. */
+const NO_SALT = 0;
+
+export interface LogContent {
+  /** The chain before the first batch. */
+  readonly chainBefore: number;
+  readonly batches: readonly Batch[];
+}
+
+/** Returns how much a batch adds to an object's content. Compare the sum with `CONTENT_BYTES_TARGET`. */
+export function contentBytesOf(batch: Batch): number {
+  return FRAME_HEADER_BYTES + batch.payload.length;
+}
+
+/**
+ * Encodes one or more consecutive batches of `epoch`.
+ * @throws ShiplogError `log-damaged` if the batches don't continue `chainBefore`.
+ */
+export function encodeLogObject(
+  clusterId: string,
+  epoch: EpochRef,
+  { chainBefore, batches }: LogContent,
+): EncodedObject & LogObject {
+  const content = Buffer.allocUnsafe(batches.reduce((sum, each) => sum + contentBytesOf(each), CHAIN_BYTES));
+  let written = { end: content.writeUInt32LE(chainBefore), chain: chainBefore };
+  for (const batch of batches) {
+    const { firstLsn, epochNumber, wallMs, payload } = batch;
+    assert(epochNumber === epoch.number, `a batch of epoch ${epochNumber} in epoch ${epoch.number}`);
+    written = encodeFrame(
+      { firstLsn, epochNumber, wallMs, operationCount: operationCount(batch), payloads: [payload] },
+      content,
+      written.end,
+      { chain: written.chain, seed: NO_SALT },
+    );
+    if (written.chain !== batch.chain) {
+      throw new ShiplogError(
+        'log-damaged',
+        `the frame at LSN ${firstLsn} gives the chain ${hex32(written.chain)}, expected ${hex32(batch.chain)}`,
+      );
+    }
+  }
+  const ref = refOf(epoch, batches);
+  const body = packBinary('SHIPLOGL', content);
+  return { kind: 'log', name: logName(clusterId, ref), sizeBytes: body.length, clusterId, ...ref, body };
+}
+
+/**
+ * Decodes a log object, and checks its frames against each other and against its name.
+ * @throws ShiplogError `archive-damaged`.
+ */
+export function decodeLogObject(object: LogObject, body: Buffer): LogContent {
+  const { name, clusterId, epoch } = object;
+  const content = unpackBinary('SHIPLOGL', name, body);
+  if (content.length <= CHAIN_BYTES) throw damagedObject(name, 'it holds no frame');
+  const chainBefore = content.readUInt32LE(0);
+  const batches: Batch[] = [];
+  for (let offset = CHAIN_BYTES; offset < content.length;) {
+    const batch = decodeBatch(name, content.subarray(offset), batches.at(-1)?.chain ?? chainBefore);
+    batches.push(batch);
+    offset += contentBytesOf(batch);
+  }
+  const ownName = logName(clusterId, refOf(epoch, batches));
+  if (ownName !== name) throw damagedObject(name, `it has the content of ${ownName}`);
+  return { chainBefore, batches };
+}
+
+function decodeBatch(name: string, bytes: Buffer, chainBefore: number): Batch {
+  const header = bytes.length < FRAME_HEADER_BYTES ? undefined : decodeFrameHeader(bytes, 0, NO_SALT);
+  if (header === undefined) throw damagedObject(name, "a frame's header is invalid");
+  const { firstLsn, epochNumber, wallMs, chain } = header;
+  const frame = bytes.subarray(0, FRAME_HEADER_BYTES + header.payloadBytes);
+  if (chainOfFrame(frame, chainBefore) !== chain) {
+    throw damagedObject(name, `the frame at LSN ${firstLsn} does not match its chain`);
+  }
+  const payload = frame.subarray(FRAME_HEADER_BYTES);
+  try {
+    checkOperations(payload, header.operationCount);
+  } catch (error) {
+    if (!(error instanceof OperationFormatError)) throw error;
+    const reason = `the frame at LSN ${firstLsn} is invalid, or from a newer Shiplog (${error.message})`;
+    throw damagedObject(name, reason, error);
+  }
+  return { firstLsn, lastLsn: lastLsnOf(header), epochNumber, wallMs, chain, payload };
+}
+
+function refOf(epoch: EpochRef, batches: readonly Batch[]): LogRef {
+  const last = batches.at(-1);
+  assert(last !== undefined, 'a log object has a batch');
+  return {
+    epoch: { number: epoch.number, id: epoch.id },
+    firstLsn: batches[0]!.firstLsn,
+    lastLsn: last.lastLsn,
+    chain: last.chain,
+    wallMs: batches.reduce((latestMs, { wallMs }) => Math.max(latestMs, wallMs), 0),
+  };
+}

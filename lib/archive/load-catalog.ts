@@ -1,0 +1,159 @@
+/** Reads from a store what the catalog is built from: the listing, the latest epoch and the manifests. */
+import { isShiplogError, ShiplogError } from '../base/errors.ts';
+import { isId } from '../base/id.ts';
+import { EpochHistory, type EpochRef } from '../protocol/epoch-history.ts';
+import type { Moment } from '../protocol/moment.ts';
+import { buildCatalog, type Catalog, type CatalogSource } from './catalog.ts';
+import { decodeEpochObject } from './format/epoch-object.ts';
+import { decodeManifest, type Manifest } from './format/manifest.ts';
+import { missingObject } from './format/object-errors.ts';
+import { type ArchiveObject, clusterFolder, epochName, parseListing } from './format/object-names.ts';
+import type { ObjectStore } from './object-store.ts';
+import { readAhead } from './read-ahead.ts';
+import { describeSpans, spanOf } from './restore-plan.ts';
+
+export interface LoadOptions {
+  readonly signal: AbortSignal;
+  /** The line of history. A node passes its own. By default it is the ancestry of the archive's latest epoch. */
+  readonly history?: EpochHistory | undefined;
+  /** The manifests of an earlier catalog. They never change, so the sound ones are not fetched again. */
+  readonly manifests?: CatalogSource['manifests'] | undefined;
+}
+
+/**
+ * Loads the catalog of one cluster. It has no spans if the store holds nothing of that cluster.
+ * @throws ShiplogError `archive-damaged` if the latest epoch's history can't be read; the store's errors.
+ */
+export async function loadCatalog(
+  store: ObjectStore,
+  clusterId: string,
+  options: LoadOptions,
+): Promise<Catalog> {
+  const objects = parseListing(await store.list(clusterFolder(clusterId), options.signal));
+  return catalogOf(store, clusterId, objects, options);
+}
+
+/**
+ * Loads the catalogs of all clusters in a store, or of those whose id begins with `cluster`.
+ * @throws ShiplogError `archive-damaged` if a latest epoch's history can't be read; the store's errors.
+ */
+export async function loadCatalogs(
+  store: ObjectStore,
+  { cluster = '', signal }: { readonly cluster?: string | undefined; readonly signal: AbortSignal },
+): Promise<Catalog[]> {
+  const listing = await store.list(isId(cluster) ? clusterFolder(cluster) : '', signal);
+  const objects = parseListing(listing).filter(({ clusterId }) => clusterId.startsWith(cluster));
+  const catalogs: Catalog[] = [];
+  for (const clusterId of new Set(objects.map((object) => object.clusterId))) {
+    const ownObjects = objects.filter((object) => object.clusterId === clusterId);
+    catalogs.push(await catalogOf(store, clusterId, ownObjects, { signal }));
+  }
+  return catalogs;
+}
+
+/**
+ * Loads the catalog of the only cluster that can be meant: the only one in the store, the one whose id begins
+ * with `cluster`, or the only one that can restore `moment`.
+ * @throws ShiplogError `not-archived` if there is none, and `bad-flag` if there are several.
+ */
+export async function findCatalog(
+  store: ObjectStore,
+  options: {
+    readonly cluster?: string | undefined;
+    readonly moment?: Moment | undefined;
+    readonly signal: AbortSignal;
+  },
+): Promise<Catalog> {
+  const { cluster, moment } = options;
+  const catalogs = await loadCatalogs(store, options);
+  if (catalogs.length === 0) {
+    const ofCluster = cluster === undefined ? '' : ` of cluster ${cluster}`;
+    throw new ShiplogError('not-archived', `${store.url} holds no archive${ofCluster}`);
+  }
+  const meant = catalogs.length === 1 ? catalogs : catalogs.filter((each) => canBeMeant(each, moment));
+  if (meant.length === 1) return meant[0]!;
+  const lines = catalogs.map((each) => `\n  ${each.clusterId} can restore ${describeSpans(each)}`);
+  throw new ShiplogError(
+    'bad-flag',
+    `${store.url} holds ${catalogs.length} clusters: choose one with --cluster ID${lines.join('')}`,
+  );
+}
+
+/** A cluster with a gap at the moment can be meant, too. Another cluster must not stand in for it. */
+function canBeMeant(catalog: Catalog, moment: Moment | undefined): boolean {
+  if (moment === undefined || spanOf(catalog, moment) !== undefined) return true;
+  if (moment.kind === 'position') return catalog.history.contains(moment.position);
+  const { wallMs } = moment;
+  return catalog.gaps.some(({ afterMs, beforeMs }) => afterMs < wallMs && wallMs < (beforeMs ?? Infinity));
+}
+
+async function catalogOf(
+  store: ObjectStore,
+  clusterId: string,
+  objects: readonly ArchiveObject[],
+  options: LoadOptions,
+): Promise<Catalog> {
+  const manifests = await loadManifests(store, objects, options);
+  const history =
+    options.history ?? (await loadHistory(store, { clusterId, objects, manifests }, options.signal));
+  return buildCatalog({ clusterId, objects, history, manifests });
+}
+
+async function loadManifests(
+  store: ObjectStore,
+  objects: readonly ArchiveObject[],
+  options: LoadOptions,
+): Promise<CatalogSource['manifests']> {
+  const manifests = new Map<string, Manifest | Error>();
+  const unknown: ArchiveObject[] = [];
+  for (const object of objects.filter(({ kind }) => kind === 'manifest')) {
+    const known = options.manifests?.get(object.name);
+    if (known === undefined || known instanceof Error) unknown.push(object);
+    else manifests.set(object.name, known);
+  }
+  for await (const { object, body } of readAhead(store, unknown, options.signal)) {
+    if (body === null) continue;
+    try {
+      manifests.set(object.name, decodeManifest(object.name, body));
+    } catch (error) {
+      if (!isShiplogError(error, 'archive-damaged')) throw error;
+      manifests.set(object.name, error);
+    }
+  }
+  return manifests;
+}
+
+/** Reads the history of the latest epoch. If its object is unusable, a manifest of that epoch stands in. */
+async function loadHistory(
+  store: ObjectStore,
+  { clusterId, objects, manifests }: Omit<CatalogSource, 'history'>,
+  signal: AbortSignal,
+): Promise<EpochHistory> {
+  const epoch = latestEpoch(objects);
+  if (epoch === undefined) return EpochHistory.EMPTY;
+  const name = epochName(clusterId, epoch);
+  const body = await store.get(name, signal);
+  try {
+    if (body === null) throw missingObject(name);
+    return decodeEpochObject(name, body);
+  } catch (error) {
+    for (const manifest of manifests.values()) {
+      if (!(manifest instanceof Error) && manifest.history.current?.id === epoch.id) return manifest.history;
+    }
+    throw error;
+  }
+}
+
+/**
+ * Returns the epoch with the highest number. Objects of every kind count, so that the loss of an epoch's own
+ * object can't bring an older line back. Of two epochs with one number, the one that wrote last wins.
+ */
+function latestEpoch(objects: readonly ArchiveObject[]): EpochRef | undefined {
+  const timeOf = (object: ArchiveObject): number => (object.kind === 'epoch' ? 0 : object.wallMs);
+  let latest = objects[0];
+  for (const object of objects) {
+    const lead = object.epoch.number - latest!.epoch.number || timeOf(object) - timeOf(latest!);
+    if (lead > 0) latest = object;
+  }
+  return latest?.epoch;
+}
