@@ -72,6 +72,10 @@ export async function createProgram(
         (await import('./commands/export.ts')).addExportCommand(program, context, options.results),
       import: async () => (await import('./commands/import.ts')).addImportCommand(program, context),
     },
+    'Going back:': {
+      undo: async () => (await import('./commands/undo.ts')).addUndoCommand(program, context),
+      history: async () => (await import('./commands/history.ts')).addHistoryCommand(program, context, options.results),
+    },
     'Operations:': {
       status: async () => (await import('./commands/status.ts')).addStatusCommand(program, context),
       promote: async () => (await import('./commands/promote.ts')).addPromoteCommand(program, context),

@@ -68,7 +68,9 @@ Examples:
   $ shiplog keys
   $ shiplog keys user/ --delimiter /
   $ shiplog keys user/ --json --values | jq -r .value
-  $ shiplog keys cache/ --delete`,
+  $ shiplog keys cache/ --delete
+
+\`shiplog undo\` brings deleted keys back.`,
     )
     .action(async (prefix: string | undefined, options: KeysCommandOptions) => {
       const { terminal } = context;

@@ -1,5 +1,6 @@
 /** Connects a command to a node, with the right URL and access token. */
 import { ShiplogError } from '../../base/errors.ts';
+import type { NodeConnection } from '../../client/admin/past-calls.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import { shownUrl } from '../../client/request/secrets.ts';
 import { BearerTransport } from '../../env/network/bearer-transport.ts';
@@ -9,11 +10,12 @@ import { DEFAULT_URL, parseUrl } from '../arguments/common-options.ts';
 
 /** Returns a client for `url` if given, else for SHIPLOG_URL, else for the primary of a local cluster. */
 export function clientOf(context: CommandContext, url: string | undefined): ShiplogClient {
-  return new ShiplogClient({
-    transport: nodeTransport(context),
-    clock: context.environment.clock,
-    url: url ?? defaultUrl(context),
-  });
+  return new ShiplogClient(connectionOf(context, url));
+}
+
+/** Returns what a call needs to reach the same node as `clientOf`. */
+export function connectionOf(context: CommandContext, url: string | undefined): NodeConnection {
+  return { transport: nodeTransport(context), clock: context.environment.clock, url: url ?? defaultUrl(context) };
 }
 
 /** Returns a transport that adds the user's access token to every request. */

@@ -9,7 +9,7 @@ import type { CommandContext } from '../command-context.ts';
 import { sparkline } from '../terminal/sparkline.ts';
 import { failoverReadiness } from './failover-remarks.ts';
 import type { NodeAnswer, StatusSurvey } from './status-survey.ts';
-import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
+import { STATUS_HEADING, STATUS_SPARE, assurancesOn, remarksOn, statusRow } from './status-table.ts';
 import { readableDuration } from '../terminal/terminal.ts';
 
 export interface LiveStatusOptions {
@@ -78,7 +78,7 @@ export class LiveStatus {
       ),
       [...STATUS_SPARE, 'role'],
     );
-    const remarks = this.#remarksOn(answers).map((remark) => printable(remark));
+    const remarks = [...remarksOn(answers, this.#options.isWhole), ...assurancesOn(answers)].map(printable);
     return [
       `${this.#time()}, every ${readableDuration(this.#options.intervalMs)}; Ctrl-C ends`,
       table.trimEnd(),
@@ -105,15 +105,12 @@ export class LiveStatus {
     const heading = this.#hasHeading ? [] : [['time', ...STATUS_HEADING]];
     this.#hasHeading = true;
     terminal.write([...heading, ...lines].map((row) => `${row.map(printable).join('\t')}\n`).join(''));
-    const remarks = this.#remarksOn(answers);
+    // The archive's summary is left out: it changes with every refresh, and would repeat all remarks.
+    const readiness = failoverReadiness(answers);
+    const remarks = [...remarksOn(answers, this.#options.isWhole), ...(readiness === undefined ? [] : [readiness])];
     // Print the remarks only if they have changed since the last refresh.
     if (remarks.join('\n') !== this.#lastRemarks) for (const remark of remarks) terminal.warn(remark);
     this.#lastRemarks = remarks.join('\n');
-  }
-
-  #remarksOn(answers: readonly NodeAnswer[]): readonly string[] {
-    const readiness = failoverReadiness(answers);
-    return [...remarksOn(answers, this.#options.isWhole), ...(readiness === undefined ? [] : [readiness])];
   }
 
   #printJson(nodes: readonly NodeAnswer[]): void {

@@ -1,7 +1,6 @@
 import type { CommandContext } from '../command-context.ts';
-import { failoverReadiness } from './failover-remarks.ts';
 import type { NodeAnswer } from './status-survey.ts';
-import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
+import { STATUS_HEADING, STATUS_SPARE, assurancesOn, remarksOn, statusRow } from './status-table.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
 /** Prints the status table and the remarks below it. Rows for nodes that answer late are added later. */
@@ -33,8 +32,7 @@ export class StatusReport {
    */
   show(answers: readonly NodeAnswer[], isWhole: boolean): void {
     this.#showRowsAndRemarks(answers, isWhole);
-    const readiness = failoverReadiness(answers);
-    if (readiness !== undefined) this.#terminal.success(readiness);
+    for (const line of assurancesOn(answers)) this.#terminal.success(line);
   }
 
   #showRowsAndRemarks(answers: readonly NodeAnswer[], isWhole: boolean): void {

@@ -7,6 +7,7 @@ import type { SingleBar } from 'cli-progress';
 import pc from 'picocolors';
 import type { Clock } from '../../env/time/clock.ts';
 import { printable } from '../../env/observe/printable.ts';
+import { ActivityLine } from './activity-line.ts';
 import { newBar } from './drawing.ts';
 import { fittedTable } from './fitted-table.ts';
 import { StepBar } from './step-bar.ts';
@@ -131,6 +132,11 @@ export class Terminal {
     const { stderr } = this.#options;
     const { isTTY = false, columns = 0 } = stderr;
     stderr.write(`${isTTY && columns > 0 ? wrapLines(text, columns) : text}\n`);
+  }
+
+  /** Returns a temporary line for the progress of work whose total is not known. */
+  activity(): ActivityLine {
+    return new ActivityLine(this.#options.stderr);
   }
 
   /** Returns a progress bar for named steps. Without a terminal it prints one line per step. */

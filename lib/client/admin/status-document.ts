@@ -1,3 +1,4 @@
+import type { ArchiveStatus } from '../../protocol/archive-document.ts';
 import type { FailoverStatus } from '../../protocol/failover-document.ts';
 
 /**
@@ -69,6 +70,8 @@ export interface StatusDocument {
   readonly fence: { readonly kind: string; readonly reason: string; readonly isForeign?: boolean } | null;
   /** The state of automatic failover. It is null without an arbiter. Nodes up to version 0.14 omit it. */
   readonly failover?: FailoverStatus | null;
+  /** The state of the archive. Only a primary that archives reports it. */
+  readonly archive?: ArchiveStatus | null;
   readonly table: {
     readonly verdict: string;
     readonly position: string | null;

@@ -1,0 +1,137 @@
+import type { Writable } from 'node:stream';
+import type { Command } from 'commander';
+import { ShiplogError } from '../../base/errors.ts';
+import { historyLines } from '../../client/admin/past-calls.ts';
+import { printable } from '../../env/observe/printable.ts';
+import type { HistoryDone, HistoryEntry, HistoryFailed } from '../../protocol/history-document.ts';
+import {
+  CA_OPTION,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  integerIn,
+  parseText,
+} from '../arguments/common-options.ts';
+import { MOMENT_HELP, type MomentArgument, momentParameter, momentParser } from '../arguments/moment-argument.ts';
+import type { CommandContext } from '../command-context.ts';
+import { connectionOf } from '../connection/node-client.ts';
+import { reportedError } from '../connection/reported-error.ts';
+import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
+import { localTime } from '../terminal/local-time.ts';
+import { writeResults } from '../terminal/write-results.ts';
+
+interface HistoryFlags extends ClientFiles {
+  readonly limit: number;
+  readonly until?: MomentArgument;
+  readonly url?: string;
+  readonly json?: boolean;
+}
+
+const LIMIT_DEFAULT = 20;
+const LIMIT_MAX = 10_000;
+/** The table shows this many characters of a value. `--json` has whole values. */
+const VALUE_LENGTH_MAX = 200;
+const HEADING = ['time', 'position', 'change', 'value'];
+
+export function addHistoryCommand(program: Command, context: CommandContext, results: Writable): void {
+  program
+    .command('history')
+    .summary('show when a key had which value')
+    .description('Lists the writes of a key, newest first, as far back as the archive and the log go.')
+    .argument('<key>', 'the key, as it is (not percent-encoded)', parseText)
+    .option('--limit <count>', 'at most so many writes', integerIn(1, LIMIT_MAX), LIMIT_DEFAULT)
+    .option('--until <moment>', 'only writes up to this moment', momentParser(context.environment.clock))
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+${MOMENT_HELP}
+
+Examples:
+  $ shiplog history order/7
+  $ shiplog history order/7 --until "1h ago" --limit 1 --json | jq -r .value
+
+The table shortens long values. --json prints one line for each write, with the whole value.
+Exit code 3: no write of this key is known.`,
+    )
+    .action((key: string, flags: HistoryFlags) => showHistory(context, results, key, flags));
+}
+
+async function showHistory(
+  context: CommandContext,
+  results: Writable,
+  key: string,
+  flags: HistoryFlags,
+): Promise<void> {
+  const { terminal } = context;
+  const { limit, url, json = false } = flags;
+  const until = flags.until === undefined ? undefined : momentParameter(flags.until);
+  const activity = terminal.activity();
+  const rows: (readonly string[])[] = [];
+  let end: HistoryDone | HistoryFailed | undefined;
+
+  async function* entries(): AsyncGenerator<HistoryEntry, void> {
+    for await (const line of historyLines(connectionOf(context, url), { key, limit, until })) {
+      activity.stop();
+      if (line.type === 'progress') activity.show(`searching the log: back at ${line.position}`);
+      else if (line.type === 'done' || line.type === 'failed') end = line;
+      else yield line;
+    }
+  }
+
+  try {
+    if (json) await writeResults(results, asJsonLines(entries()));
+    else for await (const entry of entries()) rows.push(rowOf(entry));
+  } finally {
+    activity.stop();
+    // The writes that were found before a failure are worth showing.
+    if (rows.length > 0) terminal.table(HEADING, rows, ['time']);
+  }
+  // There is no last line if the reader has closed the output.
+  if (end !== undefined) conclude(context, key, end, flags);
+}
+
+async function* asJsonLines(entries: AsyncIterable<HistoryEntry>): AsyncGenerator<string, void> {
+  for await (const entry of entries) yield `${JSON.stringify(entry)}\n`;
+}
+
+function rowOf(entry: HistoryEntry): readonly string[] {
+  if (entry.type === 'gap') {
+    return ['-', entry.through, 'gap', `writes after ${entry.after} and up to here are not known`];
+  }
+  const time = entry.time === null ? 'earlier' : localTime(entry.time);
+  if (entry.type !== 'set') return [time, entry.position, entry.type === 'delete' ? 'deleted' : 'expired', ''];
+  const { position, value, expires } = entry;
+  const shown = value.length > VALUE_LENGTH_MAX ? `${value.slice(0, VALUE_LENGTH_MAX).toWellFormed()}…` : value;
+  return [time, position, 'set', expires === undefined ? shown : `${shown} (expires ${localTime(expires)})`];
+}
+
+function conclude(
+  { terminal }: CommandContext,
+  key: string,
+  end: HistoryDone | HistoryFailed,
+  flags: HistoryFlags,
+): void {
+  if (end.type === 'failed') throw reportedError(end, 'older writes are not listed');
+  const nodeFlags = { url: flags.url, ...flagsOf(flags) };
+  const since = end.since === null ? '' : ` since ${localTime(end.since)}`;
+  if (end.count === 0) {
+    throw new ShiplogError(
+      'not-found',
+      `no write of ${JSON.stringify(key)} is known${since}; ` +
+        (flags.until === undefined ? 'give a whole key, not a prefix' : 'try a later --until'),
+    );
+  }
+  if (flags.json === true) return;
+  if (end.next !== null) {
+    const older = commandLine(['shiplog', 'history', key], { until: end.next, ...nodeFlags });
+    terminal.note(printable(`For older writes: ${older}`));
+  } else if (since !== '') {
+    terminal.note(`Writes are known${since}.`);
+  }
+  const undo = commandLine(['shiplog', 'undo'], { key, to: 'POSITION', ...nodeFlags });
+  terminal.note(printable(`To put one of these values back: ${undo}`));
+}

@@ -1,0 +1,44 @@
+/** Says how far back the archive reaches, and warns if it falls behind or has gaps. */
+import { counted } from '../../base/counted.ts';
+import { takesWrites } from '../../client/admin/find-primary.ts';
+import type { ArchiveStatus } from '../../protocol/archive-document.ts';
+import { commandLine } from '../terminal/command-line.ts';
+import { localTime } from '../terminal/local-time.ts';
+import { readableBytes, readableDuration } from '../terminal/terminal.ts';
+import type { NodeAnswer } from './status-survey.ts';
+
+/** Returns one warning for each problem of the archive. Without an archive there is none. */
+export function remarksOnArchive(answers: readonly NodeAnswer[]): readonly string[] {
+  const archive = archiveOf(answers);
+  if (archive === undefined) return [];
+  const { url, error, ageMs, position, gapCount } = archive;
+  const remarks: string[] = [];
+  if (error !== null) {
+    const lack = ageMs === 0 ? '' : `, and it lacks the writes of the last ${readableDuration(ageMs)}`;
+    remarks.push(`the archive has a problem${lack}: ${error}`);
+    remarks.push('  writes go on, and the primary tries again by itself');
+  } else if (position === null) {
+    remarks.push(`nothing can be restored from ${url} yet: its first snapshot is under way`);
+  }
+  if (gapCount > 0) {
+    remarks.push(
+      `the archive has ${counted(gapCount, 'gap')}; to see which times can be restored: ` +
+        commandLine(['shiplog', 'archive', 'list', url], {}),
+    );
+  }
+  return remarks;
+}
+
+/** Returns a line about an archive that works, or undefined if there is no such archive. */
+export function archiveSummary(answers: readonly NodeAnswer[]): string | undefined {
+  const archive = archiveOf(answers);
+  if (archive === undefined || archive.error !== null || archive.restorableSince === null) return undefined;
+  const { url, restorableSince, ageMs, sizeBytes } = archive;
+  const end = ageMs === 0 ? 'now' : `${readableDuration(ageMs)} ago`;
+  return `the archive reaches from ${localTime(restorableSince)} to ${end}: ${readableBytes(sizeBytes)} in ${url}`;
+}
+
+function archiveOf(answers: readonly NodeAnswer[]): ArchiveStatus | undefined {
+  const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
+  return statuses.find(takesWrites)?.archive ?? undefined;
+}

@@ -1,0 +1,119 @@
+/** The calls that look into a cluster's past: `POST /undo` and `GET /history/KEY`. Both stream lines of JSON. */
+import * as v from 'valibot';
+import { CodedError } from '../../base/coded-error.ts';
+import { isShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { WHOLE_NUMBER } from '../../base/schema.ts';
+import type { Transport } from '../../env/network/transport.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { SyncedAck } from '../../protocol/ack-level.ts';
+import type { HistoryLine } from '../../protocol/history-document.ts';
+import { UNDO_OUTCOMES, type UndoLine } from '../../protocol/undo-document.ts';
+import { queryOf } from '../calls/calls.ts';
+import { protocolError, unexpected } from '../errors.ts';
+import type { HttpRequest } from '../request/channel.ts';
+import { Exchange } from '../request/exchange.ts';
+import { jsonLines } from '../request/json-lines.ts';
+import { transportChannel } from './transport-channel.ts';
+
+export interface NodeConnection {
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly url: string;
+}
+
+export type UndoKeys = { readonly prefix: string } | { readonly key: string } | { readonly all: 'yes' };
+
+/** A moment is an ISO 8601 time with a zone, a position, or a duration followed by ` ago`. */
+export interface UndoRequest {
+  readonly keys: UndoKeys;
+  readonly to: string;
+  readonly until?: string | undefined;
+  readonly isDryRun: boolean;
+  readonly ack?: SyncedAck | undefined;
+}
+
+export interface HistoryRequest {
+  readonly key: string;
+  readonly limit: number;
+  readonly until?: string | undefined;
+}
+
+/** A node reports progress every second, but it may first wait for a slow archive. */
+const SILENCE_MS_MAX = 2 * 60_000;
+
+const FAILURE = { type: v.literal('failed'), code: v.string(), message: v.string() };
+
+const UNDO_REPORT = {
+  to: v.string(),
+  until: v.string(),
+  positionBefore: v.string(),
+  position: v.string(),
+  counts: v.object(v.entriesFromList(UNDO_OUTCOMES, WHOLE_NUMBER)),
+};
+
+/** The schemas of each type of line check the fields that tell a node's response from another server's. */
+const UNDO_LINES = {
+  progress: v.object(UNDO_REPORT),
+  done: v.object({ ...UNDO_REPORT, samples: v.array(v.object({ key: v.string() })) }),
+  failed: v.object({ ...UNDO_REPORT, ...FAILURE }),
+};
+
+const HISTORY_LINES = {
+  set: v.object({ position: v.string(), value: v.string() }),
+  delete: v.object({ position: v.string() }),
+  expire: v.object({ position: v.string() }),
+  gap: v.object({ after: v.string(), through: v.string() }),
+  progress: v.object({ position: v.string() }),
+  done: v.object({ count: WHOLE_NUMBER }),
+  failed: v.object(FAILURE),
+};
+
+/**
+ * Runs an undo, and yields its reports. The last one is `done` or `failed`.
+ * @throws the node's ShiplogError; `peer-protocol` or TransportError if the last report does not arrive.
+ */
+export function undoLines(
+  node: NodeConnection,
+  { keys, to, until, isDryRun, ack }: UndoRequest,
+  signal?: AbortSignal,
+): AsyncGenerator<UndoLine, void> {
+  const query = queryOf({ ...keys, to, until, 'dry-run': isDryRun ? 'true' : undefined, ack });
+  return linesOf(node, { method: 'POST', target: `/undo${query}` }, UNDO_LINES, signal);
+}
+
+/**
+ * Yields the writes of a key, newest first. The last line is `done` or `failed`.
+ * @throws the same errors as `undoLines`.
+ */
+export function historyLines(
+  node: NodeConnection,
+  { key, limit, until }: HistoryRequest,
+): AsyncGenerator<HistoryLine, void> {
+  const target = `/history/${encodeURIComponent(key)}${queryOf({ limit, until })}`;
+  return linesOf(node, { method: 'GET', target }, HISTORY_LINES);
+}
+
+async function* linesOf<Line extends { readonly type: string }>(
+  { transport, clock, url }: NodeConnection,
+  request: HttpRequest,
+  schemas: Readonly<Record<Line['type'], v.GenericSchema>>,
+  signal?: AbortSignal,
+): AsyncGenerator<Line, void> {
+  const limits = { headMs: SILENCE_MS_MAX, idleMs: SILENCE_MS_MAX, signal };
+  const exchange = new Exchange(transportChannel(transport, clock), url, limits);
+  await exchange.sendExpectingOk(request).catch((error: unknown) => {
+    if (!isShiplogError(error, 'no-such-route')) throw error;
+    const message = `${exchange.url} has no undo and no history: upgrade it to Shiplog 0.16 or later`;
+    throw new CodedError(error.code, message, { status: error.status, cause: error });
+  });
+  for await (const document of jsonLines(exchange.chunks(), LIMITS.importLineBytesMax)) {
+    const type = String((document as Partial<Line> | null)?.type) as Line['type'];
+    // An unknown type is no error, because a later release may add lines.
+    if (!Object.hasOwn(schemas, type)) continue;
+    if (!v.is(schemas[type], document)) unexpected(JSON.stringify(document), `a complete "${type}" line`);
+    yield document as Line;
+    if (type === 'done' || type === 'failed') return;
+  }
+  throw protocolError('the answer ended too early');
+}
