@@ -5,6 +5,7 @@
  *   CURRENT           which generation holds the data, and where its log began
  *   members.json      the nodes of the cluster
  *   lock              held while a process uses the directory
+ *   restoring         exists until a restore has finished
  *   gen-000001/       one generation: a database and the log that continues it
  *     store.sqlite    (and SQLite's own -wal, -shm)
  *     wal/
@@ -26,6 +27,7 @@ import type { NodeRole } from '../../protocol/status-document.ts';
 
 const NODE_FILE = 'node.json';
 const CURRENT_FILE = 'CURRENT';
+export const RESTORE_MARK_FILE = 'restoring';
 const GENERATION_NAME = /^gen-\d{6}$/;
 
 export interface Identity {
@@ -192,6 +194,8 @@ export class DataDirectory {
     logger: Logger;
     path: string;
     newNodeId: () => string;
+    /** Whether to accept a directory in which a restore has not finished. */
+    isForRestore?: boolean;
   }): Promise<DataDirectory> {
     const { disk, path } = options;
     try {
@@ -203,10 +207,13 @@ export class DataDirectory {
         { cause: error },
       );
     }
-    await refuseForeignContent(disk, path);
+    const names = await disk.list(path);
+    await refuseForeignContent(disk, path, names);
     const lock = await disk.lock(`${path}/lock`);
     try {
       const { identity: stored, current } = await readDataDirectory(disk, path);
+      const isBlank = current === undefined && (stored?.role ?? null) === null;
+      if (isBlank && options.isForRestore !== true) refuseUnfinishedRestore(path, names);
       const identity = {
         ...(stored ?? { nodeId: options.newNodeId(), ...BLANK }),
         lockMark: stored?.lockMark ?? lock.fileMark,
@@ -424,15 +431,23 @@ export async function readCurrent(disk: Disk, path: string): Promise<Current | u
  * that start with a dot.
  */
 const OWN_NAME =
-  /^(\..*|lost\+found|lock|snapshots|salvage|gen-\d{6}|(node\.json|CURRENT|members\.json|promises\.json|failover\.json)(\.tmp)?)$/;
+  /^(\..*|lost\+found|lock|restoring|snapshots|salvage|gen-\d{6}|(node\.json|CURRENT|members\.json|promises\.json|failover\.json)(\.tmp)?)$/;
 
 /** Refuses a directory with unrelated files, so that a mistyped path does not become a data directory. */
-async function refuseForeignContent(disk: Disk, path: string): Promise<void> {
-  const foreign = (await disk.list(path)).find((name) => !OWN_NAME.test(name));
+async function refuseForeignContent(disk: Disk, path: string, names: readonly string[]): Promise<void> {
+  const foreign = names.find((name) => !OWN_NAME.test(name));
   if (foreign === undefined || (await disk.exists(`${path}/${NODE_FILE}`))) return;
   throw new ShiplogError(
     'data-directory-invalid',
     `${path} holds ${foreign}, but no data of Shiplog: name an empty directory`,
+  );
+}
+
+function refuseUnfinishedRestore(path: string, names: readonly string[]): void {
+  if (!names.includes(RESTORE_MARK_FILE)) return;
+  throw new ShiplogError(
+    'data-directory-invalid',
+    `a restore into ${path} has not finished: run it again, or empty the directory to start without data`,
   );
 }
 

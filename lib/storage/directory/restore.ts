@@ -1,11 +1,13 @@
-/** Restores a snapshot file as the data directory of a new cluster. */
+/** Makes the data directory of a new cluster from a backup. */
 import { ShiplogError } from '../../base/errors.ts';
+import type { Disk } from '../../env/disk/disk.ts';
 import type { Environment } from '../../env/environment.ts';
 import { randomId } from '../../env/random.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { restoreSnapshot, verifySnapshot } from '../snapshot/install.ts';
 import { markOfClosedTable } from '../sqlite/closed-table.ts';
-import { DataDirectory } from './data-directory.ts';
+import type { AppliedState } from '../table/store.ts';
+import { DataDirectory, type Generation, RESTORE_MARK_FILE } from './data-directory.ts';
 
 export interface RestoredDirectory {
   readonly clusterId: string;
@@ -13,27 +15,48 @@ export interface RestoredDirectory {
   readonly lsn: number;
 }
 
+export interface RestoreEnvironment {
+  readonly environment: Pick<Environment, 'disk' | 'random'>;
+  readonly logger: Logger;
+}
+
 /**
- * Creates the data directory of a new cluster from a snapshot. Rows and log positions are kept. The cluster
- * id is new, so that nodes of the old cluster can't mistake the new one for their own.
- *
- * A node that starts on this directory becomes a primary. To make it a replica instead, set `follow` to
- * another node that was restored from the same snapshot (see `RestoredPrimary`).
+ * Restores a snapshot file (see `restoreInto`).
  * @throws ShiplogError `data-directory-invalid` if the directory holds data or the snapshot is invalid.
  */
 export async function restoreDirectory(
   snapshotPath: string,
   path: string,
-  env: { environment: Environment; logger: Logger },
+  env: RestoreEnvironment,
 ): Promise<RestoredDirectory> {
-  const { environment, logger } = env;
   await verifySnapshot(snapshotPath);
-  const directory = await DataDirectory.open({
-    disk: environment.disk,
-    logger,
-    path,
-    newNodeId: () => randomId(environment.random),
-  });
+  const { disk } = env.environment;
+  const { clusterId, lsn } = await restoreInto(path, env, (table) =>
+    restoreSnapshot({ disk, snapshotPath, ...table }),
+  );
+  return { clusterId, lsn };
+}
+
+/**
+ * Creates the data directory of a new cluster. Rows and log positions are kept. The cluster id is new, so
+ * that nodes of the old cluster can't mistake the new one for their own.
+ *
+ * A node that starts on this directory becomes a primary. To make it a replica instead, set `follow` to
+ * another node that was restored from the same snapshot (see `RestoredPrimary`).
+ *
+ * A restore that fails or is killed leaves a mark. No node starts on a directory with that mark, where it would
+ * found an empty cluster. The next restore begins anew.
+ * @param writeTable writes the database, syncs it and closes it.
+ * @throws ShiplogError `data-directory-invalid` if the directory holds data.
+ */
+export async function restoreInto<State extends AppliedState>(
+  path: string,
+  { environment, logger }: RestoreEnvironment,
+  writeTable: (table: { readonly databasePath: string; readonly clusterId: string }) => Promise<State>,
+): Promise<State> {
+  const { disk, random } = environment;
+  const newNodeId = (): string => randomId(random);
+  const directory = await DataDirectory.open({ disk, logger, path, newNodeId, isForRestore: true });
   try {
     if (directory.current !== undefined || directory.identity.role !== null) {
       throw new ShiplogError(
@@ -41,24 +64,42 @@ export async function restoreDirectory(
         `${path} holds the data of a node already: restore into an empty directory`,
       );
     }
-    const clusterId = randomId(environment.random);
+    const clusterId = randomId(random);
+    await setMark(disk, path);
     const generation = await directory.newGeneration();
-    const { lsn, chain, history } = await restoreSnapshot({
-      disk: environment.disk,
-      snapshotPath,
-      databasePath: generation.databasePath,
-      clusterId,
-    });
-    // First point the CURRENT file at the restored data, and only then save the role `primary`. A crash
-    // between the two steps leaves data without a role, and such a node starts as a primary. The opposite
-    // order could leave a role without data, and such a node refuses to start.
-    await directory.setCurrent({ generation, clusterId, base: { lsn, chain }, history, kept: [] });
-    // Record the database file's size and modification time (`closedTable`), as a clean shutdown does.
-    // Someone may copy the directory before a node has run on it. If the copied file still has this size and
-    // time, the node knows that the copy is consistent.
-    await directory.setIdentity({ role: 'primary', closedTable: markOfClosedTable(generation.databasePath) });
-    return { clusterId, lsn };
+    const state = await writeTable({ databasePath: generation.databasePath, clusterId }).catch(
+      async (error: unknown) => {
+        await disk.remove(generation.directory);
+        throw error;
+      },
+    );
+    await adopt(directory, generation, state);
+    await disk.remove(`${path}/${RESTORE_MARK_FILE}`);
+    return state;
   } finally {
     await directory.close();
   }
+}
+
+async function setMark(disk: Disk, path: string): Promise<void> {
+  const markPath = `${path}/${RESTORE_MARK_FILE}`;
+  if (await disk.exists(markPath)) return;
+  const file = await disk.open(markPath, { mode: 'create' });
+  await file.close();
+  await disk.syncDirectory(path);
+}
+
+async function adopt(
+  directory: DataDirectory,
+  generation: Generation,
+  { clusterId, lsn, chain, history }: AppliedState,
+): Promise<void> {
+  // First point the CURRENT file at the restored data, and only then save the role `primary`. A crash
+  // between the two steps leaves data without a role, and such a node starts as a primary. The opposite
+  // order could leave a role without data, and such a node refuses to start.
+  await directory.setCurrent({ generation, clusterId, base: { lsn, chain }, history, kept: [] });
+  // Record the database file's size and modification time (`closedTable`), as a clean shutdown does.
+  // Someone may copy the directory before a node has run on it. If the copied file still has this size and
+  // time, the node knows that the copy is consistent.
+  await directory.setIdentity({ role: 'primary', closedTable: markOfClosedTable(generation.databasePath) });
 }

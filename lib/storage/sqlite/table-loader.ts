@@ -1,0 +1,89 @@
+/** Builds a new database from rows. It works in the calling thread, so it is for tools and not for nodes. */
+import type { Database, Statement } from 'better-sqlite3';
+import { messageOf } from '../../base/errors.ts';
+import { ROW_COLUMNS, type StoredRow } from '../../protocol/row.ts';
+import type { AppliedState } from '../table/store.ts';
+import { allowDeadlines, replaceEpochs } from './schema.ts';
+import { sqliteCodeOf } from './sqlite-code.ts';
+import { openUnchecked } from './sqlite-connection.ts';
+import { createSqliteDatabase } from './sqlite-store.ts';
+import { errorOf } from './store-thread.ts';
+
+export interface LoadedRow extends Omit<StoredRow, 'value'> {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+/** One SQL statement inserts this many rows, which saves most of the overhead of calling SQLite. */
+const ROWS_PER_STATEMENT = 32;
+
+/**
+ * Creates a synced database that holds `state` and the given rows. The caller syncs the directory. After a
+ * failure or a crash the file is useless, and the caller must remove it.
+ * @param pages the rows, fastest in the order of their keys' bytes.
+ * @throws ShiplogError `store-failed`, `disk-full`; the errors of `pages`.
+ */
+export async function loadTable(
+  path: string,
+  state: AppliedState,
+  pages: AsyncIterable<readonly LoadedRow[]>,
+): Promise<void> {
+  createSqliteDatabase(path, state);
+  const database = openUnchecked(path, { readonly: false });
+  try {
+    const loader = inSqlite(path, () => new TableLoader(database));
+    for await (const rows of pages) inSqlite(path, () => loader.add(rows));
+    inSqlite(path, () => loader.finish(state));
+  } finally {
+    database.close();
+  }
+}
+
+class TableLoader {
+  readonly #database: Database;
+  readonly #insertOne: Statement;
+  readonly #insertMany: Statement;
+  #hasDeadline = false;
+
+  constructor(database: Database) {
+    this.#database = database;
+    // The file is new, so its journal holds only the few pages of the schema.
+    database.pragma('journal_mode = MEMORY');
+    database.pragma('synchronous = FULL');
+    this.#insertOne = database.prepare(insertOf(1));
+    this.#insertMany = database.prepare(insertOf(ROWS_PER_STATEMENT));
+    database.exec('BEGIN IMMEDIATE');
+  }
+
+  add(rows: readonly LoadedRow[]): void {
+    let values: unknown[] = [];
+    for (const { key, value, lsn, expiresAtMs } of rows) {
+      this.#hasDeadline ||= expiresAtMs !== null;
+      values.push(key, value, lsn, expiresAtMs);
+      if (values.length < ROWS_PER_STATEMENT * ROW_COLUMNS.length) continue;
+      this.#insertMany.run(values);
+      values = [];
+    }
+    while (values.length > 0) this.#insertOne.run(values.splice(0, ROW_COLUMNS.length));
+  }
+
+  finish({ lsn, chain, history }: AppliedState): void {
+    if (this.#hasDeadline) allowDeadlines(this.#database);
+    this.#database.prepare('UPDATE applied SET lsn = ?, chain = ?').run(lsn, chain);
+    replaceEpochs(this.#database, history.epochs);
+    this.#database.exec('COMMIT');
+  }
+}
+
+function insertOf(rowCount: number): string {
+  const rows = Array.from({ length: rowCount }, () => '(CAST(? AS TEXT), CAST(? AS TEXT), ?, ?)');
+  return `INSERT OR FAIL INTO kv(${ROW_COLUMNS.join(', ')}) VALUES ${rows.join(', ')}`;
+}
+
+function inSqlite<Result>(path: string, run: () => Result): Result {
+  try {
+    return run();
+  } catch (error) {
+    throw errorOf(sqliteCodeOf(error, path), `can't write to ${path}: ${messageOf(error)}`, error);
+  }
+}
