@@ -1,0 +1,90 @@
+/** Restores a moment from an archive as the data directory of a new cluster. */
+import { isShiplogError } from '../../base/errors.ts';
+import type { Moment } from '../../protocol/moment.ts';
+import type { Position } from '../../protocol/position.ts';
+import { type RestoreEnvironment, restoreInto } from '../../storage/directory/restore.ts';
+import { ArchiveReader } from '../archive-reader.ts';
+import { buildCatalog, type Catalog } from '../catalog.ts';
+import { snapshotFolder } from '../format/object-names.ts';
+import type { ObjectStore } from '../object-store.ts';
+import { planRestore, type RestorePlan, spanOf } from '../restore-plan.ts';
+import { byteProgress, type ProgressListener } from './byte-progress.ts';
+import { applyLog, openSnapshotTable } from './restored-table.ts';
+
+export interface RestoreOptions extends RestoreEnvironment {
+  readonly store: ObjectStore;
+  readonly catalog: Catalog;
+  /** By default, the archive's last write is restored. */
+  readonly moment?: Moment | undefined;
+  /** The data directory. It must be empty or absent. */
+  readonly path: string;
+  readonly signal: AbortSignal;
+  readonly onProgress?: ProgressListener | undefined;
+}
+
+export interface RestoredArchive {
+  /** The id of the new cluster. */
+  readonly clusterId: string;
+  /** The position of the last restored write. */
+  readonly position: Position;
+  /** The time of that write, or the snapshot's time if no log was replayed. */
+  readonly wallMs: number;
+  /** The number of rows, including those whose deadline has passed. */
+  readonly rowCount: number;
+  /** What is wrong with the snapshots that the restore had to pass over. */
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Restores a moment (see `restoreInto`). If its snapshot turns out to be damaged, the restore begins again
+ * with an earlier one that leads to the same moment.
+ * @throws ShiplogError `not-archived`, `archive-damaged`, `data-directory-invalid`, `disk-full`; the object
+ * store's errors; the signal's reason.
+ */
+export async function restoreArchive(options: RestoreOptions): Promise<RestoredArchive> {
+  const { moment } = options;
+  const warnings: string[] = [];
+  // Each round has one snapshot less than the previous one.
+  for (let { catalog } = options; ;) {
+    const plan = planRestore(catalog, moment);
+    try {
+      return { ...(await restorePlan(plan, options)), warnings };
+    } catch (error) {
+      if (!isShiplogError(error, 'archive-damaged')) throw error;
+      const folder = snapshotFolder(catalog.clusterId, plan.snapshot);
+      if (!String(error.extra['object']).startsWith(folder)) throw error;
+      catalog = buildCatalog({
+        ...catalog,
+        manifests: new Map(catalog.manifests).set(plan.snapshot.name, error),
+      });
+      if (spanOf(catalog, moment) === undefined) throw error;
+      warnings.push(error.message);
+    }
+  }
+}
+
+async function restorePlan(
+  plan: RestorePlan,
+  options: RestoreOptions,
+): Promise<Omit<RestoredArchive, 'warnings'>> {
+  const { store, catalog, path, signal, onProgress } = options;
+  const reader = new ArchiveReader({
+    store,
+    catalog,
+    signal,
+    onRead: byteProgress(plan.sizeBytes, onProgress),
+  });
+  const { clusterId, lsn, history, wallMs, rowCount } = await restoreInto(path, options, async (target) => {
+    const table = await openSnapshotTable(reader, plan.snapshot, target);
+    try {
+      const lastWallMs = await applyLog(table, reader.replay(plan));
+      const counted = await table.countRows();
+      signal.throwIfAborted();
+      return { ...table.applied, wallMs: lastWallMs ?? plan.snapshot.wallMs, rowCount: counted };
+    } finally {
+      await table.close();
+    }
+  });
+  onProgress?.(plan.sizeBytes, plan.sizeBytes);
+  return { clusterId, position: history.positionOf(lsn), wallMs, rowCount };
+}

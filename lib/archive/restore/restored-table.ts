@@ -1,0 +1,61 @@
+/** Builds a SQLite table from a snapshot and the log after it. Restore and verify share these two steps. */
+import { MIB } from '../../base/limits.ts';
+import type { Batch } from '../../protocol/operation.ts';
+import { SqliteStore } from '../../storage/sqlite/sqlite-store.ts';
+import { loadTable } from '../../storage/sqlite/table-loader.ts';
+import type { Store } from '../../storage/table/store.ts';
+import type { ArchiveReader } from '../archive-reader.ts';
+import type { Snapshot } from '../catalog.ts';
+import { contentBytesOf } from '../format/log-object.ts';
+
+/** One transaction takes about this much log. Large transactions write each page less often. */
+const TRANSACTION_BYTES = 32 * MIB;
+
+/**
+ * Writes a snapshot into a new database, and opens it.
+ * @throws ShiplogError `archive-damaged`, `store-failed`, `disk-full`; the object store's errors.
+ */
+export async function openSnapshotTable(
+  reader: ArchiveReader,
+  snapshot: Snapshot,
+  { databasePath, clusterId }: { readonly databasePath: string; readonly clusterId: string },
+): Promise<Store> {
+  const { lsn, chain, history } = snapshot.manifest;
+  await loadTable(databasePath, { clusterId, lsn, chain, history }, reader.rows(snapshot));
+  return SqliteStore.open({ path: databasePath });
+}
+
+/**
+ * Applies batches to a table, and makes them durable. The next transaction is fetched while the table's
+ * thread writes the previous one.
+ * @returns the time of the last batch, or undefined if there was none.
+ */
+export async function applyLog(table: Store, batches: AsyncIterable<Batch>): Promise<number | undefined> {
+  let writing = Promise.resolve();
+  let gathered: Batch[] = [];
+  let gatheredBytes = 0;
+  let lastWallMs: number | undefined;
+  try {
+    for await (const batch of batches) {
+      gathered.push(batch);
+      gatheredBytes += contentBytesOf(batch);
+      lastWallMs = batch.wallMs;
+      if (gatheredBytes < TRANSACTION_BYTES) continue;
+      await writing;
+      writing = write(table, gathered);
+      // A failure is thrown at the next `await writing`. Until then it must not count as unhandled.
+      writing.catch(() => undefined);
+      gathered = [];
+      gatheredBytes = 0;
+    }
+  } finally {
+    await writing;
+  }
+  await write(table, gathered);
+  return lastWallMs;
+}
+
+async function write(table: Store, batches: readonly Batch[]): Promise<void> {
+  await table.apply(batches);
+  await table.checkpoint();
+}
