@@ -254,13 +254,13 @@ export class Nemesis {
       );
       if (files.length === 0) return;
       this.#world.loseDisk(machine);
-      machine.archive.noteLogs(machine.disk);
+      machine.discarded.noteLogs(machine.disk);
       const [name, content] = this.#random.pick(files);
       // In the very last write group it could not be told from a torn write.
       const end = name === files.at(-1)![0] ? content.lastIndexOf('MARK') : content.length;
       if (end <= 0) return;
       const offset = this.#random.below(end);
-      machine.archive.noteRot(name, offset, content[offset]!);
+      machine.discarded.noteRot(name, offset, content[offset]!);
       content[offset]! ^= 1 << this.#random.below(8);
       machine.disk.place(`${directory}/${name}`, content);
       this.#world.trace.event(

@@ -17,7 +17,7 @@ import { type DiskCall, type DiskFault, MemoryDisk, type MemoryDiskOptions } fro
 import { MemoryStores } from '../support/memory-stores.ts';
 import { noMetrics } from '../support/no-metrics.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
-import { LogArchive } from './log-archive.ts';
+import { DiscardedLogs } from './discarded-logs.ts';
 import { nodeHandler } from './node-handler.ts';
 import { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
@@ -86,7 +86,7 @@ export class SimulatedMachine {
   /** Where it was before, oldest first. */
   readonly formerUrls: string[] = [];
   config: MachineConfig;
-  readonly archive = new LogArchive();
+  readonly discarded = new DiscardedLogs();
   /** Why the last starts did not succeed. */
   readonly startErrors: ErrorCode[] = [];
   disk: MemoryDisk;
@@ -433,11 +433,11 @@ export class SimulatedMachine {
   /** The disk that is found at the next start, in place of this machine's own. Only while it is down. */
   replaceDisk(image: DiskImage | undefined): DiskImage {
     const before = { disk: this.disk, stores: this.stores };
-    this.archive.noteLoss(this.disk);
+    this.discarded.noteLoss(this.disk);
     this.#durable = undefined;
     this.#setAsideAfterLsn = Infinity;
     this.disk = image?.disk ?? this.emptyDisk();
-    this.archive.noteReturn(this.disk);
+    this.discarded.noteReturn(this.disk);
     this.stores = image?.stores ?? this.#newStores();
     return before;
   }
@@ -522,8 +522,8 @@ export class SimulatedMachine {
     );
     if (call.data !== undefined && path.includes('/wal/')) this.#world.noteEpochs(this, call.data);
     // Logs that a node no longer needs are still part of what happened.
-    if (call.name === 'remove') this.archive.noteRemoval(this.disk, call.path);
-    if (call.to?.endsWith('/splice.json') === true) this.archive.noteLogs(this.disk);
+    if (call.name === 'remove') this.discarded.noteRemoval(this.disk, call.path);
+    if (call.to?.endsWith('/splice.json') === true) this.discarded.noteLogs(this.disk);
     const mutated = this.#world.mutation.diskFault?.(call, this.name);
     if (mutated !== undefined) return mutated;
     for (const armed of this.#armed) {

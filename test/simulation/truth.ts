@@ -40,7 +40,7 @@ export class TruthFinder {
   /** @throws Error where the disks don't tell a whole history: a mistake of the simulator, or worse. */
   async find(primary: SimulatedMachine): Promise<HistoryTruth> {
     for (const machine of this.#world.machines) {
-      for (const files of machine.archive.logs) this.#learn(files, machine);
+      for (const files of machine.discarded.logs) this.#learn(files, machine);
       for (const directory of machine.walDirectories()) {
         this.#learn(machine.disk.contents(directory), machine);
       }
@@ -63,9 +63,9 @@ export class TruthFinder {
   }
 
   /** Segment by segment: what is damaged in one says nothing about the next. */
-  #learn(files: ReadonlyMap<string, Uint8Array>, { archive }: SimulatedMachine): void {
+  #learn(files: ReadonlyMap<string, Uint8Array>, { discarded }: SimulatedMachine): void {
     for (const [name, content] of files) {
-      for (const version of [content, ...archive.restored(name, content)]) this.#learnSegment(name, version);
+      for (const version of [content, ...discarded.restored(name, content)]) this.#learnSegment(name, version);
     }
   }
 
@@ -102,7 +102,7 @@ export class TruthFinder {
    */
   #addLostWithDisks(surviving: ReadonlySet<string>): void {
     for (const machine of this.#world.machines) {
-      for (const disk of machine.archive.disks) {
+      for (const disk of machine.discarded.disks) {
         for (const directory of disk.directories('/').filter((path) => path.endsWith('/wal'))) {
           this.#addFork(lastFrameOf(disk.contents(directory)), surviving);
         }
@@ -175,7 +175,7 @@ export class TruthFinder {
   }
 
   #readSalvage(machine: SimulatedMachine): void {
-    const disks = [machine.disk, ...machine.archive.disks];
+    const disks = [machine.disk, ...machine.discarded.disks];
     for (const disk of disks) {
       const unacknowledged = disk.contents(`${DATA_DIRECTORY}/salvage/unacknowledged`);
       for (const [name, content] of [...disk.contents(`${DATA_DIRECTORY}/salvage`), ...unacknowledged]) {

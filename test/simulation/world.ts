@@ -48,7 +48,7 @@ export interface SimulationViolation {
 /** Far beyond what four nodes take here, beside what clients have written. */
 const BUFFERS_BYTES_MAX = 200 * MIB;
 /**
- * Disks are memory here: so often they, their older images and archived logs hold what a client has written.
+ * Disks are memory here: so often they, their older images and discarded logs hold what a client has written.
  */
 const DISK_COPIES_MAX = 64;
 

@@ -4,7 +4,7 @@
  */
 import type { MemoryDisk } from '../support/memory-disk.ts';
 
-export class LogArchive {
+export class DiscardedLogs {
   /** Segments by name, as they were together in one directory. */
   readonly logs: ReadonlyMap<string, Uint8Array>[] = [];
   readonly disks: MemoryDisk[] = [];
