@@ -31,6 +31,15 @@ export const COUNTED_WITH_ARBITER = [
   'doubtfulReads',
 ] as const;
 
+/** Worlds with an archive have to show these, too. */
+export const COUNTED_WITH_ARCHIVE = [
+  'restoresByTime',
+  'restoresByPosition',
+  'archiveDeletes',
+  'archiveGaps',
+  'lateRequests',
+] as const;
+
 /** Of interest, but not asked for. */
 export const ALSO_COUNTED = [
   'clusters',
@@ -50,7 +59,7 @@ export const ALSO_COUNTED = [
   'interventions',
 ] as const;
 
-const ALL_NAMES = [...COUNTED, ...COUNTED_WITH_ARBITER, ...ALSO_COUNTED];
+const ALL_NAMES = [...COUNTED, ...COUNTED_WITH_ARBITER, ...COUNTED_WITH_ARCHIVE, ...ALSO_COUNTED];
 
 export type CounterName = (typeof ALL_NAMES)[number];
 

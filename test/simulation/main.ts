@@ -4,7 +4,13 @@ import { parseArgs } from 'node:util';
 
 import { SingleBar } from 'cli-progress';
 import { type CampaignResult, runCampaign } from './campaign.ts';
-import { COUNTED, COUNTED_WITH_ARBITER, type CounterName, missingIn } from './counters.ts';
+import {
+  COUNTED,
+  COUNTED_WITH_ARBITER,
+  COUNTED_WITH_ARCHIVE,
+  type CounterName,
+  missingIn,
+} from './counters.ts';
 import { MUTANTS } from './mutants/mutants.ts';
 import { survivors } from './mutants/report.ts';
 import type { ProfileName, SimulationPlan } from './plan.ts';
@@ -13,8 +19,8 @@ import type { SimulationViolation } from './world.ts';
 
 const MUTANT_SEEDS_DEFAULT = 4_000;
 
-const HELP = `npm run simulate -- --seed N [--swarm | --failover] [--steps N] [--plan JSON]
-npm run simulate -- --seeds COUNT [--from N] [--swarm | --failover] [--steps N] [--minutes M] [--plan JSON]
+const HELP = `npm run simulate -- --seed N [--swarm | --failover] [--archive] [--steps N] [--plan JSON]
+npm run simulate -- --seeds COUNT [--from N] [--swarm | --failover] [--archive] [--steps N] [--minutes M] [--plan JSON]
 npm run simulate -- --mutants [NAME …] [--seeds N] [--from N]
 
 Runs whole clusters in one process, with clients, operators and faults, everything drawn from the seed,
@@ -25,6 +31,7 @@ and judges what the clients saw. Exit code 1 where a promise was broken, 2 when 
   --from     the first of them (default 1)
   --swarm    each seed takes another subset of faults, with other rates
   --failover like --swarm, but the nodes have an arbiter, which has faults of its own
+  --archive  the nodes archive to a store that has faults of its own, and a judge restores from it
   --steps    client operations of each run while faults happen (default ${STEPS_DEFAULT})
   --minutes  ends after so long
   --plan     in place of what the seeds draw, such as '{"newcomers":2}'
@@ -148,8 +155,9 @@ function replayFlags({ profile, steps, plan }: Order): string {
   return `${profile === 'default' ? '' : ` --${profile}`}${steps === STEPS_DEFAULT ? '' : ` --steps ${steps}`}${planFlag}`;
 }
 
-function countedIn({ profile }: Order): readonly CounterName[] {
-  return profile === 'failover' ? COUNTED_WITH_ARBITER : COUNTED;
+function countedIn({ profile, plan }: Order): readonly CounterName[] {
+  const counted = profile === 'failover' ? COUNTED_WITH_ARBITER : COUNTED;
+  return plan.archive === undefined ? counted : [...counted, ...COUNTED_WITH_ARCHIVE];
 }
 
 function countersText(counters: Readonly<Record<CounterName, number>>, order: Order): string {
@@ -188,6 +196,7 @@ function readOrder(): Order | undefined {
       minutes: { type: 'string' },
       swarm: { type: 'boolean' },
       failover: { type: 'boolean' },
+      archive: { type: 'boolean' },
       quiet: { type: 'boolean' },
       plan: { type: 'string' },
       mutants: { type: 'boolean' },
@@ -199,7 +208,8 @@ function readOrder(): Order | undefined {
     process.stdout.write(HELP);
     return undefined;
   }
-  if (values.plan !== undefined && isForMutants) throw new Error('mutants have plans of their own');
+  if ((values.plan !== undefined || values.archive === true) && isForMutants)
+    throw new Error('mutants have plans of their own');
   const stray = isForMutants
     ? positionals.find((name) => !MUTANTS.some((mutant) => mutant.name === name))
     : positionals[0];
@@ -218,7 +228,10 @@ function readOrder(): Order | undefined {
     minutes: wholeNumber('--minutes', values.minutes ?? '100000'),
     profile: (['failover', 'swarm'] as const).find((name) => values[name] === true) ?? 'default',
     isQuiet: values.quiet === true,
-    plan: values.plan === undefined ? {} : (JSON.parse(values.plan) as Partial<SimulationPlan>),
+    plan: {
+      ...(values.archive === true && { archive: {} }),
+      ...(JSON.parse(values.plan ?? '{}') as Partial<SimulationPlan>),
+    },
     mutants: isForMutants ? positionals : undefined,
   };
 }

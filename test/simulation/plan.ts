@@ -4,6 +4,7 @@
  */
 import type { AckLevel } from '../../lib/protocol/ack-level.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
+import type { ArchivePlan } from './archive/archive-plan.ts';
 import type { DrillName } from './failover/drills.ts';
 import { withArbiter } from './failover/failover-plan.ts';
 
@@ -71,6 +72,8 @@ export interface SimulationPlan {
   readonly only?: 'expiring' | 'listing' | 'stepping' | 'watching';
   /** If set, all nodes have an arbiter, and the cluster has to recover without an operator. */
   readonly arbiter?: ArbiterPlan;
+  /** If set, the nodes archive. What it leaves out is drawn from a random stream of its own. */
+  readonly archive?: Partial<ArchivePlan>;
   /** Client operations while faults happen. */
   readonly operations: number;
   /** If set, faults happen for at most this long, even if the clients have operations left. */

@@ -173,6 +173,10 @@ export class SimulatedMachine {
     return stores;
   }
 
+  get wasClockSet(): boolean {
+    return Number.isFinite(this.#clockSetMs);
+  }
+
   /** Sets the wall clock forward or back. */
   setClock(byMs: number): void {
     this.#clockSetMs = this.#world.clock.monotonicMs();
@@ -263,7 +267,7 @@ export class SimulatedMachine {
   }
 
   #nodeOptions(process: Incarnation): NodeOptions {
-    const { plan, mutation, arbiter } = this.#world;
+    const { plan, mutation, arbiter, archive } = this.#world;
     const isNewCluster =
       this.#isFirstStart &&
       this.config.follow === undefined &&
@@ -302,6 +306,7 @@ export class SimulatedMachine {
         ackMinimum: 'local',
       },
       arbiter: arbiter?.connect(this, process.clock),
+      archive: archive?.connect(this, process.clock),
       failoverAfterMs: plan.arbiter?.failoverAfterMs,
     };
     return mutation.nodeOptions?.(options) ?? options;

@@ -3,7 +3,8 @@
  *
  *   found and join ▶ calm work ▶ faults, operators, clients ▶ everything heals ▶ rest ▶ calm work ▶ judgement
  *
- * With an arbiter, drills follow the rest (failover/drills).
+ * With an arbiter, drills follow the rest (failover/drills). With an archive, its store has faults of its own,
+ * and a further judge restores from it (archive/archive-judge).
  *
  * What runs is the class that `serve` starts. Only clock, disk, transport, random and the store are
  * others; see simulated-machine.
@@ -12,6 +13,7 @@ import { epochTagOf } from '../../lib/protocol/position.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { AbandonedSignals } from './abandoned-signals.ts';
+import { ArchiveJudge } from './archive/archive-judge.ts';
 import { checkCounts } from './checkers/counts.ts';
 import { checkEndState } from './checkers/end-state.ts';
 import { judgeHistory } from './checkers/judge-history.ts';
@@ -82,6 +84,7 @@ export async function runSimulation(options: SimulationOptions): Promise<Simulat
     growthRandom: new SeededRandom(options.seed ^ 0x6e65_7773),
     upheavalRandom: new SeededRandom(options.seed ^ 0x6d6f_7665),
     countRandom: new SeededRandom(options.seed ^ 0x6e75_6d73),
+    archiveRandom: new SeededRandom(options.seed ^ 0x6172_6368),
     plan,
     mutation: options.mutation ?? NO_MUTATION,
     trace,
@@ -91,6 +94,7 @@ export async function runSimulation(options: SimulationOptions): Promise<Simulat
     JSON.stringify({
       ...plan,
       faults: plan.faults.map(([name]) => name),
+      archive: world.archive?.plan,
       actions: plan.actions.map(([name]) => name),
     }),
   );
@@ -172,7 +176,7 @@ class Run {
   }
 
   async run(): Promise<void> {
-    const { plan, machines, counters, arbiter } = this.#world;
+    const { plan, machines, counters, arbiter, archive } = this.#world;
     await this.#begin();
     this.#failoverClients?.start();
     await this.#work(plan.calmOperations);
@@ -185,6 +189,7 @@ class Run {
       this.#operators.run(mayGoOn),
       this.#grow(mayGoOn),
       new Upheavals(this.#world, this.#operators).run(mayGoOn),
+      archive?.faults.run(mayGoOn),
     ]);
     await this.#work(plan.operations, plan.troubleMs);
     isOver = true;
@@ -301,13 +306,18 @@ class Run {
   async #judge(primary: Parameters<TruthFinder['find']>[0]): Promise<void> {
     const world = this.#world;
     if (world.plan.only === 'expiring') await world.sleep(ALL_EXPIRED_MS);
+    if (world.archive !== undefined) await world.archive.finish(primary);
     await this.#until('all hold the same', () => {
       const ends = world.machines.map(({ node }) => node?.report.status().positions);
       return ends.every(
         (end) => end !== undefined && end.applied === ends[0]!.durable && end.durable === ends[0]!.durable,
       );
     });
-    const truth = await new TruthFinder(world).find(primary);
+    const finder = new TruthFinder(world);
+    const truth = await finder.find(primary);
+    if (world.archive !== undefined) {
+      await new ArchiveJudge(world, world.archive, await finder.branches(primary)).judge();
+    }
     world.violations.push(
       ...checkCounts(
         this.#countingClients.flatMap(({ records }) => records),

@@ -10,6 +10,7 @@ import { type Position, epochTagOf, parsePosition } from '../../lib/protocol/pos
 import type { TransportResponse } from '../../lib/env/network/transport.ts';
 import type { Node } from '../../lib/node/node.ts';
 import { type DecodedFrame, type DecodedOperation, decodeFiles } from '../support/second-decoder.ts';
+import { Branch, type Branches } from './archive/branch.ts';
 import type {
   HistoryTruth,
   LoggedOperation,
@@ -62,10 +63,23 @@ export class TruthFinder {
     return { log, epochs: this.#epochs(), salvage: [...this.#salvage.values()], nodes, ruins: this.#ruins() };
   }
 
+  /** Returns every history that the disks have held. Call `find` first. */
+  async branches(primary: SimulatedMachine): Promise<Branches> {
+    const known = [...this.#frames.values()];
+    const continued = new Set(known.map(({ frame, chainBefore }) => keyOf(frame.firstLsn - 1, chainBefore)));
+    const tips = known.filter(({ frame }) => !continued.has(keyOf(frame.lastLsn, frame.chain)));
+    const end = await digestOf(primary.node!);
+    return {
+      surviving: new Branch(this.#walkBack(end.lsn, end.chain)),
+      all: tips.map(({ frame }) => new Branch(this.#walkBack(frame.lastLsn, frame.chain))),
+    };
+  }
+
   /** Segment by segment: what is damaged in one says nothing about the next. */
   #learn(files: ReadonlyMap<string, Uint8Array>, { discarded }: SimulatedMachine): void {
     for (const [name, content] of files) {
-      for (const version of [content, ...discarded.restored(name, content)]) this.#learnSegment(name, version);
+      for (const version of [content, ...discarded.restored(name, content)])
+        this.#learnSegment(name, version);
     }
   }
 

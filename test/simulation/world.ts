@@ -12,6 +12,7 @@ import type { LogFields } from '../../lib/env/observe/logger.ts';
 import type { FakeClock } from '../support/fake-clock.ts';
 import { MemoryNetwork } from '../support/memory-transport.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
+import { SimulatedArchive } from './archive/simulated-archive.ts';
 import { hasForgotten } from './checkers/durability.ts';
 import { Connection } from './connection.ts';
 import { type Counters, noCounts } from './counters.ts';
@@ -77,6 +78,7 @@ export class World {
   readonly trace: Trace;
   readonly network: MemoryNetwork;
   readonly arbiter: SimulatedArbiter | undefined;
+  readonly archive: SimulatedArchive | undefined;
   readonly counters: Counters = noCounts();
   readonly machines: SimulatedMachine[] = [];
   readonly records: HistoryRecord[] = [];
@@ -95,6 +97,8 @@ export class World {
   readonly forgottenSince = new Map<string, number>();
   /** Nodes that a primary has forgotten by itself, since others had taken their places. */
   readonly replaced = new Set<string>();
+  /** The LSNs of the snapshots that nodes have installed. Such a node lacks the log up to there. */
+  readonly seededLsns: number[] = [];
   /** True once an operator has tried to force a promotion, which gives up what an arbiter promises. */
   hasForced = false;
   /** Everything takes so many times as long on its way. */
@@ -113,6 +117,7 @@ export class World {
     growthRandom: SeededRandom;
     upheavalRandom: SeededRandom;
     countRandom: SeededRandom;
+    archiveRandom: SeededRandom;
     plan: SimulationPlan;
     mutation: SimulationMutation;
     trace: Trace;
@@ -130,6 +135,7 @@ export class World {
     const latency = this.random.fork();
     this.network.latencyMs = () => this.plan.networkMs * this.networkSlowness * (0.5 + latency.uniform());
     this.arbiter = this.plan.arbiter === undefined ? undefined : new SimulatedArbiter(this);
+    this.archive = this.plan.archive && new SimulatedArchive(this, this.plan.archive, options.archiveRandom);
   }
 
   machine(name: string): SimulatedMachine {
@@ -403,6 +409,8 @@ export class World {
       if (to === 'bootstrapping' && fields['because'] !== 'recovered-without-data') counters.reseeds += 1;
     } else if (message === 'opening an epoch') {
       this.#notePromotion(machine.nodeId ?? '', fields);
+    } else if (message === 'the snapshot is complete') {
+      this.seededLsns.push(Number(fields['lsn']));
     } else if (message === 'following') {
       this.forgottenSince.delete(machine.nodeId ?? '');
     } else if (message === 'the primary is gone: this node takes over') {
