@@ -28,7 +28,8 @@ import {
 import type {
   BatchOutcome,
   CommitOutcome,
-  Deletion,
+  GuardedCommit,
+  GuardedOutcome,
   PlainSetCommit,
   SyncListener,
 } from '../write/commit-request.ts';
@@ -247,21 +248,35 @@ export class WriteService implements Writes {
     shouldDelete: (key: string) => boolean,
     durability: WriteDurability,
   ): Promise<KeyRemoval> {
+    const operations = keys.map((key) => ({ kind: 'delete', key }) as const);
+    const { written, endLsn } = await this.executeGuarded(
+      scanned,
+      { operations, shouldWrite: shouldDelete },
+      durability,
+    );
+    return { deleted: written.length, position: endLsn === null ? null : scanned.history.positionOf(endLsn) };
+  }
+
+  /**
+   * Writes keys that the caller has looked up in the engine `scanned`, except those that have changed since.
+   * @throws ShiplogError with the codes of `execute`.
+   */
+  async executeGuarded(
+    scanned: Engine,
+    writes: Pick<GuardedCommit, 'operations' | 'shouldWrite'>,
+    durability: WriteDurability,
+  ): Promise<GuardedOutcome> {
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
-    const { engine, groupCommit } = this.#writable([], undefined);
+    const { engine, groupCommit } = this.#writable(writes.operations, undefined);
     if (engine !== scanned) {
-      throw new ShiplogError(
-        'not-primary',
-        'this node replaced its data with a snapshot during the deletion',
-      );
+      throw new ShiplogError('not-primary', 'this node replaced its data with a snapshot during the request');
     }
     const level = this.#admitSynced(durability);
-    const { deletedCount, endLsn } = await new Promise<Deletion>((onResult, onFailed) =>
-      groupCommit.execute({ kind: 'deletes', keys, shouldDelete, cause: 'request', onResult, onFailed }),
+    const outcome = await new Promise<GuardedOutcome>((onResult, onFailed) =>
+      groupCommit.execute({ kind: 'guarded', ...writes, onResult, onFailed }),
     );
-    if (endLsn === null) return { deleted: 0, position: null };
-    await this.#acknowledged(endLsn, level, durability, true);
-    return { deleted: deletedCount, position: engine.history.positionOf(endLsn) };
+    if (outcome.endLsn !== null) await this.#acknowledged(outcome.endLsn, level, durability, true);
+    return outcome;
   }
 
   /**
@@ -288,8 +303,8 @@ export class WriteService implements Writes {
   }
 
   /**
-   * Returns the ack level for an import or a range delete, and throws if the cluster cannot provide that
-   * level. The progress that these operations report must be on disk, so `memory` is raised to `local`.
+   * Returns the ack level for an import, a range delete or an undo, and throws if the cluster cannot provide
+   * that level. The progress that these operations report must be on disk, so `memory` is raised to `local`.
    */
   #admitSynced({ ack }: WriteDurability): AckLevel {
     return this.#admit((ack ?? this.#host.settings().ackDefault) === 'memory' ? 'local' : ack);

@@ -27,6 +27,11 @@ export interface DeleteOperation {
  */
 export const NO_REQUEST = '0'.repeat(32);
 
+/** Returns true for the delete with which the primary removes an expired key. */
+export function isExpiry(operation: DataOperation): boolean {
+  return operation.kind === 'delete' && operation.requestId === NO_REQUEST;
+}
+
 /**
  * A log record that stores the outcome of a request with an idempotency key, for answering retries.
  * It is committed in the same batch as the request's writes. If the request wrote nothing, it stands alone.

@@ -1,10 +1,11 @@
 /** The kinds of write that `GroupCommit.execute` takes, and their outcomes. */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { CountRefusal } from '../protocol/increment.ts';
+import type { DataOperation } from '../protocol/operation.ts';
 import type { ByteRange, EncodedPuts } from '../protocol/operation-codec.ts';
 import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
 
-export type CommitRequest = PlainSetCommit | SingleCommit | BatchCommit | PlainBatchCommit | DeletesCommit;
+export type CommitRequest = PlainSetCommit | SingleCommit | BatchCommit | PlainBatchCommit | GuardedCommit;
 
 /**
  * A request to write one key, without a condition.
@@ -78,17 +79,19 @@ export interface PlainBatchCommit extends CommitOptions, ResultCallbacks<BatchOu
   readonly puts: EncodedPuts;
 }
 
-/** A request to delete keys that the caller has looked up, such as expired keys or all keys in a range. */
-export interface DeletesCommit extends ResultCallbacks<Deletion> {
-  readonly kind: 'deletes';
-  readonly keys: readonly string[];
+/**
+ * Writes keys that the caller has looked up, for expiry, a range delete or an undo. Each key that a client has
+ * written since then is skipped, and the others are still written.
+ */
+export interface GuardedCommit extends ResultCallbacks<GuardedOutcome> {
+  readonly kind: 'guarded';
+  /** The operations, each on a different key. */
+  readonly operations: readonly DataOperation[];
   /**
-   * Returns whether a key should still be deleted. The key may have been written since the caller found it,
-   * so the write queue calls this function right before it adds the delete to the log.
+   * Returns whether a key should still be written, given the writes that reads can see. The write queue calls
+   * this function right before it adds the operation to the log.
    */
-  readonly shouldDelete: (key: string) => boolean;
-  /** Why the keys are deleted. The log records this, and the change feed shows it. */
-  readonly cause: 'request' | 'expired';
+  readonly shouldWrite: (key: string) => boolean;
 }
 
 /**
@@ -169,8 +172,9 @@ export type BatchOutcome =
 /** Maps the index of each increment in a batch to the new value of its key. */
 export type Counts = ReadonlyMap<number, string>;
 
-export interface Deletion {
-  readonly deletedCount: number;
-  /** This is the LSN of the last delete, or null if nothing was deleted. */
+export interface GuardedOutcome {
+  /** The operations that were not skipped. Their LSNs are consecutive. */
+  readonly written: readonly DataOperation[];
+  /** This is the LSN of the last operation, or null if all were skipped. */
   readonly endLsn: number | null;
 }

@@ -5,6 +5,7 @@
  * The keys are deleted in rounds, with pauses for clients' writes. The faster clients write, the more keys
  * each round deletes, so that deletion keeps up.
  */
+import { NO_REQUEST } from '../protocol/operation.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import { type Clock, type Timer, sleep } from '../env/time/clock.ts';
 import { LogOnce } from '../env/observe/log-once.ts';
@@ -12,7 +13,7 @@ import type { Logger } from '../env/observe/logger.ts';
 import type { Counter } from '../env/observe/metrics.ts';
 import type { DueKey } from '../storage/table/store.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
-import type { Deletion } from './commit-request.ts';
+import type { GuardedOutcome } from './commit-request.ts';
 import type { GroupCommit } from './group-commit.ts';
 
 export interface ExpirerOptions {
@@ -123,20 +124,19 @@ export class Expirer {
     const batches = [];
     for (let start = 0; start < keys.length; start += KEYS_PER_BATCH) {
       const batch = keys.slice(start, start + KEYS_PER_BATCH);
-      const deleting = new Promise<Deletion>((onResult, onFailed) =>
+      const deleting = new Promise<GuardedOutcome>((onResult, onFailed) =>
         groupCommit.execute({
-          kind: 'deletes',
-          keys: batch,
-          shouldDelete,
-          cause: 'expired',
+          kind: 'guarded',
+          operations: batch.map((key) => ({ kind: 'delete', key, requestId: NO_REQUEST })),
+          shouldWrite: shouldDelete,
           onResult,
           onFailed,
         }),
       );
       batches.push(
-        deleting.then(({ deletedCount }) => {
-          expired.increment(deletedCount);
-          return deletedCount;
+        deleting.then(({ written }) => {
+          expired.increment(written.length);
+          return written.length;
         }),
       );
     }

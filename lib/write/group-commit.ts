@@ -43,7 +43,7 @@ import {
   type QueuedBatch,
   type SharedWrites,
   BatchFrame,
-  QueuedDeletes,
+  QueuedGuardedWrites,
   QueuedIdempotentPut,
   LoneIdempotencyRecord,
   QueuedPutBatch,
@@ -150,8 +150,8 @@ class EarlierWrites {
   /** Returns the key's last write among those chosen for the next disk sync, if there is one. */
   last(key: string): DataOperation | undefined {
     for (const writes of this.#noted) {
-      for (const operation of writes instanceof QueuedDeletes
-        ? writes.deletes
+      for (const operation of writes instanceof QueuedGuardedWrites
+        ? writes.operations
         : decodeOperations(writes.payload, writes.operationCount)) {
         if (operation.kind === 'put' || operation.kind === 'delete') this.#last.set(operation.key, operation);
       }
@@ -225,8 +225,8 @@ export class GroupCommit {
         case 'plain-batch':
           checkBatchSize(write.puts.operationCount, write.puts.payload.length);
           return this.#queueEncoded(new QueuedPutBatch(write));
-        case 'deletes':
-          return this.#queueEncoded(new QueuedDeletes(write));
+        case 'guarded':
+          return this.#queueEncoded(new QueuedGuardedWrites(write));
         default:
           return unreachable(write);
       }
@@ -286,7 +286,7 @@ export class GroupCommit {
     });
   }
 
-  #queueEncoded(entry: QueuedIdempotentPut | QueuedBatch | QueuedPutBatch | QueuedDeletes): void {
+  #queueEncoded(entry: QueuedIdempotentPut | QueuedBatch | QueuedPutBatch | QueuedGuardedWrites): void {
     this.#admit(entry.payload.length, entry.operationCount);
     this.#enqueue(entry);
   }
@@ -442,8 +442,8 @@ export class GroupCommit {
           return this.#decideWrite(entry, group);
         case 'batch':
           return this.#decideBatchEntry(entry, group);
-        case 'deletes':
-          if (entry.keepUnless((key) => group.earlier.has(key))) {
+        case 'guarded':
+          if (entry.dropOvertaken((key) => group.earlier.last(key))) {
             group.earlier.note(entry);
             return entry;
           }
@@ -465,7 +465,7 @@ export class GroupCommit {
    * stored outcome, and some refusals store none.
    * @returns false if no outcome is stored. The caller must then execute the request.
    */
-  #replay(entry: Exclude<QueueEntry, QueuedPuts | QueuedDeletes>, request: AliasedRequest): boolean {
+  #replay(entry: Exclude<QueueEntry, QueuedPuts | QueuedGuardedWrites>, request: AliasedRequest): boolean {
     try {
       const { table } = this.#options;
       let first = table.idempotencyRecordOf(request.requestId);
@@ -737,7 +737,7 @@ function hasRoom(group: Group, bytes: number): boolean {
 }
 
 function onlyDeletes(entry: QueueEntry): boolean {
-  if (entry.kind === 'deletes') return true;
+  if (entry.kind === 'guarded') return entry.operations.every(({ kind }) => kind === 'delete');
   if (entry.kind === 'puts' || entry.kind === 'idempotent-put' || entry.kind === 'put-batch') return false;
   return entry.kind === 'write'
     ? entry.operation.kind === 'delete'

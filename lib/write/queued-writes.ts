@@ -8,13 +8,7 @@ import {
   type IdempotentRequest,
   idempotencyOperationOf,
 } from '../protocol/idempotency-record.ts';
-import {
-  type DataOperation,
-  type DeleteOperation,
-  NO_REQUEST,
-  type Operation,
-  type PutOperation,
-} from '../protocol/operation.ts';
+import { type DataOperation, type Operation, type PutOperation, isExpiry } from '../protocol/operation.ts';
 import {
   type ByteRange,
   encodeOperation,
@@ -31,8 +25,8 @@ import type {
   BatchedOperation,
   CommitCondition,
   CommitOutcome,
-  DeletesCommit,
-  Deletion,
+  GuardedCommit,
+  GuardedOutcome,
   PlainBatchCommit,
   PlainSetCommit,
   SingleCommit,
@@ -287,59 +281,56 @@ export class QueuedIdempotentPut implements SharedWrites {
   }
 }
 
-/**
- * Deletes a list of keys, for expiry or a range delete. A key is skipped if it was written after the caller
- * listed it.
- */
-export class QueuedDeletes implements SharedWrites {
-  readonly kind = 'deletes';
-  /**
-   * Returns whether a key should still be deleted. It is called just before the deletes are logged, because
-   * the key may have been written while they were queued.
-   */
-  readonly shouldDelete: (key: string) => boolean;
+/** A `GuardedCommit` in the queue. It loses the operations whose keys were written while it waited. */
+export class QueuedGuardedWrites implements SharedWrites {
+  readonly kind = 'guarded';
   readonly reject: (error: unknown) => void;
-  readonly #resolve: (deletion: Deletion) => void;
-  deletes: readonly DeleteOperation[];
+  readonly #shouldWrite: (key: string) => boolean;
+  readonly #resolve: (outcome: GuardedOutcome) => void;
+  operations: readonly DataOperation[];
   payload: Buffer;
 
-  constructor({ keys, shouldDelete, cause, onResult, onFailed }: DeletesCommit) {
-    this.deletes = keys.map((key) =>
-      cause === 'expired' ? { kind: 'delete', key, requestId: NO_REQUEST } : { kind: 'delete', key },
-    );
-    this.shouldDelete = shouldDelete;
-    this.payload = encodeOperations(this.deletes);
+  constructor({ operations, shouldWrite, onResult, onFailed }: GuardedCommit) {
+    this.operations = operations;
+    this.#shouldWrite = shouldWrite;
+    this.payload = encodeOperations(operations);
     this.#resolve = onResult;
     this.reject = onFailed;
   }
 
   /**
-   * Cancels the delete of each key for which `isWritten` returns true or `shouldDelete` returns false.
-   * Returns true if any deletes remain.
-   * @param isWritten returns true if the key has a write that is not on disk yet.
+   * Cancels each operation whose key has been written meanwhile. Returns true if any operations remain.
+   * @param unsyncedWriteOf returns the key's last write that is not on disk yet, if there is one.
    */
-  keepUnless(isWritten: (key: string) => boolean): boolean {
-    const left = this.deletes.filter(({ key }) => !isWritten(key) && this.shouldDelete(key));
-    if (left.length < this.deletes.length) this.payload = encodeOperations(left);
-    this.deletes = left;
+  dropOvertaken(unsyncedWriteOf: (key: string) => DataOperation | undefined): boolean {
+    const left = this.operations.filter(
+      (operation) => !yieldsTo(operation, unsyncedWriteOf(operation.key)) && this.#shouldWrite(operation.key),
+    );
+    if (left.length < this.operations.length) this.payload = encodeOperations(left);
+    this.operations = left;
     return left.length > 0;
   }
 
   get operationCount(): number {
-    return this.deletes.length;
+    return this.operations.length;
   }
 
   onWritten(firstLsn: number): void {
-    this.#resolve({ deletedCount: this.operationCount, endLsn: firstLsn + this.operationCount - 1 });
+    this.#resolve({ written: this.operations, endLsn: firstLsn + this.operationCount - 1 });
   }
 
   onNothingLeft(): void {
-    this.#resolve({ deletedCount: 0, endLsn: null });
+    this.#resolve({ written: [], endLsn: null });
   }
 }
 
+/** A put does not yield to the removal of an expired key, because no client has asked for that removal. */
+function yieldsTo(operation: DataOperation, earlier: DataOperation | undefined): boolean {
+  return earlier !== undefined && !(operation.kind === 'put' && isExpiry(earlier));
+}
+
 export type QueueEntry =
-  QueuedPuts | QueuedIdempotentPut | QueuedWrite | QueuedBatch | QueuedPutBatch | QueuedDeletes;
+  QueuedPuts | QueuedIdempotentPut | QueuedWrite | QueuedBatch | QueuedPutBatch | QueuedGuardedWrites;
 
 export interface QueuedBatch extends Encoded {
   readonly kind: 'batch';
