@@ -133,6 +133,7 @@ export const ERROR_KINDS = {
   'disk-full': { status: 507, title: 'The disk is full', retryable: true },
   internal: { status: 500, title: 'The node failed', retryable: false },
   'peer-protocol': { status: 502, title: 'The peer sent something that does not fit', retryable: true },
+  'archive-failed': { status: 502, title: 'The archive can not be reached', retryable: true },
   'archive-damaged': {
     status: 502,
     title: 'An object of the archive is missing or damaged',

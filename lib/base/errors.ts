@@ -45,6 +45,13 @@ export function isPublicError(error: unknown): error is ShiplogError {
   return isShiplogError(error) && error.status !== 500 && !(error instanceof DiskFullError);
 }
 
+/** Returns the error if a client may see it. Any other error becomes the cause of an `internal` one. */
+export function publicErrorOf(error: unknown): ShiplogError {
+  return isPublicError(error)
+    ? error
+    : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
+}
+
 /** Creates a `bad-request` error for an invalid part of a request. The message quotes the start of `text`. */
 export function unexpectedText(name: string, text: string, expected: string): ShiplogError {
   return new ShiplogError(

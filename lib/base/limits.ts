@@ -65,6 +65,15 @@ export const LIMITS = {
   importAccountsMax: 256,
   /** The most concurrent exports. Each keeps a copy of the table on disk. */
   exportsMax: 4,
+  /** The most undos that a node runs at once, dry runs included. */
+  undosMax: 2,
+  /** The most histories of keys that a node searches at once. */
+  historiesMax: 4,
+  /** The memory for the keys and values that one undo or history collects. Beyond it, the log is read again. */
+  pastBytesMax: 64 * MIB,
+  /** The default number of writes in the history of a key. A client may ask for up to `historyWritesMax`. */
+  historyWrites: 100,
+  historyWritesMax: 10_000,
   /**
    * The most table digests that a node computes at once. A digest is a checksum of the whole table, and each
    * one takes a thread.

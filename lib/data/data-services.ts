@@ -1,7 +1,8 @@
-/** Assembles the services that clients use: reads, writes, write routing, watches and imports. */
+/** Assembles the services that clients use: reads, writes, write routing, watches, imports and undo. */
 import { AwaitedPositions, type PositionsHost } from './awaited-positions.ts';
 import { TableExports, type TableExportsOptions } from './export/table-exports.ts';
 import { Imports } from './import/imports.ts';
+import { type PastHost, PastService } from './past/past-service.ts';
 import { type ReadHost, ReadService } from './read-service.ts';
 import { type WatchHost, Watches } from './watch/watches.ts';
 import { type RoutingHost, WriteRouter } from './write-router.ts';
@@ -11,7 +12,7 @@ import { type WriteHost, WriteService } from './write-service.ts';
  * Everything that the data services need from the node. It combines the interfaces that the individual
  * services declare.
  */
-export type DataHost = PositionsHost & ReadHost & RoutingHost & WriteHost & WatchHost;
+export type DataHost = PositionsHost & ReadHost & RoutingHost & WriteHost & WatchHost & PastHost;
 
 export interface DataServices {
   readonly reads: ReadService;
@@ -19,6 +20,7 @@ export interface DataServices {
   readonly routing: WriteRouter;
   readonly watches: Watches;
   readonly imports: Imports;
+  readonly past: PastService;
 }
 
 export function createDataServices(host: DataHost, exports: TableExportsOptions): DataServices {
@@ -32,5 +34,6 @@ export function createDataServices(host: DataHost, exports: TableExportsOptions)
     routing,
     watches: new Watches(host, reads),
     imports: new Imports({ reads, writes }, host.clock),
+    past: new PastService(host, writes),
   };
 }

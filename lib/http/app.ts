@@ -21,11 +21,13 @@ import { PacedClock } from '../env/time/paced-clock.ts';
 import { addConsoleRoute } from './routes/console.ts';
 import { addDataRoutes } from './routes/data.ts';
 import { addExportRoute } from './routes/export.ts';
+import { addHistoryRoute } from './routes/history.ts';
 import { addImportRoutes } from './routes/import.ts';
 import { addKeysRoute } from './routes/keys.ts';
 import { addNodeRoutes } from './routes/nodes.ts';
 import { addOperationRoutes } from './routes/operations.ts';
 import { addStatusRoutes } from './routes/status.ts';
+import { addUndoRoute } from './routes/undo.ts';
 import { addWatchRoute } from './routes/watch.ts';
 import { assertScopes } from './access/route-scopes.ts';
 import { WriteGuard } from './access/write-guard.ts';
@@ -91,6 +93,8 @@ const ROUTES = [
   addKeysRoute,
   addWatchRoute,
   addImportRoutes,
+  addUndoRoute,
+  addHistoryRoute,
   addStatusRoutes,
   addConsoleRoute,
   addNodeRoutes,

@@ -44,6 +44,8 @@ export function dataHostOf(parts: DataHostParts): DataHost {
     peerTransport: environment.transport,
     ownUrl: advertiseUrl,
     replicaWrites,
+    archiveStore: node.archive?.store,
+    pastBytesMax: node.pastBytesMax,
     settings: live,
     nodeId: () => directory.identity.nodeId,
 

@@ -10,6 +10,7 @@ import type { TransportRequest, TransportResponse } from '../env/network/transpo
 import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import type { StepReadsApi } from '../cluster/step/step-reads-api.ts';
 import type { NodeImports } from '../data/import/import-api.ts';
+import type { NodePast } from '../data/past/past-api.ts';
 import type { Reads } from '../data/read-api.ts';
 import type { NodeWatches } from '../data/watch/watch-api.ts';
 import type { WriteRouting, Writes } from '../data/write-api.ts';
@@ -26,6 +27,7 @@ export interface NodeApi {
   readonly writes: Writes;
   readonly routing: WriteRouting;
   readonly imports: NodeImports;
+  readonly past: NodePast;
   readonly peers: PeerApi;
   readonly admin: AdminApi;
   readonly report: ReportApi;

@@ -24,6 +24,8 @@ export interface NodeOptions extends ClusterOptions {
   };
   /** Where and how this node archives while it is the primary. Without it, the node archives nothing. */
   readonly archive?: ArchiveOptions | undefined;
+  /** The memory for the keys and values of one undo or history. Default: `LIMITS.pastBytesMax`. */
+  readonly pastBytesMax?: number | undefined;
   /** Returns the memory that request bodies currently use. The HTTP server supplies it for the metrics. */
   readonly requestBodyBytes?: () => number;
   /**

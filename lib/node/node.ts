@@ -55,6 +55,7 @@ export class Node implements NodeApi {
   readonly writes: NodeApi['writes'];
   readonly routing: NodeApi['routing'];
   readonly imports: NodeApi['imports'];
+  readonly past: NodeApi['past'];
   readonly peers: PeerApi;
   readonly admin: AdminApi;
   readonly report: NodeReport;
@@ -148,6 +149,7 @@ export class Node implements NodeApi {
     this.writes = this.#data.writes;
     this.routing = this.#data.routing;
     this.imports = this.#data.imports;
+    this.past = this.#data.past;
     this.peers = new PeerService({
       role,
       generation,

@@ -36,8 +36,8 @@ export function parseTtl(name: string, text: string): Expiry | undefined {
  * @throws ShiplogError `bad-request`.
  */
 export function parseDeadline(name: string, value: unknown): number {
-  const ms = typeof value === 'string' && ISO_TIME.test(value) ? Date.parse(value) : Number.NaN;
-  if (Number.isNaN(ms) || ms < 0) {
+  const ms = typeof value === 'string' ? parseIsoTime(value) : undefined;
+  if (ms === undefined) {
     throw new ShiplogError(
       'bad-request',
       `${name} is ${typeof value === 'string' ? JSON.stringify(value.slice(0, 100)) : kindOf(value)}, ` +
@@ -45,6 +45,12 @@ export function parseDeadline(name: string, value: unknown): number {
     );
   }
   return ms;
+}
+
+/** Parses an ISO 8601 time with its zone into ms since 1970. Returns undefined for any other text. */
+export function parseIsoTime(text: string): number | undefined {
+  const ms = ISO_TIME.test(text) ? Date.parse(text) : Number.NaN;
+  return ms >= 0 ? ms : undefined;
 }
 
 /**

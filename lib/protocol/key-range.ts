@@ -62,6 +62,15 @@ export function boundsOf({
   };
 }
 
+/** Returns the range that holds only this key. */
+export function rangeOfKey(key: string): KeyRange {
+  return { from: key, before: `${key}\0` };
+}
+
+export function boundsOfKey(key: string): KeyBounds {
+  return boundsOf(rangeOfKey(key));
+}
+
 /**
  * Returns the "directory" under which a listing groups this key, or undefined if the key is not grouped. With
  * prefix `a/` and delimiter `/`, the key `a/b/c` gives `a/b/`.

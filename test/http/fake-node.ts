@@ -54,6 +54,11 @@ export class FakeNode implements NodeApi {
   readonly report = this;
   readonly watches: NodeApi['watches'] = { open: () => this.watch() };
   readonly imports: Imports = new Imports(this, new RunningClock());
+  /** A map keeps no past. */
+  readonly past: NodeApi['past'] = {
+    undo: () => Promise.reject(new ShiplogError('not-archived', 'this node has no past')),
+    history: () => Promise.reject(new ShiplogError('not-archived', 'this node has no past')),
+  };
   readonly forwarded: {
     readonly primaryUrl: string;
     readonly write: ForwardedWrite;

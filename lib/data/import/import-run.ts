@@ -7,7 +7,7 @@
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import type { BodyReservation } from '../../base/body-budget.ts';
-import { ShiplogError, isShiplogError, isPublicError } from '../../base/errors.ts';
+import { ShiplogError, isShiplogError, publicErrorOf } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -112,9 +112,7 @@ export class ImportRun implements RunningImport {
 
   /** Builds the error for the client. The error says how many lines are stored, so the client can resume. */
   #errorOf({ error, line, uncertainThroughLine }: ImportFailure): ShiplogError {
-    const known = isPublicError(error)
-      ? error
-      : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
+    const known = publicErrorOf(error);
     const extra = {
       ...known.extra,
       lines: this.#durableLines,

@@ -12,6 +12,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /keys': 'client-read',
   'GET /watch': 'client-read',
   'GET /export': 'client-read',
+  'GET /history/': 'client-read',
   // Backups download a snapshot. Read access is enough, because a snapshot has the same rows as `/export`.
   'GET /snapshot': 'client-read',
 
@@ -28,6 +29,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'DELETE /keys': 'client-write',
   'POST /import': 'client-write',
   'GET /import': 'client-write',
+  'POST /undo': 'client-write',
 
   // The health checks need no token, because their callers may be unable to send one. A health check answers
   // only yes or no.

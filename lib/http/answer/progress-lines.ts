@@ -3,7 +3,7 @@
  * failure before that line still gets its own HTTP status.
  */
 import { type Position, formatPosition } from '../../protocol/position.ts';
-import type { Clock } from '../../env/time/clock.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import type { HttpContext } from '../http-context.ts';
 import { POSITION_HEADER } from './data-answer.ts';
@@ -13,7 +13,7 @@ import { type StampedRequest, noteDoubt, stepStamp } from './step-stamp.ts';
 export const NDJSON_TYPE = 'application/x-ndjson';
 
 /** The minimum time between two progress lines. */
-const INTERVAL_MS = 1_000;
+export const PROGRESS_INTERVAL_MS = 1_000;
 
 /** The fields of a progress line. `position` is that of the latest write. */
 export type Progress = { readonly position: Position } & Readonly<Record<string, unknown>>;
@@ -31,6 +31,7 @@ export class ProgressLines {
   readonly #writer: ResponseWriter;
   #shownMs: number;
   #writing: Promise<unknown> | undefined;
+  #timer: Timer | undefined;
 
   constructor(ctx: HttpContext, options: ProgressLinesOptions) {
     this.#ctx = ctx;
@@ -51,14 +52,33 @@ export class ProgressLines {
     noteDoubt(request, node.step);
     const nowMs = clock.monotonicMs();
     // Skip this line if the client has not read the previous one, or if it is too soon.
-    if (this.#writing !== undefined || nowMs - this.#shownMs < INTERVAL_MS) return;
+    if (this.#writing !== undefined || nowMs - this.#shownMs < PROGRESS_INTERVAL_MS) return;
     this.#shownMs = nowMs;
+    void this.#writeProgress(progress);
+  }
+
+  /**
+   * Reports progress at once, and then every second until the response ends. Use it for work that may go on
+   * for long without a write. Resolves when the first line is sent.
+   */
+  async follow(progressOf: () => Progress): Promise<void> {
+    const { node, request, clock } = this.#options;
+    noteDoubt(request, node.step);
+    this.#timer = clock.setTimer(PROGRESS_INTERVAL_MS, () => {
+      if (!this.#ctx.res.destroyed) void this.follow(progressOf);
+    });
+    if (this.#writing === undefined) await this.#writeProgress(progressOf());
+  }
+
+  #writeProgress(progress: Progress): Promise<unknown> {
     this.#writing = this.#write({ type: 'progress', ...progress }).finally(() => {
       this.#writing = undefined;
     });
+    return this.#writing;
   }
 
   async end(last: Progress): Promise<void> {
+    this.#timer?.cancel();
     await this.#writing;
     await this.#write(last);
     this.#ctx.res.end();

@@ -57,6 +57,19 @@ export function parametersOf(
   };
 }
 
+/**
+ * Refuses `ack=memory` for a write of many batches, whose progress must be on disk.
+ * @param write names the kind of write in the error message.
+ * @throws ShiplogError `bad-request`.
+ */
+export function refuseUnsynced({ ack }: WriteDurability, write: string): void {
+  if (ack !== 'memory') return;
+  throw new ShiplogError(
+    'bad-request',
+    `ack is memory, expected local, step, all, or a number of replicas: ${write} always syncs its writes`,
+  );
+}
+
 function unknownParameter(name: string): ShiplogError {
   if (WRITE_PARAMETERS.includes(name)) {
     return new ShiplogError(

@@ -5,6 +5,7 @@
 import { parseDuration } from '../../base/duration.ts';
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import type { KeyRange } from '../../protocol/key-range.ts';
 
 /** The query parameters that select a range of keys. */
 export const RANGE_PARAMETERS = ['prefix', 'from', 'before'] as const;
@@ -63,6 +64,29 @@ export class Query extends Map<string, string> {
       }
     }
     return Object.fromEntries(present.map((name) => [name, this.get(name)])) as Partial<Record<Name, string>>;
+  }
+
+  /**
+   * Returns the range of keys that a request writes. A request for all keys must say so with `all=yes`.
+   * @param verb says in error messages what the request does with the keys.
+   * @throws ShiplogError `bad-request`, `bad-key`.
+   */
+  writtenRange(verb: string): KeyRange {
+    const range = this.keyTexts(RANGE_PARAMETERS);
+    const isNarrow = Object.values(range).some((text) => text !== '');
+    if (!isNarrow && this.get('all') !== 'yes') {
+      throw new ShiplogError(
+        'bad-request',
+        `this would ${verb} all keys: say so with all=yes, or name a prefix`,
+      );
+    }
+    if (isNarrow && this.has('all')) {
+      throw new ShiplogError(
+        'bad-request',
+        `all can't be combined with prefix, from or before: it would ${verb} every key`,
+      );
+    }
+    return range;
   }
 }
 

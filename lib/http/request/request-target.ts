@@ -66,7 +66,14 @@ export function targetForRedirect(target: string): string {
 }
 
 const SLASH = 0x2f;
-const DATA_ROUTES: ReadonlySet<string> = new Set(['/get/', '/set/', '/del/', '/touch/', '/incr/']);
+const DATA_ROUTES: ReadonlySet<string> = new Set([
+  '/get/',
+  '/set/',
+  '/del/',
+  '/touch/',
+  '/incr/',
+  '/history/',
+]);
 /** The routes that handle many keys in one request. */
 const BULK_ROUTES: ReadonlySet<string> = new Set([
   '/batch',
@@ -75,6 +82,7 @@ const BULK_ROUTES: ReadonlySet<string> = new Set([
   '/import',
   '/export',
   '/watch',
+  '/undo',
 ]);
 const PEER_ROUTE = '/peer/';
 export const CONSOLE_ROUTE = '/console/';

@@ -4,7 +4,7 @@
  */
 import type { Router } from '@koa/router';
 
-import { messageOf, ShiplogError, isPublicError } from '../../base/errors.ts';
+import { messageOf, ShiplogError, publicErrorOf } from '../../base/errors.ts';
 import { exportChunks, exportLine } from '../../protocol/export-document.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { TableExport } from '../../data/read-api.ts';
@@ -76,9 +76,7 @@ async function send(
   } catch (error) {
     if (res.destroyed) return;
     logger.warn('an export broke off', { error: messageOf(error) });
-    const { code, message } = isPublicError(error)
-      ? error
-      : { code: 'internal', message: 'the node failed; its log says why' };
+    const { code, message } = publicErrorOf(error);
     await writer.write(Buffer.from(exportLine({ type: 'failed', code, message })));
   }
   res.end();

@@ -15,6 +15,7 @@ import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { ProgressLines } from '../answer/progress-lines.ts';
 import { ClientGoneError, RequestChunks } from '../request/request-chunks.ts';
 import { announcesBody } from '../request/request-body.ts';
+import { refuseUnsynced } from '../request/parameters.ts';
 import type { Query } from '../request/query.ts';
 import { bodyKindOf } from '../request/value.ts';
 import { redirectsToPrimary, stampedRequestOf } from './koa-request.ts';
@@ -31,13 +32,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     } = request.head;
     const skip = Number(query.matching('skip', /^\d{1,15}$/, 'a number of lines') ?? 0);
     const id = idIn(query);
-    if (durability.ack === 'memory') {
-      throw new ShiplogError(
-        'bad-request',
-        'ack is memory, expected local, step, all, or a number of replicas: ' +
-          'an import always syncs its writes',
-      );
-    }
+    refuseUnsynced(durability, 'an import');
     bodyKindOf(ctx.req.headers);
     if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) {
       throw new ShiplogError(

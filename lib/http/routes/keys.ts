@@ -3,12 +3,13 @@
  */
 import type { Router } from '@koa/router';
 
-import { ShiplogError, messageOf, isPublicError } from '../../base/errors.ts';
+import { ShiplogError, messageOf, publicErrorOf } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { KeyRemoval } from '../../data/write-api.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import { refuseUnsynced } from '../request/parameters.ts';
 import { RANGE_PARAMETERS } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { redirectsToPrimary, stampedRequestOf } from './koa-request.ts';
@@ -24,27 +25,8 @@ export function addKeysRoute(
       writing: { durability },
       query: asked,
     } = request.head;
-    const range = asked.keyTexts(RANGE_PARAMETERS);
-    const isNarrow = Object.values(range).some((text) => text !== '');
-    if (!isNarrow && asked.get('all') !== 'yes') {
-      throw new ShiplogError(
-        'bad-request',
-        'this would delete all keys: say so with all=yes, or name a prefix',
-      );
-    }
-    if (isNarrow && asked.has('all')) {
-      throw new ShiplogError(
-        'bad-request',
-        "all can't be combined with prefix, from or before: it deletes every key",
-      );
-    }
-    if (durability.ack === 'memory') {
-      throw new ShiplogError(
-        'bad-request',
-        'ack is memory, expected local, step, all, or a number of replicas: ' +
-          'a range delete always syncs its writes',
-      );
-    }
+    const range = asked.writtenRange('delete');
+    refuseUnsynced(durability, 'a range delete');
     if (await redirectsToPrimary(ctx, request, node)) return;
 
     const signal = streams.open(ctx.res, { hasWrites: true });
@@ -61,9 +43,7 @@ export function addKeysRoute(
       }
     } catch (error) {
       if (ctx.res.destroyed) throw new ClientGoneError();
-      const known = isPublicError(error)
-        ? error
-        : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
+      const known = publicErrorOf(error);
       logger.info('a deletion of many keys broke off', {
         deleted: removal.deleted,
         reason: messageOf(error),

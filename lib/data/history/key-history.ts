@@ -1,0 +1,156 @@
+/**
+ * Lists the writes of one key, newest first.
+ *
+ * The log can only be read forwards, so the search reads one stretch between two snapshots at a time, from
+ * the newest to the oldest. A row names the LSN of its last write. So the rows in the table and in the
+ * snapshots let the search skip the stretches in which the key was not written.
+ */
+import type { HistoryDone, HistoryRemoval, HistorySet } from '../../protocol/history-document.ts';
+import { boundsOfKey } from '../../protocol/key-range.ts';
+import { formatPosition } from '../../protocol/position.ts';
+import { type StoredRow, formatDeadline } from '../../protocol/row.ts';
+import type { VisibleTable } from '../../storage/table/visible-table.ts';
+import { storedRowOf } from '../past/archived-past.ts';
+import { type LogSpan, spanWith } from '../past/log-spans.ts';
+import { visitWrites } from '../past/logged-writes.ts';
+import type { HistoryListener, HistoryRequest } from '../past/past-api.ts';
+import type { Past } from '../past/past.ts';
+
+export interface KeyHistoryParts {
+  readonly past: Past;
+  readonly table: Pick<VisibleTable, 'storedRow'>;
+  /** The memory for the values that are found in one stretch of the log. */
+  readonly bytesMax: number;
+}
+
+interface FoundWrite {
+  readonly lsn: number;
+  /** The row that the write left, or null for a delete. */
+  readonly row: StoredRow | null;
+  readonly isExpiry: boolean;
+  readonly wallMs: number;
+}
+
+export class KeyHistory {
+  readonly #parts: KeyHistoryParts;
+  readonly #request: HistoryRequest;
+  readonly #listener: HistoryListener;
+  #count = 0;
+
+  constructor(parts: KeyHistoryParts, request: HistoryRequest, listener: HistoryListener) {
+    this.#parts = parts;
+    this.#request = request;
+    this.#listener = listener;
+  }
+
+  async list(): Promise<Omit<HistoryDone, 'type'>> {
+    const { past } = this.#parts;
+    const { until, limit } = this.#request;
+    const sinceMs = await past.beginningMs();
+    let lsn: number | undefined = until === undefined ? past.headLsn : await past.lsnOf('until', until);
+    while (lsn !== undefined && this.#count < limit) lsn = await this.#listBackFrom(lsn);
+    return {
+      count: this.#count,
+      since: sinceMs === undefined ? null : new Date(sinceMs).toISOString(),
+      next: lsn === undefined || this.#lastKnownLsn(lsn) === undefined ? null : this.#positionOf(lsn),
+    };
+  }
+
+  /** Lists the last writes up to `lsn`. Returns the LSN at which the search goes on, if it does. */
+  async #listBackFrom(lsn: number): Promise<number | undefined> {
+    const { past } = this.#parts;
+    this.#listener.onProgress(past.positionOf(lsn));
+    const row = await this.#rowAt(lsn);
+    const throughLsn = row?.lsn ?? lsn;
+    const span = spanWith(past.spans, throughLsn);
+    if (span !== undefined) {
+      const snapshotLsn = past.snapshots.findLast((snapshot) => snapshot.lsn < throughLsn)?.lsn ?? 0;
+      return await this.#listSpan({ afterLsn: Math.max(span.afterLsn, snapshotLsn), throughLsn });
+    }
+    if (row !== undefined) {
+      await this.#emit(this.#setOf(row, null));
+      return row.lsn - 1;
+    }
+    const knownLsn = this.#lastKnownLsn(lsn - 1);
+    if (knownLsn !== undefined) {
+      const gap = { after: this.#positionOf(knownLsn), through: this.#positionOf(lsn) };
+      await this.#listener.onEntry({ type: 'gap', ...gap });
+    }
+    return knownLsn;
+  }
+
+  /** Returns the key's row as of `lsn`, if the table or a snapshot shows it. */
+  async #rowAt(lsn: number): Promise<StoredRow | undefined> {
+    const { past, table } = this.#parts;
+    const { key } = this.#request;
+    const current = table.storedRow(key);
+    if (current !== undefined && current.lsn <= lsn) return current;
+    const snapshot = past.snapshots.find((each) => each.lsn >= lsn);
+    for await (const [row] of snapshot?.rows(boundsOfKey(key)) ?? []) {
+      if (row !== undefined && row.lsn <= lsn) return storedRowOf(row);
+    }
+    return undefined;
+  }
+
+  /** Returns the highest LSN up to `lsn` that a snapshot or the log covers. */
+  #lastKnownLsn(lsn: number): number | undefined {
+    const { spans, snapshots } = this.#parts.past;
+    const spanLsn = spans.findLast(({ afterLsn }) => afterLsn < lsn)?.throughLsn ?? 0;
+    const snapshotLsn = snapshots.findLast((snapshot) => snapshot.lsn <= lsn)?.lsn ?? 0;
+    return Math.max(Math.min(spanLsn, lsn), snapshotLsn) || undefined;
+  }
+
+  /**
+   * Lists the last writes of a span, as many as the limit and the memory allow.
+   * @returns the LSN at which the search goes on.
+   */
+  async #listSpan(span: LogSpan): Promise<number> {
+    const { past, bytesMax } = this.#parts;
+    const bounds = boundsOfKey(this.#request.key);
+    const countMax = this.#request.limit - this.#count;
+    const reached = past.positionOf(span.throughLsn);
+    const found: FoundWrite[] = [];
+    let bytes = 0;
+    let restLsn = span.afterLsn;
+    for await (const batch of past.batches(span)) {
+      visitWrites(batch, { span, bounds }, ({ lsn, isExpiry, row }) => {
+        found.push({ lsn, isExpiry, row: row(), wallMs: batch.wallMs });
+        bytes += bytesOf(found.at(-1)!);
+      });
+      while (found.length > countMax || (bytes > bytesMax && found.length > 1)) {
+        const dropped = found.shift()!;
+        bytes -= bytesOf(dropped);
+        restLsn = dropped.lsn;
+      }
+      this.#listener.onProgress(reached);
+    }
+    for (const write of found.reverse()) await this.#emit(this.#entryOf(write));
+    return restLsn;
+  }
+
+  async #emit(entry: HistorySet | HistoryRemoval): Promise<void> {
+    this.#request.signal.throwIfAborted();
+    this.#count += 1;
+    await this.#listener.onEntry(entry);
+  }
+
+  #entryOf({ lsn, row, isExpiry, wallMs }: FoundWrite): HistorySet | HistoryRemoval {
+    const time = new Date(wallMs).toISOString();
+    if (row !== null) return this.#setOf(row, time);
+    return { type: isExpiry ? 'expire' : 'delete', position: this.#positionOf(lsn), time };
+  }
+
+  #setOf({ lsn, value, expiresAtMs }: StoredRow, time: string | null): HistorySet {
+    const expires = expiresAtMs !== null && { expires: formatDeadline(expiresAtMs) };
+    return { type: 'set', position: this.#positionOf(lsn), time, value, ...expires };
+  }
+
+  #positionOf(lsn: number): string {
+    return formatPosition(this.#parts.past.positionOf(lsn));
+  }
+}
+
+/** Estimates the memory of a value. A character of a string takes up to two bytes. */
+function bytesOf({ row }: FoundWrite): number {
+  return 2 * (row?.value.length ?? 0);
+}

@@ -1,0 +1,47 @@
+/** Finds the writes of some keys in a batch of the log, without decoding the other operations. */
+import type { KeyBounds } from '../../protocol/key-range.ts';
+import type { Batch } from '../../protocol/operation.ts';
+import { OperationCursor } from '../../protocol/operation-codec.ts';
+import type { StoredRow } from '../../protocol/row.ts';
+import type { LogSpan } from './log-spans.ts';
+
+export interface LoggedWrite {
+  readonly key: string;
+  readonly lsn: number;
+  /** True if the primary has deleted the key because its deadline had passed. */
+  readonly isExpiry: boolean;
+  /** Decodes the row that the write leaves, or returns null for a delete. Call it only during the visit. */
+  readonly row: () => StoredRow | null;
+}
+
+/** Visits the puts and deletes of a batch that lie within `span` and whose keys lie within `bounds`. */
+export function visitWrites(
+  { payload, firstLsn }: Batch,
+  { span, bounds }: { readonly span: LogSpan; readonly bounds: KeyBounds },
+  visit: (write: LoggedWrite) => void,
+): void {
+  const cursor = new OperationCursor(payload);
+  let lsn = firstLsn;
+  const row = (): StoredRow | null => {
+    if (!cursor.isPut) return null;
+    const value = payload.toString('utf8', cursor.valueStart, cursor.end);
+    return { value, lsn, expiresAtMs: cursor.expiresAtMs };
+  };
+  for (; lsn <= span.throughLsn && cursor.next(); lsn += 1) {
+    if (lsn <= span.afterLsn || !cursor.isData) continue;
+    if (isKeyBelow(payload, cursor, bounds.low) || !isKeyBelow(payload, cursor, bounds.high)) continue;
+    const key = payload.toString('utf8', cursor.keyStart, cursor.valueStart);
+    visit({ key, lsn, isExpiry: cursor.isExpiry, row });
+  }
+}
+
+/** Most keys differ from a bound in their first bytes, so this loop is faster than a native call. */
+function isKeyBelow(payload: Buffer, { keyStart, valueStart }: OperationCursor, bound: Uint8Array): boolean {
+  const keyBytes = valueStart - keyStart;
+  const commonBytes = Math.min(keyBytes, bound.length);
+  for (let index = 0; index < commonBytes; index += 1) {
+    const difference = payload[keyStart + index]! - bound[index]!;
+    if (difference !== 0) return difference < 0;
+  }
+  return keyBytes < bound.length;
+}

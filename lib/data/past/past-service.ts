@@ -1,0 +1,94 @@
+/** Admits the requests that read the cluster's past, and opens the archive for them. */
+import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { HistoryDone } from '../../protocol/history-document.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { Engine } from '../../storage/engine.ts';
+import type { ObjectStore } from '../../archive/object-store.ts';
+import type { EngineSource } from '../engine-source.ts';
+import { KeyHistory } from '../history/key-history.ts';
+import { UndoRun } from '../undo/undo-run.ts';
+import type { WriteService } from '../write-service.ts';
+import { ArchivedPast } from './archived-past.ts';
+import type { HistoryListener, HistoryRequest, NodePast, RunningUndo, UndoRequest } from './past-api.ts';
+import { Past } from './past.ts';
+
+export interface PastHost extends EngineSource {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Undefined if the node has no archive. */
+  readonly archiveStore: ObjectStore | undefined;
+  readonly pastBytesMax: number | undefined;
+}
+
+const RUNNING_MAX = { undos: LIMITS.undosMax, histories: LIMITS.historiesMax } as const;
+
+export class PastService implements NodePast {
+  readonly #host: PastHost;
+  readonly #writes: Pick<WriteService, 'executeGuarded'>;
+  readonly #bytesMax: number;
+  readonly #running = { undos: 0, histories: 0 };
+
+  constructor(host: PastHost, writes: Pick<WriteService, 'executeGuarded'>) {
+    this.#host = host;
+    this.#writes = writes;
+    this.#bytesMax = host.pastBytesMax ?? LIMITS.pastBytesMax;
+  }
+
+  async undo(request: UndoRequest, onBegun: (undo: RunningUndo) => Promise<void>): Promise<void> {
+    const { clock, state } = this.#host;
+    if (state() !== 'primary') throw new ShiplogError('not-primary', 'this node is not the primary');
+    await this.#withPast('undos', request.signal, async (past, engine) => {
+      const parts = { past, engine, clock, writes: this.#writes, bytesMax: this.#bytesMax };
+      const undo = await UndoRun.prepare(parts, request);
+      await onBegun(undo);
+      await undo.run();
+    });
+  }
+
+  history(request: HistoryRequest, listener: HistoryListener): Promise<Omit<HistoryDone, 'type'>> {
+    return this.#withPast('histories', request.signal, (past, { table }) =>
+      new KeyHistory({ past, table, bytesMax: this.#bytesMax }, request, listener).list(),
+    );
+  }
+
+  async #withPast<Result>(
+    kind: keyof typeof RUNNING_MAX,
+    signal: AbortSignal,
+    work: (past: Past, engine: Engine) => Promise<Result>,
+  ): Promise<Result> {
+    const { clock, readableEngine } = this.#host;
+    const engine = readableEngine();
+    if (this.#running[kind] >= RUNNING_MAX[kind]) {
+      throw new ShiplogError('overloaded', `this node is working on ${RUNNING_MAX[kind]} ${kind} already`);
+    }
+    this.#running[kind] += 1;
+    try {
+      const arrival = { headLsn: engine.visibleLsn, nowMs: engine.table.nowMs() };
+      const archive = await this.#openArchive(engine, signal);
+      return await work(new Past({ engine, clock, archive, signal, ...arrival }), engine);
+    } catch (cause) {
+      signal.throwIfAborted();
+      if (this.#host.engine() === engine) throw cause;
+      // The engine was closed under the request, so the original error only says that a file is gone.
+      throw new ShiplogError('not-ready', 'this node replaced its data during the request', { cause });
+    } finally {
+      this.#running[kind] -= 1;
+    }
+  }
+
+  async #openArchive(engine: Engine, signal: AbortSignal): Promise<ArchivedPast | undefined> {
+    const { archiveStore: store, clock, logger } = this.#host;
+    if (store === undefined) return undefined;
+    try {
+      return await ArchivedPast.open({ store, clock, signal, engine });
+    } catch (error) {
+      if (signal.aborted || engine.wal.start.lsn > 0) throw error;
+      logger.warn("the archive can't be read; this node's log has the whole past", {
+        reason: messageOf(error),
+      });
+      return undefined;
+    }
+  }
+}

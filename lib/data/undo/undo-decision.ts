@@ -1,0 +1,40 @@
+/** Decides what an undo does with one key. The function is pure. */
+import type { DataOperation } from '../../protocol/operation.ts';
+import type { StoredRow } from '../../protocol/row.ts';
+import type { UndoOutcome } from '../../protocol/undo-document.ts';
+
+export interface KeyFacts {
+  readonly key: string;
+  /** The key's row at the moment that the undo goes back to, or null if it had none. */
+  readonly old: StoredRow | null;
+  /** The key's row now, or null if the key is missing or has expired. */
+  readonly current: StoredRow | null;
+  /** True if a client has written the key after the last write that is taken back. */
+  readonly isWrittenLater: boolean;
+}
+
+export interface UndoDecision {
+  readonly outcome: UndoOutcome;
+  /** Absent if the key stays as it is. */
+  readonly operation?: DataOperation;
+}
+
+export function decideUndo({ key, old, current, isWrittenLater }: KeyFacts, nowMs: number): UndoDecision {
+  const wanted = unlessExpired(old, nowMs);
+  // This check comes before that of later writes. So a repeated undo counts the keys that the first attempt
+  // has written as unchanged.
+  if (wanted?.value === current?.value && wanted?.expiresAtMs === current?.expiresAtMs) {
+    return { outcome: wanted === old ? 'unchanged' : 'expired' };
+  }
+  if (isWrittenLater) return { outcome: 'kept' };
+  if (wanted === null) return { outcome: 'deleted', operation: { kind: 'delete', key } };
+  const { value, expiresAtMs } = wanted;
+  return {
+    outcome: current === null ? 'restored' : 'reverted',
+    operation: { kind: 'put', key, value, ...(expiresAtMs !== null && { expiresAtMs }) },
+  };
+}
+
+export function unlessExpired(row: StoredRow | null, nowMs: number): StoredRow | null {
+  return row !== null && row.expiresAtMs !== null && row.expiresAtMs <= nowMs ? null : row;
+}

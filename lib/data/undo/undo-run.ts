@@ -1,0 +1,188 @@
+/**
+ * Runs one undo. It looks only at keys that the log shows to have been written, so it touches no others.
+ *
+ *   snapshot ──────────── to ──────────── until ──────────── now ─ ─ ─▶
+ *       4         3               1                  2
+ *
+ * 1. The log between `to` and `until` names the changed keys.
+ * 2. The log after `until`, and each new commit, tell which of them a client has written since. The table
+ *    could not tell, because it keeps no trace of a delete.
+ * 3. The log before `to` has the old rows of some keys.
+ * 4. The snapshot has those of the others.
+ *
+ * If the keys don't fit into memory, the steps are repeated for one slice of the range after another.
+ */
+import { ShiplogError } from '../../base/errors.ts';
+import { type KeyBounds, boundsOf } from '../../protocol/key-range.ts';
+import { type Position, formatPosition } from '../../protocol/position.ts';
+import type { UndoCounts, UndoSample } from '../../protocol/undo-document.ts';
+import { type PastSnapshot, storedRowOf } from '../past/archived-past.ts';
+import type { LogSpan } from '../past/log-spans.ts';
+import { type LoggedWrite, visitWrites } from '../past/logged-writes.ts';
+import type { RunningUndo, UndoRequest } from '../past/past-api.ts';
+import type { Past } from '../past/past.ts';
+import { ChangedKeys } from './changed-keys.ts';
+import { BATCH_KEYS, UndoWriter, type UndoWriterParts, type UndoneKey } from './undo-writer.ts';
+
+export interface UndoParts extends UndoWriterParts {
+  readonly past: Past;
+  /** The memory for the keys and old values of one slice. */
+  readonly bytesMax: number;
+}
+
+interface UndoPlan {
+  /** The snapshot to start from, or undefined for the empty table at LSN 0. */
+  readonly base: PastSnapshot | undefined;
+  readonly toLsn: number;
+  readonly untilLsn: number;
+}
+
+export class UndoRun implements RunningUndo {
+  readonly to: Position;
+  readonly toWallMs: number | undefined;
+  readonly until: Position;
+  phase: RunningUndo['phase'] = 'reading';
+  operationsRead = 0;
+  readonly #parts: UndoParts;
+  readonly #request: UndoRequest;
+  readonly #base: PastSnapshot | undefined;
+  readonly #writer: UndoWriter;
+  #slice: ChangedKeys | undefined;
+  #earlierKeyCount = 0;
+
+  private constructor(parts: UndoParts, request: UndoRequest, { base, toLsn, untilLsn }: UndoPlan) {
+    this.#parts = parts;
+    this.#request = request;
+    this.#base = base;
+    this.#writer = new UndoWriter(parts, request);
+    this.to = parts.past.positionOf(toLsn);
+    this.toWallMs = parts.past.wallMsOf(request.to);
+    this.until = parts.past.positionOf(untilLsn);
+  }
+
+  /** Finds the request's moments in the log, and checks that the past is known back to there. */
+  static async prepare(parts: UndoParts, request: UndoRequest): Promise<UndoRun> {
+    const { past } = parts;
+    const toWallMs = past.wallMsOf(request.to);
+    if (toWallMs !== undefined && toWallMs > past.nowMs) {
+      const [given, now] = [toWallMs, past.nowMs].map((wallMs) => new Date(wallMs).toISOString());
+      throw new ShiplogError('bad-request', `to is ${given}, expected a time in the past: it is now ${now}`);
+    }
+    const toLsn = await past.lsnOf('to', request.to);
+    const untilLsn = request.until === undefined ? past.headLsn : await past.lsnOf('until', request.until);
+    if (untilLsn < toLsn) {
+      const [until, to] = [untilLsn, toLsn].map((lsn) => formatPosition(past.positionOf(lsn)));
+      throw new ShiplogError('bad-request', `until is at ${until}, expected it after to, which is at ${to}`);
+    }
+    return new UndoRun(parts, request, { base: await past.baseOf('to', toLsn), toLsn, untilLsn });
+  }
+
+  get keysFound(): number {
+    return this.#earlierKeyCount + (this.#slice?.size ?? 0);
+  }
+
+  get counts(): UndoCounts {
+    return this.#writer.tally.counts;
+  }
+
+  get samples(): readonly UndoSample[] {
+    return this.#writer.tally.samples;
+  }
+
+  get positionBefore(): Position {
+    const { past } = this.#parts;
+    const { written } = this.#writer;
+    return past.positionOf(written === undefined ? past.headLsn : written.firstLsn - 1);
+  }
+
+  get position(): Position {
+    const { past } = this.#parts;
+    return past.positionOf(this.#writer.written?.lastLsn ?? past.headLsn);
+  }
+
+  async run(): Promise<void> {
+    const { low: lowest, high } = boundsOf(this.#request.range);
+    for (let low = lowest; Buffer.compare(low, high) < 0;) low = await this.#undoSlice({ low, high });
+  }
+
+  /** Undoes as much of the range as fits into memory, and returns where the rest begins. */
+  async #undoSlice(rest: KeyBounds): Promise<Uint8Array> {
+    const { engine } = this.#parts;
+    const keys = new ChangedKeys(rest, this.#parts);
+    this.#earlierKeyCount = this.keysFound;
+    this.#slice = keys;
+    this.phase = 'reading';
+    await this.#read(keys, { afterLsn: this.to.lsn, throughLsn: this.until.lsn }, ({ key }) => keys.add(key));
+    if (keys.size === 0) return keys.bounds.high;
+
+    const noteLater = ({ key, isExpiry }: LoggedWrite): void => {
+      const changed = keys.get(key);
+      // An expiry is no new write: it follows from a deadline, which may be the very mistake.
+      if (changed !== undefined && !isExpiry) changed.isWrittenLater = true;
+    };
+    // The listener gets exactly the commits that are not visible yet, so no write escapes both readers.
+    const later = { afterLsn: this.until.lsn, throughLsn: engine.visibleLsn };
+    const stopListening = engine.committer.onCommitted((batches) => {
+      const span = { ...later, throughLsn: Infinity };
+      for (const batch of batches) visitWrites(batch, { span, bounds: keys.bounds }, noteLater);
+    });
+    try {
+      await this.#read(keys, later, noteLater);
+      await this.#read(keys, { afterLsn: this.#base?.lsn ?? 0, throughLsn: this.to.lsn }, (write) => {
+        const changed = keys.get(write.key);
+        if (changed !== undefined) keys.setOld(changed, write.row());
+      });
+      this.phase = 'writing';
+      await this.#write(keys);
+    } finally {
+      stopListening();
+    }
+    return keys.bounds.high;
+  }
+
+  async #read(keys: ChangedKeys, span: LogSpan, visit: (write: LoggedWrite) => void): Promise<void> {
+    for await (const batch of this.#parts.past.batches(span)) {
+      visitWrites(batch, { span, bounds: keys.bounds }, visit);
+      this.operationsRead += batch.lastLsn - batch.firstLsn + 1;
+      if (keys.isTooLarge) await keys.shrink();
+    }
+  }
+
+  /** Passes each key to the writer once. Rows of the snapshot pass through, and are not kept. */
+  async #write(keys: ChangedKeys): Promise<void> {
+    const inSnapshot = new Set<string>();
+    const bounds = await keys.boundsOfUnknown();
+    if (this.#base !== undefined && bounds !== undefined) {
+      for await (const rows of this.#base.rows(bounds)) {
+        const found: UndoneKey[] = [];
+        for (const row of rows) {
+          const changed = keys.get(row.key.toString());
+          if (changed === undefined || changed.old !== undefined) continue;
+          inSnapshot.add(changed.key);
+          found.push({ changed, old: storedRowOf(row) });
+        }
+        await this.#writeAll(found);
+      }
+    }
+    await this.#writeAll(othersOf(keys, inSnapshot));
+    await this.#writer.flush();
+  }
+
+  async #writeAll(keys: Iterable<UndoneKey>): Promise<void> {
+    let batch: UndoneKey[] = [];
+    for (const key of keys) {
+      batch.push(key);
+      if (batch.length < BATCH_KEYS) continue;
+      await this.#writer.add(batch);
+      batch = [];
+    }
+    if (batch.length > 0) await this.#writer.add(batch);
+  }
+}
+
+/** Yields the keys whose old rows came from the log, and those that neither log nor snapshot has. */
+function* othersOf(keys: ChangedKeys, inSnapshot: ReadonlySet<string>): Generator<UndoneKey> {
+  for (const changed of keys.values()) {
+    if (!inSnapshot.has(changed.key)) yield { changed, old: changed.old ?? null };
+  }
+}

@@ -1,0 +1,44 @@
+/** Counts the outcomes of an undo, and keeps a few keys of each as samples. */
+import { type StoredRow, formatDeadline } from '../../protocol/row.ts';
+import {
+  type SampledValue,
+  UNDO_OUTCOMES,
+  type UndoCounts,
+  type UndoOutcome,
+  type UndoSample,
+} from '../../protocol/undo-document.ts';
+import type { KeyFacts } from './undo-decision.ts';
+
+const SAMPLES_PER_OUTCOME = 5;
+const SAMPLE_CHARACTERS_MAX = 200;
+
+export class UndoTally {
+  readonly #counts = { restored: 0, reverted: 0, deleted: 0, unchanged: 0, expired: 0, kept: 0 };
+  readonly #samples: UndoSample[] = [];
+
+  get counts(): UndoCounts {
+    return { ...this.#counts };
+  }
+
+  get samples(): readonly UndoSample[] {
+    return UNDO_OUTCOMES.flatMap((outcome) => this.#samples.filter((sample) => sample.outcome === outcome));
+  }
+
+  count(outcome: UndoOutcome, { key, current, old }: KeyFacts): void {
+    this.#counts[outcome] += 1;
+    if (outcome === 'unchanged' || this.#counts[outcome] > SAMPLES_PER_OUTCOME) return;
+    this.#samples.push({ key, outcome, current: current && sampled(current), old: old && sampled(old) });
+  }
+}
+
+function sampled({ value, expiresAtMs }: StoredRow): SampledValue {
+  // Cut between characters, of which some take two code units.
+  const beginning = Array.from(value.slice(0, 2 * SAMPLE_CHARACTERS_MAX))
+    .slice(0, SAMPLE_CHARACTERS_MAX)
+    .join('');
+  return {
+    value: beginning,
+    ...(beginning.length < value.length && { isTruncated: true }),
+    ...(expiresAtMs !== null && { expires: formatDeadline(expiresAtMs) }),
+  };
+}

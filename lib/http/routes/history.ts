@@ -1,0 +1,103 @@
+/**
+ * `GET /history/KEY` lists the writes of a key, newest first. The format of its response is in
+ * protocol/history-document.ts.
+ */
+import type { Router } from '@koa/router';
+
+import { messageOf, publicErrorOf, unexpectedText } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { HistoryLine } from '../../protocol/history-document.ts';
+import { textOf } from '../../protocol/operation-codec.ts';
+import { type Position, formatPosition } from '../../protocol/position.ts';
+import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
+import { NDJSON_TYPE, PROGRESS_INTERVAL_MS } from '../answer/progress-lines.ts';
+import { ResponseWriter } from '../answer/response-writer.ts';
+import { untilEverywhere, untilShown } from '../data/until-shown.ts';
+import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import { decodeKey } from '../request/key.ts';
+import { momentIn } from '../request/moment.ts';
+import type { Query } from '../request/query.ts';
+import { ClientGoneError } from '../request/request-chunks.ts';
+import { stampedRequestOf } from './koa-request.ts';
+
+export function addHistoryRoute(router: Router<HttpState>, options: RouteOptions): void {
+  const { node, streams, logger } = options;
+
+  router.get('/history/', async (ctx: HttpContext): Promise<void> => {
+    ctx.set(DATA_HEADERS);
+    const request = stampedRequestOf(ctx, node, ['limit', 'until']);
+    const { query, reading } = request.head;
+    const rawKey = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
+    const key = textOf(decodeKey({ bytes: rawKey, start: 0, end: rawKey.length }));
+    const asked = { key, limit: limitIn(query), until: momentIn(query, 'until') };
+    await untilShown(request, node, reading);
+    const position = node.reads.visiblePosition();
+    await untilEverywhere(request, node, position.lsn, key);
+    ctx.set(POSITION_HEADER, formatPosition(position));
+    if (ctx.method === 'HEAD') {
+      ctx.set('Content-Type', NDJSON_TYPE);
+      ctx.status = 200;
+      return;
+    }
+
+    const signal = streams.open(ctx.res);
+    const lines = new HistoryLines(ctx, options);
+    try {
+      const done = await node.past.history(
+        { ...asked, signal },
+        { onEntry: (entry) => lines.write(entry), onProgress: (reached) => lines.showProgress(reached) },
+      );
+      await lines.write({ type: 'done', ...done });
+    } catch (error) {
+      if (ctx.res.destroyed) throw new ClientGoneError();
+      if (!lines.hasBegun) throw error;
+      logger.warn('the history of a key broke off', { error: messageOf(error) });
+      const { code, message } = publicErrorOf(error);
+      await lines.write({ type: 'failed', code, message });
+    }
+    ctx.res.end();
+  });
+}
+
+function limitIn(query: Query): number {
+  const expected = `a number from 1 to ${LIMITS.historyWritesMax}`;
+  const limit = Number(query.matching('limit', /^[1-9]\d*$/, expected) ?? LIMITS.historyWrites);
+  if (limit > LIMITS.historyWritesMax) throw unexpectedText('limit', query.get('limit')!, expected);
+  return limit;
+}
+
+/** Writes the lines in order. The head leaves with the first, so an earlier failure keeps its status. */
+class HistoryLines {
+  readonly #ctx: HttpContext;
+  readonly #clock: RouteOptions['clock'];
+  readonly #writer: ResponseWriter;
+  #writing: Promise<unknown> = Promise.resolve();
+  #writtenMs: number;
+
+  constructor(ctx: HttpContext, options: RouteOptions) {
+    this.#ctx = ctx;
+    this.#clock = options.clock;
+    this.#writer = new ResponseWriter(ctx.res, options);
+    this.#writtenMs = options.clock.monotonicMs();
+  }
+
+  get hasBegun(): boolean {
+    return this.#ctx.respond === false;
+  }
+
+  showProgress(position: Position): void {
+    if (this.#clock.monotonicMs() - this.#writtenMs < PROGRESS_INTERVAL_MS) return;
+    void this.write({ type: 'progress', position: formatPosition(position) });
+  }
+
+  async write(line: HistoryLine): Promise<void> {
+    if (!this.hasBegun) {
+      this.#ctx.set('Content-Type', NDJSON_TYPE);
+      this.#ctx.status = 200;
+      this.#ctx.respond = false;
+    }
+    this.#writtenMs = this.#clock.monotonicMs();
+    this.#writing = this.#writing.then(() => this.#writer.write(Buffer.from(`${JSON.stringify(line)}\n`)));
+    await this.#writing;
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * `POST /undo` puts the keys of a range back to what they were at an earlier moment. The format of its
+ * response is in protocol/undo-document.ts.
+ */
+import type { Router } from '@koa/router';
+
+import { ShiplogError, messageOf, publicErrorOf } from '../../base/errors.ts';
+import { type KeyRange, rangeOfKey } from '../../protocol/key-range.ts';
+import { formatPosition } from '../../protocol/position.ts';
+import type { UndoReport } from '../../protocol/undo-document.ts';
+import type { LogFields } from '../../env/observe/logger.ts';
+import type { RunningUndo, UndoRequest } from '../../data/past/past-api.ts';
+import { DATA_HEADERS } from '../answer/data-answer.ts';
+import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
+import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import { MOMENT_EXPECTED, momentIn } from '../request/moment.ts';
+import { refuseUnsynced } from '../request/parameters.ts';
+import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
+import { ClientGoneError } from '../request/request-chunks.ts';
+import type { RequestHead } from '../request/request-head.ts';
+import { redirectsToPrimary, stampedRequestOf } from './koa-request.ts';
+
+const PARAMETERS = [...RANGE_PARAMETERS, 'all', 'key', 'to', 'until', 'dry-run'];
+
+export function addUndoRoute(
+  router: Router<HttpState>,
+  { node, clock, streams, logger, stallMs }: RouteOptions,
+): void {
+  router.post('/undo', async (ctx: HttpContext): Promise<void> => {
+    ctx.set(DATA_HEADERS);
+    const request = stampedRequestOf(ctx, node, PARAMETERS);
+    const asked = undoRequestOf(request.head);
+    if (await redirectsToPrimary(ctx, request, node)) return;
+
+    const signal = streams.open(ctx.res, { hasWrites: true });
+    const progress = new ProgressLines(ctx, { node, request, clock, stallMs });
+    let undo: RunningUndo | undefined;
+    const report = (): Progress => reportOf(undo!, asked.isDryRun);
+    const logFields = (): LogFields => logFieldsOf(undo!, asked.range);
+    try {
+      await node.past.undo({ ...asked, signal }, async (begun) => {
+        undo = begun;
+        if (!asked.isDryRun) logger.info('an undo begins', logFields());
+        await progress.follow(() => {
+          const { phase, operationsRead, keysFound } = begun;
+          return { phase, operationsRead, keysFound, ...report() };
+        });
+      });
+    } catch (error) {
+      if (undo === undefined) throw error;
+      logger.info('an undo broke off', { ...logFields(), reason: messageOf(error) });
+      if (ctx.res.destroyed) throw new ClientGoneError();
+      const { code, message } = publicErrorOf(error);
+      return await progress.end({ type: 'failed', code, message, ...report() });
+    }
+    if (!asked.isDryRun) logger.info('an undo is done', logFields());
+    await progress.end({ type: 'done', ...report(), samples: undo!.samples });
+  });
+}
+
+function undoRequestOf({ query, writing: { durability } }: RequestHead): Omit<UndoRequest, 'signal'> {
+  const range = rangeIn(query);
+  const to = momentIn(query, 'to');
+  if (to === undefined) throw new ShiplogError('bad-request', `to is missing, expected ${MOMENT_EXPECTED}`);
+  refuseUnsynced(durability, 'an undo');
+  return { range, to, until: momentIn(query, 'until'), isDryRun: query.flag('dry-run'), durability };
+}
+
+function rangeIn(query: Query): KeyRange {
+  const { key } = query.keyTexts(['key']);
+  if (key === undefined) return query.writtenRange('undo');
+  if (key === '') throw new ShiplogError('bad-key', 'key is empty, expected at least one byte');
+  if ([...RANGE_PARAMETERS, 'all'].some((name) => query.has(name))) {
+    throw new ShiplogError('bad-request', "key can't be combined with prefix, from, before or all");
+  }
+  return rangeOfKey(key);
+}
+
+function reportOf(undo: RunningUndo, isDryRun: boolean): Omit<UndoReport, 'position'> & Progress {
+  return {
+    isDryRun,
+    to: formatPosition(undo.to),
+    toTime: undo.toWallMs === undefined ? null : new Date(undo.toWallMs).toISOString(),
+    until: formatPosition(undo.until),
+    positionBefore: formatPosition(undo.positionBefore),
+    position: undo.position,
+    counts: undo.counts,
+  };
+}
+
+function logFieldsOf({ to, until, positionBefore, counts }: RunningUndo, range: KeyRange): LogFields {
+  return {
+    ...range,
+    to: formatPosition(to),
+    until: formatPosition(until),
+    positionBefore: formatPosition(positionBefore),
+    ...counts,
+  };
+}
