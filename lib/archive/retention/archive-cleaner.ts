@@ -1,0 +1,174 @@
+/**
+ * Makes the passes of retention over one cluster's archive. A pass can fail or be cut off at any step:
+ *
+ * 1. List the archive, and stop unless this primary's epoch is the latest.
+ * 2. Verify the base, which is the oldest snapshot that stays.
+ * 3. Delete the manifests before the base. From now on, no restore begins there.
+ * 4. Delete what has been obsolete for the grace. The restores that began earlier have had their time.
+ * 5. Join small log objects. A later pass finds their pieces obsolete.
+ */
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
+import type { ArchiveOptions } from '../archive-options.ts';
+import { buildCatalog, type Catalog } from '../catalog.ts';
+import type { ArchiveObject } from '../format/object-names.ts';
+import { loadCatalog } from '../load-catalog.ts';
+import { deleteObjects, type Deletion } from './delete-objects.ts';
+import { GracePeriod } from './grace-period.ts';
+import { joinLog } from './join-log.ts';
+import { planJoins } from './join-plan.ts';
+import { ObjectChecker } from './object-checker.ts';
+import { planRetention, type RetentionPlan } from './retention-plan.ts';
+import { retentionTiming } from './retention-timing.ts';
+import { sizeBound, totalBytes } from './size-bound.ts';
+
+export interface CleanerOptions {
+  readonly archive: ArchiveOptions;
+  readonly clusterId: string;
+  /** The epoch of this primary. */
+  readonly epoch: EpochRef;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export interface PassResult {
+  /** The archive after the pass, without what the archiver has stored meanwhile. */
+  readonly catalog: Catalog;
+  readonly needsSnapshot: boolean;
+  /** True if obsolete objects are waiting for a later pass, and nothing suggests that it will fail. */
+  readonly canDeleteMore: boolean;
+  /** What an operator has to look at: a rival primary, a damaged object or a refused deletion. */
+  readonly problem: string | undefined;
+}
+
+/** A backlog of joins must not keep the next pass, and with it the size bound, waiting. */
+const JOIN_RUNS_PER_PASS_MAX = 48;
+
+export class ArchiveCleaner {
+  readonly #options: CleanerOptions;
+  readonly #checker: ObjectChecker;
+  readonly #grace: GracePeriod;
+  #lastListed: Catalog | undefined;
+  /** A listing does not show how large an object's content is. This keeps full objects from being read again. */
+  #joinedThroughLsn = 0;
+
+  constructor(options: CleanerOptions) {
+    const { archive, clock, logger } = options;
+    this.#options = options;
+    this.#checker = new ObjectChecker(archive.store, clock, logger);
+    this.#grace = new GracePeriod(retentionTiming(archive.retentionMs).graceMs);
+  }
+
+  /** @throws the store's errors; ShiplogError `archive-damaged` if the line of history can't be read. */
+  async pass(signal: AbortSignal): Promise<PassResult> {
+    const { archive, epoch, logger } = this.#options;
+    const listed = await this.#list(signal);
+    this.#checker.forgetRemoved(listed);
+    if (listed.history.current?.id !== epoch.id || listed.rivalEpochs.length > 0) {
+      return {
+        catalog: listed,
+        needsSnapshot: false,
+        canDeleteMore: false,
+        problem: whyNotLatest(listed, epoch),
+      };
+    }
+
+    const plan = await this.#planWithVerifiedBase(listed, signal);
+    const manifests = plan.expired.filter(({ kind }) => kind === 'manifest');
+    for (const { name } of manifests) await archive.store.delete(name, signal);
+    const { deleted, keptCount, failure } = await this.#deleteObsolete(plan, listed, signal);
+    const removed = new Set([...manifests, ...deleted].map(({ name }) => name));
+    const remaining = listed.objects.filter(({ name }) => !removed.has(name));
+
+    // Joining takes room until the pieces are gone.
+    const canJoin =
+      failure === undefined && totalBytes(remaining) <= sizeBound(archive.sizeBytesMax).urgentBytes;
+    const joined = canJoin ? await this.#join(plan, listed, signal) : [];
+    if (removed.size + joined.length > 0) {
+      logger.debug('cleaned up the archive', { deletedCount: removed.size, joinedCount: joined.length });
+    }
+    const catalog = buildCatalog({ ...listed, objects: [...remaining, ...joined] });
+    return {
+      catalog,
+      needsSnapshot: this.#plan(catalog).needsSnapshot,
+      canDeleteMore: failure === undefined && keptCount + joined.length > 0,
+      problem: failure ?? this.#checker.latestDamage ?? catalog.problems.at(-1)?.message,
+    };
+  }
+
+  /** A listing that runs beside an upload may show a mark but not the log before it. So it checks a new gap. */
+  async #list(signal: AbortSignal): Promise<Catalog> {
+    const { archive, clusterId } = this.#options;
+    const knownGapLsn = this.#lastListed?.gaps.at(-1)?.afterLsn;
+    const load = (): Promise<Catalog> =>
+      loadCatalog(archive.store, clusterId, { signal, manifests: this.#lastListed?.manifests });
+    this.#lastListed = await load();
+    const gap = this.#lastListed.gaps.at(-1);
+    if (gap !== undefined && gap.afterLsn !== knownGapLsn) this.#lastListed = await load();
+    return this.#lastListed;
+  }
+
+  #plan(catalog: Catalog): RetentionPlan {
+    const { retentionMs, sizeBytesMax } = this.#options.archive;
+    const nowMs = this.#options.clock.wallMs();
+    return planRetention({ catalog, nowMs, retentionMs, sizeBytesMax, damaged: this.#checker.damaged });
+  }
+
+  /** A damaged snapshot is no candidate in the next round, so the loop ends. */
+  async #planWithVerifiedBase(catalog: Catalog, signal: AbortSignal): Promise<RetentionPlan> {
+    for (;;) {
+      const plan = this.#plan(catalog);
+      if (plan.base === undefined || (await this.#checker.verifySnapshot(plan.base, signal))) return plan;
+    }
+  }
+
+  async #deleteObsolete(
+    plan: RetentionPlan,
+    catalog: Catalog,
+    signal: AbortSignal,
+  ): Promise<Deletion & { readonly keptCount: number }> {
+    const { archive, clock } = this.#options;
+    const unneeded = [...plan.leftovers, ...plan.expired.filter(({ kind }) => kind !== 'manifest')];
+    const obsolete = [...plan.log.flatMap(({ pieces }) => pieces), ...unneeded];
+    const excessBytes = catalog.sizeBytes - sizeBound(archive.sizeBytesMax).urgentBytes;
+    const dueNames = this.#grace.select(obsolete, clock.monotonicMs(), excessBytes);
+
+    let due = unneeded.filter(({ name }) => dueNames.has(name));
+    for (const { object, pieces: allPieces } of plan.log) {
+      const pieces = allPieces.filter(({ name }) => dueNames.has(name));
+      if (pieces.length > 0) due = due.concat(await this.#checker.verifyPieces({ object, pieces }, signal));
+    }
+    const deletion = await deleteObjects(archive.store, due, signal);
+    return { ...deletion, keptCount: obsolete.length - deletion.deleted.length };
+  }
+
+  async #join(plan: RetentionPlan, { snapshots }: Catalog, signal: AbortSignal): Promise<ArchiveObject[]> {
+    const { archive, clock } = this.#options;
+    const log = plan.log
+      .map(({ object }) => object)
+      .filter(({ lastLsn }) => lastLsn > this.#joinedThroughLsn);
+    const { periodMs } = retentionTiming(archive.retentionMs);
+    const runs = planJoins({ log, snapshots, nowMs: clock.wallMs(), periodMs });
+    const joined: ArchiveObject[] = [];
+    for (const run of runs.slice(0, JOIN_RUNS_PER_PASS_MAX)) {
+      for await (const { body, ...object } of joinLog(this.#checker.readLog(run, signal))) {
+        await archive.store.put(object.name, body, signal);
+        joined.push(object);
+      }
+      this.#joinedThroughLsn = run.at(-1)!.lastLsn;
+    }
+    return joined;
+  }
+}
+
+function whyNotLatest({ history, rivalEpochs }: Catalog, own: EpochRef): string {
+  const rival = [history.current, ...rivalEpochs].find(
+    (epoch) => epoch !== undefined && epoch.id !== own.id && epoch.number >= own.number,
+  );
+  if (rival === undefined) return `the archive has lost this primary's epoch ${own.number}`;
+  return (
+    `another primary has archived epoch ${rival.number} (id ${rival.id}), and this one is in epoch ` +
+    `${own.number}: nothing is removed from the archive until a promotion opens an epoch after ${rival.number}`
+  );
+}

@@ -1,0 +1,103 @@
+/** Reads objects back from the store before retention relies on them, and remembers the damaged ones. */
+import { isShiplogError } from '../../base/errors.ts';
+import { hex32 } from '../../base/integers.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import { type Clock, nextTurn } from '../../env/time/clock.ts';
+import type { Catalog, Snapshot } from '../catalog.ts';
+import { sha256Of } from '../format/envelope.ts';
+import { decodeLogObject } from '../format/log-object.ts';
+import { damagedObject, missingObject } from '../format/object-errors.ts';
+import { type LogObject, partName } from '../format/object-names.ts';
+import type { ObjectStore } from '../object-store.ts';
+import { readAhead } from '../read-ahead.ts';
+import type { DecodedLogObject } from './join-log.ts';
+import type { WidestLogObject } from './redundant-objects.ts';
+
+/** Every method throws the store's errors. A store that fails says nothing about its objects. */
+export class ObjectChecker {
+  readonly #store: ObjectStore;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  /** The messages by the names of log objects and manifests. */
+  readonly #damage = new Map<string, string>();
+  #verifiedSnapshotName: string | undefined;
+
+  constructor(store: ObjectStore, clock: Clock, logger: Logger) {
+    this.#store = store;
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** The log objects that have failed a check, and the manifests of the snapshots that have. */
+  get damaged(): ReadonlySet<string> {
+    return new Set(this.#damage.keys());
+  }
+
+  /** The message of the damage that was found last. */
+  get latestDamage(): string | undefined {
+    return [...this.#damage.values()].at(-1);
+  }
+
+  /** Forgets the damage of the objects that have been removed. */
+  forgetRemoved({ objects }: Catalog): void {
+    for (const name of this.#damage.keys()) {
+      if (!objects.some((object) => object.name === name)) this.#damage.delete(name);
+    }
+  }
+
+  /** Returns whether every part of a snapshot has the SHA-256 that its manifest gives. */
+  async verifySnapshot(snapshot: Snapshot, signal: AbortSignal): Promise<boolean> {
+    if (snapshot.name === this.#verifiedSnapshotName) return true;
+    const { clusterId, parts } = snapshot.manifest;
+    const objects = parts.map((entry, index) => ({ ...entry, name: partName(clusterId, snapshot, index) }));
+    for await (const { object, body } of readAhead(this.#store, objects, signal)) {
+      await nextTurn(this.#clock);
+      if (body !== null && sha256Of(body) === object.sha256) continue;
+      const { name } = object;
+      const reason = 'its SHA-256 is not the one in the manifest';
+      this.#note(snapshot.name, body === null ? missingObject(name) : damagedObject(name, reason));
+      return false;
+    }
+    this.#verifiedSnapshotName = snapshot.name;
+    return true;
+  }
+
+  /** Returns the pieces whose frames the object really holds, as their chains prove. */
+  async verifyPieces({ object, pieces }: WidestLogObject, signal: AbortSignal): Promise<LogObject[]> {
+    const whole = await this.#decode(object, await this.#store.get(object.name, signal));
+    if (whole === undefined) return [];
+    const chains = new Map(whole.batches.map(({ lastLsn, chain }) => [lastLsn, chain]));
+    return pieces.filter(({ name, lastLsn, chain }) => {
+      if (chains.get(lastLsn) === chain) return true;
+      const reason = `it is of another log: ${object.name} has no chain ${hex32(chain)} at LSN ${lastLsn}`;
+      this.#note(name, damagedObject(name, reason));
+      return false;
+    });
+  }
+
+  /** Yields the content of log objects, and leaves out those that are damaged or gone. */
+  async *readLog(objects: readonly LogObject[], signal: AbortSignal): AsyncGenerator<DecodedLogObject> {
+    for await (const { object, body } of readAhead(this.#store, objects, signal)) {
+      const decoded = await this.#decode(object, body);
+      if (decoded !== undefined) yield decoded;
+    }
+  }
+
+  /** An absent object is no damage: another primary may have joined it. The next listing tells. */
+  async #decode(object: LogObject, body: Buffer | null): Promise<DecodedLogObject | undefined> {
+    if (body === null) return undefined;
+    await nextTurn(this.#clock);
+    try {
+      return { object, ...decodeLogObject(object, body) };
+    } catch (error) {
+      if (!isShiplogError(error, 'archive-damaged')) throw error;
+      this.#note(object.name, error);
+      return undefined;
+    }
+  }
+
+  #note(name: string, { message }: Error): void {
+    this.#damage.set(name, message);
+    this.#logger.error('found damage in the archive', { url: this.#store.url, reason: message });
+  }
+}
