@@ -47,6 +47,7 @@ const REASON_OF_ERROR: Partial<Record<ErrorCode, ExitReason>> = {
   'position-lost': 'positionLost',
   'position-compacted': 'positionLost',
   'promotion-refused': 'promotionRefused',
+  'archive-damaged': 'notEqual',
   'log-damaged': 'logDamaged',
   'log-poisoned': 'diskFailed',
   'data-directory-in-use': 'dataDirectoryInUse',

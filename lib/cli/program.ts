@@ -74,7 +74,10 @@ export async function createProgram(
     },
     'Going back:': {
       undo: async () => (await import('./commands/undo.ts')).addUndoCommand(program, context),
-      history: async () => (await import('./commands/history.ts')).addHistoryCommand(program, context, options.results),
+      history: async () =>
+        (await import('./commands/history.ts')).addHistoryCommand(program, context, options.results),
+      restore: async () => (await import('./commands/restore.ts')).addRestoreCommand(program, context),
+      archive: async () => (await import('./commands/archive.ts')).addArchiveCommand(program, context),
     },
     'Operations:': {
       status: async () => (await import('./commands/status.ts')).addStatusCommand(program, context),

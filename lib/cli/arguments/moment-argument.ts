@@ -58,7 +58,9 @@ export function momentAt(argument: MomentArgument, nowMs: number): Moment {
 /** Formats a moment for a request. A relative time stays relative, because this machine's clock may be off. */
 export function momentParameter(argument: MomentArgument): string {
   if (argument.kind === 'ago') return `${argument.agoMs}ms ago`;
-  return argument.kind === 'time' ? new Date(argument.wallMs).toISOString() : formatPosition(argument.position);
+  return argument.kind === 'time'
+    ? new Date(argument.wallMs).toISOString()
+    : formatPosition(argument.position);
 }
 
 function durationMsOf(text: string): number | undefined {
@@ -75,7 +77,8 @@ function parseTime(text: string, nowMs: number): number {
   }
   const { hour, minute, second = '00', fraction = '', zone } = fields;
   const offsetMs = zone === undefined ? undefined : offsetMsOf(zone);
-  const date = fields['date'] ?? new Date(nowMs + (offsetMs ?? localOffsetMs(nowMs))).toISOString().slice(0, 10);
+  const date =
+    fields['date'] ?? new Date(nowMs + (offsetMs ?? localOffsetMs(nowMs))).toISOString().slice(0, 10);
   const asUtc = `${date}T${hour!.padStart(2, '0')}:${minute}:${second}.${fraction.padEnd(3, '0').slice(0, 3)}Z`;
   const readingMs = Date.parse(asUtc);
   // `Date.parse` turns February 30 into a day of March, so the result has to be compared with the text.

@@ -12,7 +12,12 @@ import {
   integerIn,
   parseText,
 } from '../arguments/common-options.ts';
-import { MOMENT_HELP, type MomentArgument, momentParameter, momentParser } from '../arguments/moment-argument.ts';
+import {
+  MOMENT_HELP,
+  type MomentArgument,
+  momentParameter,
+  momentParser,
+} from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
@@ -103,9 +108,11 @@ function rowOf(entry: HistoryEntry): readonly string[] {
     return ['-', entry.through, 'gap', `writes after ${entry.after} and up to here are not known`];
   }
   const time = entry.time === null ? 'earlier' : localTime(entry.time);
-  if (entry.type !== 'set') return [time, entry.position, entry.type === 'delete' ? 'deleted' : 'expired', ''];
+  if (entry.type !== 'set')
+    return [time, entry.position, entry.type === 'delete' ? 'deleted' : 'expired', ''];
   const { position, value, expires } = entry;
-  const shown = value.length > VALUE_LENGTH_MAX ? `${value.slice(0, VALUE_LENGTH_MAX).toWellFormed()}…` : value;
+  const shown =
+    value.length > VALUE_LENGTH_MAX ? `${value.slice(0, VALUE_LENGTH_MAX).toWellFormed()}…` : value;
   return [time, position, 'set', expires === undefined ? shown : `${shown} (expires ${localTime(expires)})`];
 }
 

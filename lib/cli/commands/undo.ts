@@ -9,7 +9,12 @@ import {
   parseSyncedAck,
   parseText,
 } from '../arguments/common-options.ts';
-import { MOMENT_HELP, type MomentArgument, momentParameter, momentParser } from '../arguments/moment-argument.ts';
+import {
+  MOMENT_HELP,
+  type MomentArgument,
+  momentParameter,
+  momentParser,
+} from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
 import type { ClientFiles } from '../terminal/command-line.ts';
 import { canAsk } from '../terminal/question.ts';
@@ -48,7 +53,11 @@ export function addUndoCommand(program: Command, context: CommandContext): void 
     .option('--until <moment>', 'keys that were written after this moment stay (default: now)', parseMoment)
     .option('--dry-run', 'only show what would change')
     .option('--yes', 'go on without showing and asking')
-    .option('--ack <level>', 'how durable the writes have to be (default: as the server is configured)', parseSyncedAck)
+    .option(
+      '--ack <level>',
+      'how durable the writes have to be (default: as the server is configured)',
+      parseSyncedAck,
+    )
     .option(...URL_OPTION)
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
@@ -71,7 +80,9 @@ Exit code 6: the undo did not finish; the message has the command that finishes 
       const keys = keysOf(undo, flags);
       if (to === undefined) undo.error('error: say how far to go back, as in --to "5min ago"');
       if (!yes && !dryRun && !canAsk(context)) {
-        undo.error('error: there is no terminal to ask at: add --dry-run to see what would change, or --yes to do it');
+        undo.error(
+          'error: there is no terminal to ask at: add --dry-run to see what would change, or --yes to do it',
+        );
       }
       await new UndoRun(context, {
         ...flags,
@@ -92,6 +103,7 @@ function keysOf(command: Command, { prefix, key, all }: UndoFlags): UndoKeys {
   if (key !== undefined) return { key };
   // An empty prefix often comes from an unset shell variable, so it does not stand for all keys.
   if (prefix === '') command.error('error: --prefix is empty; to put every key back, use --all');
-  if (prefix === undefined) command.error('error: say which keys to put back: --prefix PREFIX, --key KEY or --all');
+  if (prefix === undefined)
+    command.error('error: say which keys to put back: --prefix PREFIX, --key KEY or --all');
   return { prefix };
 }

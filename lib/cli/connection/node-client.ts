@@ -15,7 +15,11 @@ export function clientOf(context: CommandContext, url: string | undefined): Ship
 
 /** Returns what a call needs to reach the same node as `clientOf`. */
 export function connectionOf(context: CommandContext, url: string | undefined): NodeConnection {
-  return { transport: nodeTransport(context), clock: context.environment.clock, url: url ?? defaultUrl(context) };
+  return {
+    transport: nodeTransport(context),
+    clock: context.environment.clock,
+    url: url ?? defaultUrl(context),
+  };
 }
 
 /** Returns a transport that adds the user's access token to every request. */

@@ -107,7 +107,10 @@ export class LiveStatus {
     terminal.write([...heading, ...lines].map((row) => `${row.map(printable).join('\t')}\n`).join(''));
     // The archive's summary is left out: it changes with every refresh, and would repeat all remarks.
     const readiness = failoverReadiness(answers);
-    const remarks = [...remarksOn(answers, this.#options.isWhole), ...(readiness === undefined ? [] : [readiness])];
+    const remarks = [
+      ...remarksOn(answers, this.#options.isWhole),
+      ...(readiness === undefined ? [] : [readiness]),
+    ];
     // Print the remarks only if they have changed since the last refresh.
     if (remarks.join('\n') !== this.#lastRemarks) for (const remark of remarks) terminal.warn(remark);
     this.#lastRemarks = remarks.join('\n');

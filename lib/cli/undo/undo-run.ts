@@ -96,7 +96,9 @@ export class UndoRun {
 
   #showPreview(preview: UndoDone): void {
     const { terminal } = this.#context;
-    terminal.note(printable(`This takes ${describeKeys(this.#options.keys)} back to ${describeTarget(preview)}:`));
+    terminal.note(
+      printable(`This takes ${describeKeys(this.#options.keys)} back to ${describeTarget(preview)}:`),
+    );
     this.#showCounts(preview);
     if (!this.#options.asJson) terminal.table(SAMPLE_HEADING, sampleRows(preview.samples));
   }
@@ -107,7 +109,9 @@ export class UndoRun {
     terminal.note(printable(`Nothing to change for ${describeKeys(keys)} since ${describeTarget(report)}.`));
     this.#showCounts(report);
     const history = commandLine(['shiplog', 'history', 'key' in keys ? keys.key : 'KEY'], this.#nodeFlags);
-    terminal.note(printable(`If the mistake was earlier, give an earlier --to. To see when a key changed: ${history}`));
+    terminal.note(
+      printable(`If the mistake was earlier, give an earlier --to. To see when a key changed: ${history}`),
+    );
   }
 
   #showDone(done: UndoDone): void {
@@ -122,7 +126,9 @@ export class UndoRun {
     const { terminal } = this.#context;
     const report = this.#report;
     if (report === undefined) {
-      throw outcomeUnknown(`the undo may have begun, but did not report (${reason}); it is safe to run it again`);
+      throw outcomeUnknown(
+        `the undo may have begun, but did not report (${reason}); it is safe to run it again`,
+      );
     }
     if (this.#options.asJson) this.#printJson(report, reason);
     terminal.fail(`the undo did not finish: ${reason}`);
@@ -139,14 +145,26 @@ export class UndoRun {
 
   #printJson(report: UndoReport & Partial<Pick<UndoDone, 'samples'>>, error?: string): void {
     const { isDryRun, to, toTime, until, positionBefore, position, counts, samples } = report;
-    this.#context.terminal.json({ isDryRun, to, toTime, until, positionBefore, position, counts, samples, error });
+    this.#context.terminal.json({
+      isDryRun,
+      to,
+      toTime,
+      until,
+      positionBefore,
+      position,
+      counts,
+      samples,
+      error,
+    });
   }
 
   /** Returns the command for an undo of the same keys on the same node. */
   #command(to: string, until?: string): string {
     const { keys, ack } = this.#options;
     const words = ['shiplog', 'undo', ...('all' in keys ? ['--all'] : [])];
-    return printable(commandLine(words, { ...('all' in keys ? {} : keys), to, until, ack, ...this.#nodeFlags }));
+    return printable(
+      commandLine(words, { ...('all' in keys ? {} : keys), to, until, ack, ...this.#nodeFlags }),
+    );
   }
 
   get #nodeFlags(): Readonly<Record<string, string | undefined>> {

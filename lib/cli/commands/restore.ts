@@ -1,0 +1,132 @@
+import type { Command } from 'commander';
+import type { Catalog } from '../../archive/catalog.ts';
+import { findCatalog } from '../../archive/load-catalog.ts';
+import type { ObjectStore } from '../../archive/object-store.ts';
+import { type RestorePlan, planRestore } from '../../archive/restore-plan.ts';
+import { resolveMoment } from '../../archive/restore/resolve-moment.ts';
+import { restoreArchive } from '../../archive/restore/restore-archive.ts';
+import { counted } from '../../base/counted.ts';
+import { SILENT_LOGGER } from '../../env/observe/logger.ts';
+import { printable } from '../../env/observe/printable.ts';
+import type { Moment } from '../../protocol/moment.ts';
+import { formatPosition } from '../../protocol/position.ts';
+import { ARCHIVE_HELP, CLUSTER_OPTION, parseArchive, withArchive } from '../archive/archive-access.ts';
+import { rivalryOf, summarize } from '../archive/catalog-summary.ts';
+import { JSON_OPTION } from '../arguments/common-options.ts';
+import { MOMENT_HELP, type MomentArgument, momentAt, momentParser } from '../arguments/moment-argument.ts';
+import type { CommandContext } from '../command-context.ts';
+import { withDirectoryOwner } from '../files/directory-owner.ts';
+import { commandLine } from '../terminal/command-line.ts';
+import { localTime } from '../terminal/local-time.ts';
+import { readableBytes } from '../terminal/terminal.ts';
+
+interface RestoreFlags {
+  readonly from: string;
+  readonly at?: MomentArgument;
+  readonly cluster?: string;
+  readonly dryRun?: boolean;
+  readonly json?: boolean;
+}
+
+interface RestoreJob {
+  readonly store: ObjectStore;
+  readonly catalog: Catalog;
+  readonly moment: Moment | undefined;
+  /** The data directory. */
+  readonly path: string;
+  readonly signal: AbortSignal;
+  readonly asJson: boolean;
+}
+
+export function addRestoreCommand(program: Command, context: CommandContext): void {
+  const { clock } = context.environment;
+  program
+    .command('restore')
+    .summary('make a new cluster from an archive, as of any moment')
+    .description(
+      'Makes the data directory of a new cluster from an archive. The node that you start on it is the primary. ' +
+        'To put keys back in a cluster that still runs, use `shiplog undo`.',
+    )
+    .argument('<data-dir>', 'the data directory; must be empty or missing')
+    .requiredOption('--from <archive>', "the archive's directory or URL", parseArchive)
+    .option('--at <moment>', "the moment to restore (default: the archive's last write)", momentParser(clock))
+    .option(...CLUSTER_OPTION)
+    .option('--dry-run', 'only show what would be restored')
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+${ARCHIVE_HELP}
+
+${MOMENT_HELP}
+
+Examples:
+  $ shiplog restore --from file:///backup/shiplog /var/lib/shiplog/restored
+  $ shiplog restore --from data/archive --at "5min ago" restored
+  $ shiplog serve --data-dir restored
+
+"ago" counts on this machine's clock. \`shiplog archive list\` shows the times that can be restored.`,
+    )
+    .action((path: string, { from, at, cluster, dryRun, json }: RestoreFlags) => {
+      const moment = at === undefined ? undefined : momentAt(at, clock.wallMs());
+      return withArchive(context, from, async (store, signal) => {
+        const catalog = await findCatalog(store, { cluster, moment, signal });
+        const rivalry = rivalryOf(summarize(catalog));
+        if (rivalry !== undefined) context.terminal.warn(rivalry);
+        const job = { store, catalog, moment, path, signal, asJson: json === true };
+        await (dryRun === true ? showPlan(context, job) : restore(context, job));
+      });
+    });
+}
+
+async function showPlan({ terminal }: CommandContext, job: RestoreJob): Promise<void> {
+  const { plan, position, wallMs } = await resolveMoment(job);
+  const source = sourceOf(job, plan, { position: formatPosition(position), wallMs });
+  if (job.asJson) return terminal.json({ isDryRun: true, ...source });
+  terminal.note(
+    `This restores cluster ${source.fromClusterId} as of ${localTime(wallMs)} (position ${source.position}).`,
+  );
+  terminal.note(
+    `It reads a snapshot of ${readableBytes(source.snapshotBytes)} and ${readableBytes(source.logBytes)} of log.`,
+  );
+  terminal.note('Nothing was written. To do it, leave out --dry-run.');
+}
+
+async function restore({ terminal, environment }: CommandContext, job: RestoreJob): Promise<void> {
+  const { catalog, moment, path } = job;
+  const plan = planRestore(catalog, moment);
+  const bar = terminal.progress('restore');
+  const { clusterId, position, wallMs, rowCount, warnings } = await withDirectoryOwner(path, () =>
+    restoreArchive({
+      ...job,
+      environment,
+      logger: SILENT_LOGGER,
+      onProgress: (done, total) => bar.show(done, total),
+    }),
+  ).finally(() => bar.stop());
+  for (const warning of warnings)
+    terminal.warn(`an earlier snapshot was used instead of a bad one: ${warning}`);
+  const source = sourceOf(job, plan, { position: formatPosition(position), wallMs });
+  if (job.asJson) return terminal.json({ isDryRun: false, ...source, clusterId, keys: rowCount });
+  terminal.success(
+    `${path}: ${counted(rowCount, 'key')} as of ${localTime(wallMs)} (position ${source.position})`,
+  );
+  const serve = commandLine(['shiplog', 'serve'], { 'data-dir': path });
+  terminal.note(printable(`It is a new cluster, ${clusterId}. To start its primary: ${serve}`));
+}
+
+/** Returns the facts that a dry run and a restore both report. */
+function sourceOf(
+  { catalog, path }: RestoreJob,
+  { snapshot, sizeBytes }: RestorePlan,
+  { position, wallMs }: { readonly position: string; readonly wallMs: number },
+) {
+  return {
+    dataDirectory: path,
+    fromClusterId: catalog.clusterId,
+    position,
+    time: new Date(wallMs).toISOString(),
+    snapshotBytes: snapshot.sizeBytes,
+    logBytes: sizeBytes - snapshot.sizeBytes,
+  };
+}
