@@ -35,9 +35,9 @@ Modes:
                    ${ROWS.map((row) => row.name).join(',')}
 
 Options:
-  --runs N         rounds that count (5; for the sustained rows 1); medians are of these
+  --runs N         rounds that count (5; for the sustained rows, undo and restore 1); medians are of these
   --duration N     seconds of load in the sustained rows: sessions (90), large-table (90),
-                   short-deadlines (40), endurance (1200)
+                   short-deadlines (40), endurance (1200), archive-cost (20)
   --replica        sessions also runs with a replica, at half the rate
   --seconds N      length of each load, whole seconds (3)
   --connections N  connections of the generator (64)

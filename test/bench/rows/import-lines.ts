@@ -6,12 +6,21 @@ import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 
 const LINES_PER_PIECE = 2_000;
 
-export async function* importLines(keys: number, valueBytes: number): AsyncGenerator<Buffer> {
+export function importLines(keys: number, valueBytes: number): AsyncGenerator<Buffer> {
   const value = 'v'.repeat(valueBytes);
+  return linesOf(keys, (index) => ({ key: keyAt(index), value }));
+}
+
+/** @param rowAt returns a key and a value in ASCII that need no escapes in JSON. */
+export async function* linesOf(
+  keys: number,
+  rowAt: (index: number) => { readonly key: string; readonly value: string },
+): AsyncGenerator<Buffer> {
   for (let first = 0; first < keys; first += LINES_PER_PIECE) {
     let piece = '';
     for (let index = first; index < Math.min(keys, first + LINES_PER_PIECE); index += 1) {
-      piece += `{"key":"${keyAt(index)}","value":"${value}"}\n`;
+      const { key, value } = rowAt(index);
+      piece += `{"key":"${key}","value":"${value}"}\n`;
     }
     yield Buffer.from(piece, 'latin1');
   }

@@ -131,15 +131,16 @@ export async function untilReady(url: string, pollMs: number): Promise<void> {
   );
 }
 
-/** @throws Error after a minute, with `otherwise`. */
+/** @throws Error after `timeoutMs`, with `otherwise`. */
 export async function until(
   isTrue: () => Promise<boolean>,
   pollMs: number,
   otherwise: string,
+  timeoutMs = READY_MS_MAX,
 ): Promise<void> {
-  const endMs = performance.now() + READY_MS_MAX;
+  const endMs = performance.now() + timeoutMs;
   while (!(await isTrue())) {
-    if (performance.now() > endMs) throw new Error(`${otherwise} after ${READY_MS_MAX / 1_000} s`);
+    if (performance.now() > endMs) throw new Error(`${otherwise} after ${timeoutMs / 1_000} s`);
     await wait(pollMs);
   }
 }

@@ -13,6 +13,8 @@ export interface RowsOptions extends BenchOptions {
   /** Of `memory`: replicas' streams, and clients that do little. */
   readonly streams: number;
   readonly clients: number;
+  /** Replaces the default interval of nodes that archive. */
+  readonly archiveIntervalMs?: number;
   readonly sustained?: SustainedOptions;
 }
 

@@ -10,6 +10,7 @@ import { requires } from '../../support/requires.ts';
 import { sectionOf, withSection } from '../markdown.ts';
 import { chooseGenerator } from '../load.ts';
 import { PEER } from '../peer.ts';
+import { measureArchiveCost, renderArchiveCost } from './archive-cost.ts';
 import { measureBootstrap, renderBootstrap } from './bootstrap.ts';
 import { CALLS, loadByWrk, measureCalls, renderCalls } from './calls.ts';
 import { measureCatchUp, renderCatchUp } from './catch-up.ts';
@@ -31,6 +32,7 @@ import { measureMemory, renderMemory } from './memory.ts';
 import { cpuSeconds, memoryOf } from '../process-figures.ts';
 import { measureReplicaGet, renderReplicaGet } from './replica-get.ts';
 import { measureReplicatedSet, renderReplicatedSet } from './replicated-set.ts';
+import { measureRestore, renderRestore } from './restore.ts';
 import { Rig } from './rig.ts';
 import { type RowReport, type RowsOptions, atLeast, atMost } from './row.ts';
 import { mergeRows, renderGoals } from './rows-section.ts';
@@ -42,6 +44,7 @@ import { measureShortDeadlines, renderShortDeadlines } from './short-deadlines.t
 import { measureSlowClients, renderSlowClients } from './slow-clients.ts';
 import { measureStart, renderStart } from './start.ts';
 import { writeSessions } from './sustained-load.ts';
+import { measureUndo, renderUndo } from './undo.ts';
 import { measureValueSizes, renderValueSizes } from './value-sizes.ts';
 import { measureWatchedTable, renderWatchedTable } from './watched-table.ts';
 import { measureWatchers, renderWatchers } from './watchers.ts';
@@ -256,6 +259,26 @@ describe('npm run bench -- --rows', () => {
         'while 1,000 keys expire',
         '≤ 100 ms more',
       );
+    });
+
+    it('undo: brings a deleted prefix back while clients write', async () => {
+      const runs = await withRig({ archiveIntervalMs: 100 }, measureUndo);
+      expect(runs[0]!.during.writesPerS).to.be.above(0);
+      expectReport(renderUndo(runs, options), 'undo of 50 among 500 keys');
+    });
+
+    it('restore: restores the table of a node that is gone', async () => {
+      const runs = await withRig({ archiveIntervalMs: 100 }, measureRestore);
+      // The values hold 250,000 random bytes, which no compression can shrink.
+      expect(runs[0]!.snapshotBytes + runs[0]!.logBytes).to.be.above(250_000);
+      expectReport(renderRestore(runs, options), '500 keys');
+    });
+
+    it('archive-cost: writes with and without an archive', async () => {
+      const own = { archiveIntervalMs: 100, sustained: { runs: 1, durationS: 0.3 } };
+      const rounds = await withRig(own, measureArchiveCost);
+      expect(rounds[0]!.with.requestsPerS).to.be.above(0);
+      expectReport(renderArchiveCost(rounds, options), '× without', 'with an archive');
     });
 
     it('consoles: an idle node with open pages', async function () {
@@ -544,7 +567,7 @@ describe('npm run bench -- --rows', () => {
     expect(stderr).to.equal(
       "npm run bench: there is no row 'disk', " +
         'expected some of ' +
-        'calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines,endurance\n',
+        'calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines,endurance,undo,restore,archive-cost\n',
     );
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);

@@ -1,6 +1,7 @@
 /** All rows, in the order in which they are measured and stand in the report. */
 import { loadavg } from 'node:os';
 import { type Machine, assertRealDisk, describeMachine } from '../machine.ts';
+import { archiveCost } from './archive-cost.ts';
 import { bootstrap } from './bootstrap.ts';
 import { calls } from './calls.ts';
 import { catchUp } from './catch-up.ts';
@@ -19,6 +20,7 @@ import { massExpiry } from './mass-expiry.ts';
 import { memory } from './memory.ts';
 import { replicaGet } from './replica-get.ts';
 import { replicatedSet } from './replicated-set.ts';
+import { restore } from './restore.ts';
 import { Rig } from './rig.ts';
 import type { Row, RowReport, RowsOptions } from './row.ts';
 import { endurance } from './endurance.ts';
@@ -26,6 +28,7 @@ import { sessions } from './sessions.ts';
 import { shortDeadlines } from './short-deadlines.ts';
 import { slowClients } from './slow-clients.ts';
 import { start } from './start.ts';
+import { undo } from './undo.ts';
 import { valueSizes } from './value-sizes.ts';
 import { watchedTable } from './watched-table.ts';
 import { watchers } from './watchers.ts';
@@ -57,6 +60,9 @@ export const ROWS: readonly Row[] = [
   largeTable,
   shortDeadlines,
   endurance,
+  undo,
+  restore,
+  archiveCost,
 ];
 
 /** Ends a row that hangs in a step without a timeout of its own. */
