@@ -18,8 +18,9 @@ export const CLUSTER_OPTION = [
 
 /** Parses the location of an archive. A text that is no URL is a directory. */
 export function parseArchive(text: string): string {
-  if (text === '')
+  if (text === '') {
     throw new InvalidArgumentError('Expected a directory, or a URL like file:///backup/shiplog.');
+  }
   return text.includes('://') ? text : resolve(text);
 }
 
@@ -32,13 +33,13 @@ export async function withArchive(
   url: string,
   work: (store: ObjectStore, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
-  const { store, close } = await openArchiveStore(url, context);
+  const archive = await openArchiveStore(url, context);
   const interruption = new AbortController();
   const { stop, stopNow } = context.takeSignals();
   void stop.then(() => interruption.abort(new Error('interrupted')));
   void stopNow.then((signal) => context.exitNow(exitCodeAfter(signal)));
   try {
-    await work(store, interruption.signal);
+    await work(archive.store, interruption.signal);
   } catch (error) {
     if (error instanceof ObjectStoreError) {
       const advice = "check the archive's location and your access to it, then run the command again";
@@ -48,7 +49,7 @@ export async function withArchive(
     context.terminal.fail('interrupted before the end; run the command again to start over');
     context.exitWith(exitCodeAfter(await stop));
   } finally {
-    await close();
+    await archive.close();
   }
 }
 

@@ -108,8 +108,9 @@ function rowOf(entry: HistoryEntry): readonly string[] {
     return ['-', entry.through, 'gap', `writes after ${entry.after} and up to here are not known`];
   }
   const time = entry.time === null ? 'earlier' : localTime(entry.time);
-  if (entry.type !== 'set')
+  if (entry.type !== 'set') {
     return [time, entry.position, entry.type === 'delete' ? 'deleted' : 'expired', ''];
+  }
   const { position, value, expires } = entry;
   const shown =
     value.length > VALUE_LENGTH_MAX ? `${value.slice(0, VALUE_LENGTH_MAX).toWellFormed()}…` : value;

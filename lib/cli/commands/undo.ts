@@ -103,7 +103,8 @@ function keysOf(command: Command, { prefix, key, all }: UndoFlags): UndoKeys {
   if (key !== undefined) return { key };
   // An empty prefix often comes from an unset shell variable, so it does not stand for all keys.
   if (prefix === '') command.error('error: --prefix is empty; to put every key back, use --all');
-  if (prefix === undefined)
+  if (prefix === undefined) {
     command.error('error: say which keys to put back: --prefix PREFIX, --key KEY or --all');
+  }
   return { prefix };
 }

@@ -33,12 +33,12 @@ export async function untilArchived(url: string): Promise<void> {
  * Runs `shiplog` with `--json`, and measures the time from its start to its exit.
  * @throws Error if the command fails.
  */
-export async function timeCommand<Result>(
+export async function timeCommand(
   args: readonly string[],
-): Promise<{ readonly result: Result; readonly tookS: number }> {
+): Promise<{ readonly result: unknown; readonly tookS: number }> {
   const startMs = performance.now();
   const { stdout } = await promisify(execFile)(LAUNCHER, [...args, '--json']);
-  return { result: JSON.parse(stdout) as Result, tookS: (performance.now() - startMs) / 1_000 };
+  return { result: JSON.parse(stdout), tookS: (performance.now() - startMs) / 1_000 };
 }
 
 /** Describes how often a row ran that has no rounds of loads. */

@@ -36,12 +36,7 @@ export async function measureRestore(rig: Rig): Promise<readonly RestoreRun[]> {
   const runs = await eachRun(rig.options, async (step) => {
     step('restoring');
     const dataDirectory = rig.newPath('restored');
-    const { result, tookS } = await timeCommand<Pick<RestoreRun, 'snapshotBytes' | 'logBytes'>>([
-      'restore',
-      '--from',
-      archiveDirectory,
-      dataDirectory,
-    ]);
+    const { result, tookS } = await timeCommand(['restore', '--from', archiveDirectory, dataDirectory]);
     const startMs = performance.now();
     const node = await rig.serve({ dataDirectory, core: null });
     const startS = (performance.now() - startMs) / 1_000;
@@ -55,7 +50,8 @@ export async function measureRestore(rig: Rig): Promise<readonly RestoreRun[]> {
     }
     await rig.kill(node);
     rig.remove(dataDirectory);
-    return { restoreS: tookS, startS, snapshotBytes: result.snapshotBytes, logBytes: result.logBytes };
+    const { snapshotBytes, logBytes } = result as Pick<RestoreRun, 'snapshotBytes' | 'logBytes'>;
+    return { restoreS: tookS, startS, snapshotBytes, logBytes };
   });
   rig.remove(archiveDirectory);
   return runs;
@@ -87,8 +83,9 @@ async function fillArchive(rig: Rig, archiveDirectory: string): Promise<DigestDo
 
 async function digestOf(url: string): Promise<DigestDocument> {
   const response = await fetch(`${url}/peer/digest?at=${await durableLsn(url)}`);
-  if (!response.ok)
+  if (!response.ok) {
     throw new Error(`${url}/peer/digest answered ${response.status}: ${await response.text()}`);
+  }
   return (await response.json()) as DigestDocument;
 }
 

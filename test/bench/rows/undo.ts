@@ -60,14 +60,10 @@ export async function measureUndo(rig: Rig): Promise<readonly UndoRun[]> {
     step('undoing');
     const command = ['undo', '--prefix', PREFIX, '--to', to, '--url', url];
     const [, preview] = await whileWriting(url, model, () => timeCommand([...command, '--dry-run']));
-    const [during, done] = await whileWriting(url, model, () =>
-      timeCommand<UndoReport>([...command, '--yes']),
-    );
-    const { restored, reverted, deleted } = done.result.counts;
-    if (restored !== keys || reverted + deleted > 0) {
-      throw new Error(
-        `the undo reports ${JSON.stringify(done.result.counts)}, expected ${keys} restored keys`,
-      );
+    const [during, done] = await whileWriting(url, model, () => timeCommand([...command, '--yes']));
+    const { counts } = done.result as UndoReport;
+    if (counts.restored !== keys || counts.reverted + counts.deleted > 0) {
+      throw new Error(`the undo reports ${JSON.stringify(counts)}, expected ${keys} restored keys`);
     }
 
     step(`checking ${model.size} keys`);
