@@ -74,6 +74,22 @@ describe('config/systemd/shiplog@.service', () => {
       }
     });
 
+    it('may write to its archive with archive.conf beside it', () => {
+      const dropIn = join(directory, 'shiplog@.service.d');
+      const content = readFileSync(join(PROJECT, 'config/systemd/archive.conf'), 'utf8');
+      const archive = /^Environment=SHIPLOG_ARCHIVE=file:\/\/(.+)$/m.exec(content)![1]!;
+      expect(content).to.contain(`\nReadWritePaths=-${archive}\n`);
+      mkdirSync(dropIn);
+      try {
+        writeFileSync(join(dropIn, 'archive.conf'), content);
+        const instance = join(directory, 'shiplog@primary.service');
+        const { status, stdout, stderr } = analyze('verify', '--recursive-errors=no', '--man=no', instance);
+        expect({ status, said: stdout + stderr }).to.deep.equal({ status: 0, said: '' });
+      } finally {
+        rmSync(dropIn, { recursive: true });
+      }
+    });
+
     it(`leaves an exposure of at most ${EXPOSURE_MAX}, and says why of everything that it leaves open`, () => {
       const { status, stdout, stderr } = analyze(
         'security',
