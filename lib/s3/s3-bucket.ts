@@ -116,8 +116,9 @@ export class S3Bucket {
     const { body } = await this.#send('', { method: 'GET', query, headers: {} }, signal);
     const page = parseListingPage(body.toString());
     if (typeof page === 'string') throw this.#unlikeS3(page);
-    if (token !== undefined && page.nextToken === token)
+    if (token !== undefined && page.nextToken === token) {
       throw this.#unlikeS3('it repeats a page of a listing');
+    }
     if (page.entries.some(({ key }) => !key.startsWith(prefix))) {
       throw this.#unlikeS3('it ignores the prefix of a listing');
     }

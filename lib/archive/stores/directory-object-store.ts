@@ -147,7 +147,12 @@ export class DirectoryObjectStore implements ObjectStore {
   }
 
   async #collect(prefix: string, objects: ListedObject[], signal: AbortSignal): Promise<void> {
-    const entries = await this.#onDisk(signal, () => this.#disk.list(`${this.#root}/${prefix}`));
+    const path = `${this.#root}/${prefix}`;
+    const entries = await this.#onDisk(signal, () => this.#disk.list(path)).catch((error: unknown) => {
+      // A prefix may name a file. A file in place of the whole archive is the user's mistake.
+      if (prefix !== '' && isMissing(error)) return [];
+      throw error;
+    });
     const names = entries.filter(isObjectName).map((entry) => prefix + entry);
     const folders: string[] = [];
     for (let first = 0; first < names.length; first += ENTRIES_PER_STEP) {

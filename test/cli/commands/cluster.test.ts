@@ -48,6 +48,14 @@ describe('cluster', () => {
       expect(() => planCluster({ ...input, replicas: 0, hasAutoFailover: true })).to.throw('needs a replica');
     });
 
+    it('gives all nodes one archive beside their data, unless it is turned off', () => {
+      const input = { replicas: 1, port: 4455, dataDirectory: '/d' };
+      expect(planCluster({ ...input, hasArchive: false }).flatMap(serveFlags)).to.not.include('--archive');
+      for (const node of planCluster({ ...input, hasArchive: true })) {
+        expect(serveFlags(node).join(' ')).to.include('--archive /d/archive');
+      }
+    });
+
     it('shows three calls that fit the nodes there are', () => {
       const linesOf = (replicas: number) =>
         curlLines(planCluster({ replicas, port: 4455, dataDirectory: '/d' })).map(
@@ -63,18 +71,19 @@ describe('cluster', () => {
         SHIPLOG_CONFIG: 'x',
         SHIPLOG_TOKEN_FILE: 'mine',
         SHIPLOG_ARBITER: 'etcd://production/shop',
+        SHIPLOG_ARCHIVE: 's3://production/shop?region=eu-west-1',
         NOTIFY_SOCKET: '/run/x',
         SHIPLOG_LOG_LEVEL: 'debug',
         PATH: '/bin',
       };
       expect(serveVariables(variables)).to.deep.equal({
         SHIPLOG_ACK_DEFAULT: 'step',
+        SHIPLOG_ARCHIVE_MAX_BYTES: '1GiB',
         SHIPLOG_LOG_LEVEL: 'debug',
         PATH: '/bin',
       });
-      expect(serveVariables({ SHIPLOG_ACK_DEFAULT: 'local' })).to.deep.equal({
-        SHIPLOG_ACK_DEFAULT: 'local',
-      });
+      const chosen = { SHIPLOG_ACK_DEFAULT: 'local', SHIPLOG_ARCHIVE_MAX_BYTES: '5GiB' };
+      expect(serveVariables(chosen)).to.deep.equal(chosen);
     });
   });
 
