@@ -82,9 +82,14 @@ export async function findCatalog(
 /** A cluster with a gap at the moment can be meant, too. Another cluster must not stand in for it. */
 function canBeMeant(catalog: Catalog, moment: Moment | undefined): boolean {
   if (moment === undefined || spanOf(catalog, moment) !== undefined) return true;
-  if (moment.kind === 'position') return catalog.history.contains(moment.position);
-  const { wallMs } = moment;
-  return catalog.gaps.some(({ afterMs, beforeMs }) => afterMs < wallMs && wallMs < (beforeMs ?? Infinity));
+  const { gaps, history } = catalog;
+  if (moment.kind === 'time') {
+    const { wallMs } = moment;
+    return gaps.some(({ afterMs, beforeMs }) => afterMs < wallMs && wallMs < (beforeMs ?? Infinity));
+  }
+  const { lsn } = moment.position;
+  const isInGap = gaps.some(({ afterLsn, beforeLsn }) => afterLsn < lsn && lsn < (beforeLsn ?? Infinity));
+  return isInGap && history.contains(moment.position);
 }
 
 async function catalogOf(

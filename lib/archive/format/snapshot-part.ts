@@ -86,8 +86,9 @@ export class PartEncoder {
  */
 export function decodePart(name: string, body: Buffer, entry: PartEntry): ArchivedRow[] {
   const sha256 = sha256Of(body);
-  if (sha256 !== entry.sha256)
+  if (sha256 !== entry.sha256) {
     throw damagedObject(name, `its SHA-256 is ${sha256}, expected ${entry.sha256}`);
+  }
   const content = unpackBinary('SHIPLOGP', name, body);
   const rows: ArchivedRow[] = [];
   for (let start = 0; start < content.length;) {
