@@ -22,7 +22,6 @@ Calls:
   GET    /primary     200 on the primary             /replica?max_lag=5s  200 on a fresh replica
   GET    /metrics     for Prometheus             /wal?after=0         the log, as a stream without end
   GET    /snapshot    all keys as a SQLite file  /export             all keys as lines of JSON, for /import
-  GET    /history/KEY the writes of a key        POST /undo?prefix=P&to=5min+ago   puts keys back
 
 A key is everything after /get/, /set/, /del/ or /incr/: 1 to 1024 bytes of UTF-8, percent-encoded where a URL needs it.
 Errors are application/problem+json; "code" is stable, "detail" says what to do.
