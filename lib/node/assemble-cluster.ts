@@ -150,6 +150,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     lastHeartbeat: () => upstream.lastHeartbeat,
     queueBytesMax: () => live().queueBytesMax,
   });
+  role.changes.listen(() => generation.current?.archiving?.noteRole(role.state));
 
   // ——— changes of role ———
 

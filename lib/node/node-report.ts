@@ -43,7 +43,7 @@ export interface NodeReportOptions {
   readonly members: Pick<MemberList, 'all'>;
   readonly book: VoteBook;
   readonly role: Pick<Role, 'state' | 'failure'>;
-  readonly generation: Pick<GenerationSlot, 'engine' | 'downstream' | 'groupCommit'>;
+  readonly generation: Pick<GenerationSlot, 'engine' | 'downstream' | 'groupCommit' | 'current'>;
   readonly upstream: Pick<UpstreamLink, 'status' | 'lagMs'>;
   readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
   readonly readGate: Pick<ReadGate, 'notReady'>;
@@ -158,7 +158,7 @@ export class NodeReport {
       promise: book.latest,
       fence: directory.identity.fence,
       failover: this.#options.arbitration?.status() ?? null,
-      archive: null,
+      archive: this.role === 'primary' ? (generation.current?.archiving?.status() ?? null) : null,
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
       salvage: this.#options.salvage.pending,
       tasks: [...snapshots.tasks, ...replacement.tasks],

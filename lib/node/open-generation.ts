@@ -4,6 +4,7 @@
  *
  * An engine works on one generation: a database, plus the log of the writes that came after it.
  */
+import type { ArchiveOptions } from '../archive/archive-options.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import { Downstream } from '../cluster/replication/downstream.ts';
 import { neededAfterLsn } from '../cluster/replication/log-holder.ts';
@@ -18,6 +19,7 @@ import { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { Acknowledgements } from '../write/acknowledgements.ts';
 import { Expirer } from '../write/expirer.ts';
 import { GroupCommit } from '../write/group-commit.ts';
+import { Archiving } from './archiving.ts';
 import type { NodeOptions } from './node-options.ts';
 
 export interface OpenGenerationOptions {
@@ -68,6 +70,8 @@ export class OpenGeneration {
   readonly engine: Engine;
   readonly groupCommit: GroupCommit;
   readonly ackBoundKeeper: AckBoundKeeper;
+  /** This is undefined if the node has no archive. */
+  readonly archiving: Archiving | undefined;
   readonly #options: OpenGenerationOptions;
   readonly #expirer: Expirer;
   #downstream: Downstream | undefined;
@@ -107,6 +111,7 @@ export class OpenGeneration {
       isWritable: options.mayCommit,
       onSecond: options.onSecond,
     });
+    this.archiving = options.node.archive && this.#newArchiving(options.node.archive);
   }
 
   /**
@@ -180,11 +185,42 @@ export class OpenGeneration {
         onConfirmed();
       },
       keepsStep: () => this.#keepsStep,
-      primaryNeededAfterLsn: () =>
-        directory.identity.role === 'replica' ? this.#options.lastHeartbeat()?.neededAfterLsn : undefined,
+      primaryNeededAfterLsn: () => this.#primaryNeededAfterLsn,
       askMembers,
       fence: this.#options.fence,
     });
+  }
+
+  #newArchiving(archive: ArchiveOptions): Archiving {
+    const { node, directory, time } = this.#options;
+    const { clusterId, wal, store, table } = this.engine;
+    return new Archiving({
+      archive,
+      isToldWhatToKeep: () => this.#primaryNeededAfterLsn !== undefined,
+      source: {
+        environment: node.environment,
+        logger: node.logger,
+        clusterId,
+        wal,
+        store,
+        copyDirectory: directory.snapshotDirectory,
+        untilApplied: (lsn, signal) => table.appliedThrough(lsn, signal),
+        nowMs: () => time.nowMs(),
+        heldLsn: () => this.#downstream?.leases.holdersLsn ?? -1,
+        isQuiet: () => this.groupCommit.isIdle && this.#downstream?.leases.mayBeReplaced === false,
+        copiedMs: () => {
+          if (this.#downstream?.followers.all.some(({ hasConfirmed }) => hasConfirmed) === true)
+            return undefined;
+          return directory.isCopy ? node.environment.clock.wallMs() : directory.identity.copiedMs;
+        },
+      },
+    });
+  }
+
+  /** On a replica, this is the LSN after which the primary has asked it to keep the log. */
+  get #primaryNeededAfterLsn(): number | undefined {
+    const { directory, lastHeartbeat } = this.#options;
+    return directory.identity.role === 'replica' ? lastHeartbeat()?.neededAfterLsn : undefined;
   }
 
   get #keepsStep(): boolean {
@@ -224,13 +260,14 @@ export class OpenGeneration {
   }
 
   /**
-   * Returns how much of the log must be kept for other nodes.
+   * Returns how much of the log must be kept for other nodes and for the archive.
    * A replica also keeps the records that the other replicas need, in case it becomes their primary.
    */
   get #logNeeds(): LogNeeds {
     if (this.#downstream === undefined) return KEEP_ALL;
+    const { logHolders } = this.#downstream;
     return {
-      neededAfterLsn: neededAfterLsn(this.#downstream.logHolders),
+      neededAfterLsn: neededAfterLsn(this.archiving ? [...logHolders, this.archiving] : logHolders),
       readAfterLsn: this.#downstream.sender.neededAfterLsn,
     };
   }
@@ -239,6 +276,7 @@ export class OpenGeneration {
    * Disconnects the followers and finishes the accepted writes. Reads work until `engine.close` is called.
    */
   async finish(reason: string): Promise<void> {
+    if (this.archiving !== undefined) await this.archiving.close();
     this.dropFollowers(reason);
     this.#downstream = undefined;
     this.#expirer.stop();

@@ -725,6 +725,11 @@ export class GroupCommit {
     await this.idle();
   }
 
+  /** True if no write is queued or being committed. */
+  get isIdle(): boolean {
+    return !this.#isRunning;
+  }
+
   /** Resolves when every queued write has its result. */
   async idle(): Promise<void> {
     if (this.#isRunning) await this.#becameIdle.next();

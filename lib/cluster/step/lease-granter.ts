@@ -95,13 +95,22 @@ export class LeaseGranter {
     return ids !== null && this.#options.isPrimary() ? ids : null;
   }
 
+  /** True if a holder in the arbiter's record may have taken over. */
+  get mayBeReplaced(): boolean {
+    return this.recordedIds !== null && !this.isFollowed;
+  }
+
   /**
    * The LSN through which every holder in the arbiter's record has the log, so that no automatic failover
-   * discards it. The result is Infinity if no replica is a holder, or if a holder's position is not known.
+   * discards it. It is Infinity if no replica is a holder, and -1 if a holder's position is not known.
    */
+  get holdersLsn(): number {
+    return this.#appliedLsnOf(this.recordedIds ?? []);
+  }
+
+  /** This is `holdersLsn`, but Infinity if a holder's position is not known. */
   get replicatedLsn(): number {
-    const { recordedIds } = this;
-    const lsn = recordedIds === null ? -1 : this.#appliedLsnOf(recordedIds);
+    const lsn = this.holdersLsn;
     return lsn < 0 ? Number.POSITIVE_INFINITY : lsn;
   }
 

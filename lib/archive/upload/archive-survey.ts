@@ -1,0 +1,114 @@
+/**
+ * Lists the archive and decides where the archiver goes on. This happens at the start of a term, and again only
+ * if the archive seems to have lost objects.
+ */
+import { ShiplogError } from '../../base/errors.ts';
+import type { Catalog } from '../catalog.ts';
+import { manifestName } from '../format/object-names.ts';
+import { loadCatalog } from '../load-catalog.ts';
+import type { ArchiveTerm } from './archive-term.ts';
+import { findResumePoint, hasForeignWrites } from './find-resume-point.ts';
+import { MARK_PAUSE_MS_MAX } from './mark-writer.ts';
+
+/** While it stores objects, the archiver checks after this many intervals that the base still exists. */
+const CHECK_INTERVAL_COUNT = 6;
+
+const HOW_TO_GO_ON =
+  'Give a copy an archive of its own. If this node is the rightful primary, run "shiplog promote" on it';
+
+export class ArchiveSurvey {
+  readonly #term: ArchiveTerm;
+  readonly #startedMs: number;
+  #isDue = true;
+  #checkedMs = 0;
+
+  constructor(term: ArchiveTerm) {
+    this.#term = term;
+    this.#startedMs = term.source.environment.clock.wallMs();
+  }
+
+  /** True while the archiver does not know where to go on, and so must store nothing. */
+  get isDue(): boolean {
+    return this.#isDue;
+  }
+
+  /**
+   * @throws ShiplogError `history-diverged` if this node must not archive in this epoch.
+   * @throws ShiplogError `not-ready` if it must not archive yet.
+   */
+  async run(): Promise<void> {
+    const { archive, source, epoch, progress, signal } = this.#term;
+    const { store } = archive;
+    const { wal, clusterId } = source;
+    const catalog = await loadCatalog(store, clusterId, { signal, history: wal.history });
+    const options = { source, store, epoch, catalog, signal };
+    if (await hasForeignWrites(options))
+      this.#refuse(`has writes of epoch ${epoch.number} that this node lacks`);
+    if (progress.catalog === undefined) this.#watchOriginal(catalog);
+    const run = await findResumePoint(options);
+    await this.#term.putEpoch();
+
+    // Compression hides the size of the archived log, so the node's own log has to tell it.
+    progress.resume(catalog, run, run?.base === undefined ? 0 : wal.bytesAfter(run.base.lsn));
+    this.#isDue = false;
+    this.#checkedMs = source.environment.clock.monotonicMs();
+    const fields = { url: store.url, afterLsn: progress.restorableLsn };
+    if (run?.base === undefined && catalog.spans.length > 0) {
+      source.logger.error("this node's log does not continue the archive: it goes on after a gap", fields);
+    } else source.logger.info('archiving', fields);
+  }
+
+  /**
+   * A copy of a primary's data directory has the same cluster id and epoch as its original. So it archives
+   * nothing until the original would have stored at least a mark.
+   */
+  #watchOriginal({ objects }: Catalog): void {
+    const { archive, source, epoch } = this.#term;
+    const copiedMs = source.copiedMs();
+    if (copiedMs === undefined) return;
+    const untilMs = copiedMs + 1.5 * (MARK_PAUSE_MS_MAX + archive.intervalMs);
+    const ofEpoch = objects.filter((object) => object.epoch.id === epoch.id);
+    if (ofEpoch.length === 0 || this.#startedMs >= untilMs) return;
+    if (ofEpoch.some((object) => object.kind !== 'epoch' && object.wallMs > copiedMs)) {
+      this.#refuse('is in use by the node whose data directory this node has copied');
+    }
+    if (source.environment.clock.wallMs() >= untilMs) return;
+    throw new ShiplogError(
+      'not-ready',
+      `this data directory is a copy. Its original may still use ${archive.store.url}, so this node ` +
+        `archives nothing before ${new Date(untilMs).toISOString()}. ${HOW_TO_GO_ON}`,
+    );
+  }
+
+  #refuse(finding: string): never {
+    const message = `${this.#term.archive.store.url} ${finding}, so this node archives nothing. ${HOW_TO_GO_ON}`;
+    throw new ShiplogError('history-diverged', message);
+  }
+
+  /** Notices an emptied store without listing it. */
+  async checkBaseIfDue(): Promise<void> {
+    const { archive, source, progress, signal } = this.#term;
+    const base = progress.run?.base;
+    const nowMs = source.environment.clock.monotonicMs();
+    if (base === undefined || nowMs - this.#checkedMs < CHECK_INTERVAL_COUNT * archive.intervalMs) return;
+    const manifest = await archive.store.get(manifestName(source.clusterId, base), signal);
+    this.#checkedMs = nowMs;
+    if (manifest === null) this.#isDue = true;
+  }
+
+  /**
+   * Takes a catalog that retention has loaded. Its listing may have missed the latest uploads, so a doubt only
+   * leads to a survey.
+   */
+  noteCatalog(catalog: Catalog): void {
+    const { source, epoch, progress } = this.#term;
+    // Retention reports a rival primary's line itself. That line says nothing about this node's uploads.
+    if (catalog.history.current !== undefined && catalog.history.current.id !== epoch.id) return;
+    const endOf = (each: Catalog | undefined): number => each?.spans.at(-1)?.throughLsn ?? 0;
+    const hasShrunk = endOf(catalog) < endOf(progress.catalog);
+    const hasOpenGap = catalog.gaps.at(-1)?.beforeLsn === null && progress.run?.base !== undefined;
+    const isAhead = endOf(catalog) > source.wal.end.lsn;
+    if (hasShrunk || hasOpenGap || isAhead) this.#isDue = true;
+    progress.noteCatalog(catalog);
+  }
+}

@@ -1,0 +1,246 @@
+/**
+ * Archives the log and the table while this node is the primary of one epoch. No write ever waits for it: it
+ * reads what is already durable, and a failure only shows in `status`.
+ *
+ * A timer starts three kinds of work, which run side by side:
+ * - a round in each interval: `ArchiveSurvey` if it is due, then `LogUploader` or else `MarkWriter`
+ * - a snapshot now and then (`SnapshotScheduler`)
+ * - `Retention`, which schedules itself
+ */
+import { unlessAborted } from '../../base/async/unless-aborted.ts';
+import { isShiplogError } from '../../base/errors.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
+import type { Timer } from '../../env/time/clock.ts';
+import type { ArchiveStatus } from '../../protocol/archive-document.ts';
+import type { Epoch } from '../../protocol/epoch-history.ts';
+import { formatPosition } from '../../protocol/position.ts';
+import type { ArchiveOptions } from '../archive-options.ts';
+import { encodeEpochObject } from '../format/epoch-object.ts';
+import { Retention } from '../retention/retention.ts';
+import { ArchiveAge } from './archive-age.ts';
+import { ArchiveProgress } from './archive-progress.ts';
+import type { ArchiveSource } from './archive-source.ts';
+import { ArchiveSurvey } from './archive-survey.ts';
+import type { ArchiveTerm } from './archive-term.ts';
+import { LogUploader } from './log-uploader.ts';
+import { MarkWriter } from './mark-writer.ts';
+import { SnapshotScheduler } from './snapshot-scheduler.ts';
+
+const TICK_MS_MAX = 1_000;
+/** After a failure, the next attempt comes after one interval, but no later than this. */
+const RETRY_MS_MAX = 10_000;
+/** A stop waits at most this long for the last upload. */
+const FINISH_MS_MAX = 2_000;
+
+export interface ArchiverOptions {
+  readonly archive: ArchiveOptions;
+  readonly source: ArchiveSource;
+  /** The epoch of which this node is the primary. It is the current epoch of the log. */
+  readonly epoch: Epoch;
+}
+
+export class Archiver {
+  readonly epoch: Epoch;
+  readonly #term: ArchiveTerm;
+  readonly #ending = new AbortController();
+  readonly #age = new ArchiveAge();
+  readonly #survey: ArchiveSurvey;
+  readonly #log: LogUploader;
+  readonly #marks: MarkWriter;
+  readonly #snapshots: SnapshotScheduler;
+  readonly #retention: Retention;
+  readonly #failure: LogOnce;
+  readonly #retryMs: number;
+  #timer: Timer | undefined;
+  #round: Promise<void> | undefined;
+  #nextRoundMs = 0;
+  #isRoundRequested = false;
+  #isRetentionStarted = false;
+  #uploadableLsn = -1;
+  #finishing: Promise<void> | undefined;
+
+  /** Starts archiving. */
+  constructor({ archive, source, epoch }: ArchiverOptions) {
+    const { clusterId, logger, environment } = source;
+    const { signal } = this.#ending;
+    const epochObject = encodeEpochObject(clusterId, source.wal.history);
+    const term: ArchiveTerm = {
+      archive,
+      source,
+      epoch,
+      signal,
+      progress: new ArchiveProgress(),
+      uploadableLsn: () => this.#updateUploadableLsn(),
+      put: async ({ name, body }) => {
+        await archive.store.put(name, body, signal);
+        this.#retention.noteStored(body.length);
+      },
+      putEpoch: () => archive.store.put(epochObject.name, epochObject.body, signal),
+    };
+    this.epoch = epoch;
+    this.#term = term;
+    this.#retryMs = Math.min(archive.intervalMs, RETRY_MS_MAX);
+    this.#failure = new LogOnce(logger, 'can not archive the log');
+    this.#survey = new ArchiveSurvey(term);
+    this.#log = new LogUploader(term);
+    this.#marks = new MarkWriter(term);
+    this.#snapshots = new SnapshotScheduler({
+      term,
+      log: this.#log,
+      retryMs: this.#retryMs,
+      requestUpload: () => this.#requestRound(),
+      onStored: () => {
+        this.#retention.noteSnapshot();
+        this.#requestRound();
+      },
+    });
+    this.#retention = new Retention({
+      archive,
+      clusterId,
+      epoch,
+      clock: environment.clock,
+      logger,
+      onCatalog: (catalog) => this.#survey.noteCatalog(catalog),
+    });
+    this.#tick();
+  }
+
+  get isRunning(): boolean {
+    return !this.#ending.signal.aborted;
+  }
+
+  /** The archive still needs the log after this LSN. Null means that it needs none. */
+  get neededAfterLsn(): number | null {
+    const { source, progress } = this.#term;
+    if (progress.catalog === undefined) return source.wal.start.lsn;
+    return progress.run?.uploadedLsn ?? null;
+  }
+
+  status(): ArchiveStatus {
+    const { archive, source, progress } = this.#term;
+    const { wal, environment } = source;
+    const { restorableLsn } = progress;
+    const isComplete = restorableLsn === wal.end.lsn;
+    return {
+      url: archive.store.url,
+      ageMs: isComplete ? 0 : this.#age.ageMs(restorableLsn ?? 0, environment.clock.monotonicMs()),
+      position: restorableLsn === undefined ? null : formatPosition(wal.history.positionOf(restorableLsn)),
+      restorableSince: formatTime(progress.restorableSinceMs),
+      snapshotAt: formatTime((progress.run?.base ?? progress.catalog?.snapshots.at(-1))?.wallMs),
+      gapCount: progress.gapCount,
+      sizeBytes: this.#retention.sizeBytes,
+      error: this.#failure.reason ?? this.#snapshots.error ?? this.#retention.error,
+    };
+  }
+
+  /** Uploads the rest of the log if the store takes it soon, and ends the archiver. Never rejects. */
+  finish(): Promise<void> {
+    if (!this.isRunning) return Promise.resolve();
+    this.#updateUploadableLsn();
+    this.#finishing ??= this.#finish();
+    return this.#finishing;
+  }
+
+  /** Ends the archiver at once. A request that is under way may still take effect. */
+  abort(): void {
+    this.#timer?.cancel();
+    this.#ending.abort(new Error('this node no longer archives'));
+  }
+
+  async #finish(): Promise<void> {
+    const { source, signal } = this.#term;
+    const deadline = source.environment.clock.setTimer(FINISH_MS_MAX, () => {
+      source.logger.warn('the last upload takes too long; the next primary archives the rest');
+      this.abort();
+    });
+    await unlessAborted(this.#uploadRest(), signal);
+    deadline.cancel();
+    this.abort();
+  }
+
+  async #uploadRest(): Promise<void> {
+    await this.#round;
+    // Without its first snapshot, none of the log could be restored.
+    if (this.#term.progress.run?.base === undefined) await this.#snapshots.running;
+    await this.#round;
+    this.#startRound({ isLast: true });
+    await this.#round;
+  }
+
+  /** After a handover, the replicas report to the successor, so the last upload keeps the LSN that it had. */
+  #updateUploadableLsn(): number {
+    const { wal } = this.#term.source;
+    if (this.#finishing === undefined) {
+      const endLsn = wal.history.find(this.epoch.id)!.lastLsn ?? wal.end.lsn;
+      this.#uploadableLsn = Math.max(this.#uploadableLsn, Math.min(endLsn, this.#term.source.heldLsn()));
+    }
+    return this.#uploadableLsn;
+  }
+
+  #tick(): void {
+    const { archive, source, progress } = this.#term;
+    const { clock } = source.environment;
+    const nowMs = clock.monotonicMs();
+    this.#timer = clock.setTimer(Math.min(archive.intervalMs, TICK_MS_MAX), () => this.#tick());
+    this.#age.noteLogEnd(source.wal.end.lsn, nowMs);
+    this.#age.forgetThrough(progress.restorableLsn ?? 0);
+    const isUrgent = this.#isRoundRequested || this.#survey.isDue || this.#log.hasFullObject;
+    if (nowMs >= this.#nextRoundMs || (isUrgent && this.#failure.reason === undefined)) this.#startRound();
+    this.#snapshots.wake();
+    this.#startSnapshotIfDue();
+  }
+
+  /** Starts a round now if that is possible, and otherwise at a later tick. */
+  #requestRound(): void {
+    this.#isRoundRequested = true;
+    if (this.#failure.reason === undefined) this.#startRound();
+  }
+
+  #startRound({ isLast } = { isLast: false }): void {
+    // The epoch's object would make it the archive's line, so no failover may be able to discard its beginning.
+    if (this.#round !== undefined || !this.isRunning || this.#updateUploadableLsn() < this.epoch.firstLsn)
+      return;
+    this.#isRoundRequested = false;
+    this.#round = this.#runRound(isLast).then(() => {
+      this.#round = undefined;
+      this.#snapshots.wake();
+      this.#startSnapshotIfDue();
+    });
+  }
+
+  async #runRound(isLast: boolean): Promise<void> {
+    const { archive, source, signal } = this.#term;
+    const { clock } = source.environment;
+    this.#nextRoundMs = clock.monotonicMs() + archive.intervalMs;
+    try {
+      if (this.#survey.isDue) await this.#survey.run();
+      this.#startRetention();
+      const hasUploaded = await this.#log.upload();
+      if (isLast) await this.#marks.write();
+      else if (hasUploaded || (await this.#marks.writeIfDue())) await this.#survey.checkBaseIfDue();
+      this.#failure.end();
+    } catch (error) {
+      if (signal.aborted) return;
+      this.#failure.note(error, { url: archive.store.url });
+      this.#nextRoundMs = clock.monotonicMs() + this.#retryMs;
+      // Two primaries of one epoch must neither mix their logs nor remove each other's objects.
+      if (isShiplogError(error, 'history-diverged')) this.abort();
+    }
+  }
+
+  #startRetention(): void {
+    if (this.#isRetentionStarted) return;
+    this.#isRetentionStarted = true;
+    void this.#retention.run(this.#term.signal);
+  }
+
+  #startSnapshotIfDue(): void {
+    const isStoreDown = this.#failure.reason !== undefined && !this.#log.isBlocked;
+    if (!this.isRunning || this.#survey.isDue || isStoreDown) return;
+    this.#snapshots.startIfDue(this.#retention.needsSnapshot);
+  }
+}
+
+function formatTime(wallMs: number | undefined): string | null {
+  return wallMs === undefined ? null : new Date(wallMs).toISOString();
+}

@@ -1,0 +1,78 @@
+/** Runs an archiver for each epoch in which this node is the primary, and keeps the log that it still needs. */
+import type { ArchiveOptions } from '../archive/archive-options.ts';
+import type { ArchiveSource } from '../archive/upload/archive-source.ts';
+import { Archiver } from '../archive/upload/archiver.ts';
+import { unreachable } from '../base/errors.ts';
+import type { LogHolder } from '../cluster/replication/log-holder.ts';
+import type { RoleState } from '../cluster/role-machine.ts';
+import type { ArchiveStatus } from '../protocol/archive-document.ts';
+
+export interface ArchivingOptions {
+  readonly archive: ArchiveOptions;
+  readonly source: ArchiveSource;
+  /** Returns true on a replica that has heard from a primary which part of the log it has to keep. */
+  readonly isToldWhatToKeep: () => boolean;
+}
+
+export class Archiving implements LogHolder {
+  readonly #options: ArchivingOptions;
+  /** The archiver of this node's latest epoch as the primary. It may have ended. */
+  #archiver: Archiver | undefined;
+  #isClosed = false;
+
+  constructor(options: ArchivingOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * A primary announces this LSN in its heartbeats, so that its successor has the same log. A node that does
+   * not know yet what the archive has keeps everything. The caps on the log's size apply in any case.
+   */
+  get neededAfterLsn(): number | null {
+    const { source, isToldWhatToKeep } = this.#options;
+    if (this.#archiver?.isRunning === true) return this.#archiver.neededAfterLsn;
+    return isToldWhatToKeep() ? null : source.wal.start.lsn;
+  }
+
+  status(): ArchiveStatus | null {
+    return this.#archiver?.status() ?? null;
+  }
+
+  /** Starts or ends the archiver. Nothing here delays the change of role. */
+  noteRole(state: RoleState): void {
+    switch (state) {
+      case 'primary':
+        return this.#beginTerm();
+      case 'handed-over':
+        // The successor may have joined so recently that its log does not reach back to the archive's end.
+        return void this.#archiver?.finish();
+      case 'fenced':
+      case 'diverged':
+      case 'bootstrapping':
+      case 'failed':
+        return void this.#archiver?.abort();
+      case 'starting':
+      case 'handing-over':
+      case 'following':
+      case 'promised':
+      case 'stopping':
+        return;
+      default:
+        return unreachable(state);
+    }
+  }
+
+  #beginTerm(): void {
+    const { archive, source } = this.#options;
+    const epoch = source.wal.history.current!;
+    if (this.#isClosed || this.#archiver?.epoch.id === epoch.id) return;
+    void this.#archiver?.abort();
+    this.#archiver = new Archiver({ archive, source, epoch });
+  }
+
+  /** Gives a running archiver a moment for its last upload. Resolves when it no longer reads the log. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#archiver?.finish();
+  }
+}
