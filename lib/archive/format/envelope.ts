@@ -14,8 +14,8 @@ const FORMAT_VERSION = 1;
 const HEADER_BYTES = 16;
 
 /**
- * A writer ends an object when its content reaches this size. Compression is synchronous, and takes about
- * 10 ms for that much.
+ * A writer ends an object when its content reaches this size. Compression is synchronous, so a larger
+ * object would stall the event loop.
  */
 export const CONTENT_BYTES_TARGET = 4 * MIB;
 /** No object has more content. The limit leaves room for the largest frame or row after a full object. */

@@ -7,11 +7,14 @@ import { encodeManifest, type PartEntry, type SnapshotPoint, snapshotRefOf } fro
 import { type EncodedObject, partName } from './object-names.ts';
 import { PartEncoder } from './snapshot-part.ts';
 
+/** A node decodes a part in one turn of its event loop, and small rows cost more than their size suggests. */
+const PART_ROWS_MAX = 20_000;
+
 /**
  * Yields a snapshot's parts, and then its manifest. The caller must have stored every part before it stores
  * the manifest.
  * @param rows all rows of the table, in the order of their keys' bytes.
- * @param partBytes a part ends when its content reaches this size.
+ * @param partBytes a part ends when its content reaches this size, at the latest.
  */
 export async function* encodeSnapshot(
   point: SnapshotPoint,
@@ -36,8 +39,8 @@ export async function* encodeSnapshot(
   for await (const row of rows) {
     const { key, value } = encoder.add(row);
     digester.add(key, value, row);
-    if (encoder.contentBytes >= partBytes) yield takePart();
+    if (encoder.contentBytes >= partBytes || encoder.rowCount >= PART_ROWS_MAX) yield takePart();
   }
-  if (encoder.contentBytes > 0) yield takePart();
+  if (encoder.rowCount > 0) yield takePart();
   yield encodeManifest({ ...header, ...digester.finish(), parts });
 }

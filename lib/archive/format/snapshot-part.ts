@@ -31,6 +31,10 @@ export class PartEncoder {
     return this.#contentBytes;
   }
 
+  get rowCount(): number {
+    return this.#rowCount;
+  }
+
   /** Appends a row. Returns it as bytes, which are valid until the next call. */
   add({ key, value, lsn, expiresAtMs }: KeyedRow): ArchivedRow {
     const start = this.#contentBytes;

@@ -84,6 +84,16 @@ describe("the codecs of the archive's objects", () => {
     expect(() => decodeEpochObject(name, documentOf({ ...document, history }))).to.throw('a field is');
   });
 
+  it('ends a part of small rows by their number, and writes no part for an empty table', async () => {
+    const keys = Array.from({ length: 20_001 }, (_, index) => String(100_000 + index));
+    const rows = keys.map((key) => ({ key, value: '', lsn: 2, expiresAtMs: null }));
+    await log.putSnapshot(1);
+    await log.putSnapshot(4, { rows, partBytes: Infinity });
+    const { snapshots } = await log.catalog();
+    const rowCounts = snapshots.map(({ manifest }) => manifest.parts.map(({ rowCount }) => rowCount));
+    expect(rowCounts).to.eql([[], [20_000, 1]]);
+  });
+
   it('keeps every kind of row in a part', () => {
     const rows = [
       { key: 'empty', value: '', lsn: 1, expiresAtMs: 0 },
