@@ -208,8 +208,9 @@ function readOrder(): Order | undefined {
     process.stdout.write(HELP);
     return undefined;
   }
-  if ((values.plan !== undefined || values.archive === true) && isForMutants)
+  if ((values.plan !== undefined || values.archive === true) && isForMutants) {
     throw new Error('mutants have plans of their own');
+  }
   const stray = isForMutants
     ? positionals.find((name) => !MUTANTS.some((mutant) => mutant.name === name))
     : positionals[0];

@@ -78,8 +78,9 @@ export class TruthFinder {
   /** Segment by segment: what is damaged in one says nothing about the next. */
   #learn(files: ReadonlyMap<string, Uint8Array>, { discarded }: SimulatedMachine): void {
     for (const [name, content] of files) {
-      for (const version of [content, ...discarded.restored(name, content)])
+      for (const version of [content, ...discarded.restored(name, content)]) {
         this.#learnSegment(name, version);
+      }
     }
   }
 

@@ -49,8 +49,9 @@ export class ArchiveJudge {
       listing = await this.#list(copy);
       if (listing === undefined) continue;
       for (const span of listing.catalog.spans) {
-        for (const moment of this.#drawMoments(listing.catalog, span))
+        for (const moment of this.#drawMoments(listing.catalog, span)) {
           await this.#judgeMoment(listing, moment);
+        }
       }
       this.#judgeRetention(listing);
     }
