@@ -6,6 +6,7 @@ import { unreachable } from '../base/errors.ts';
 import type { LogHolder } from '../cluster/replication/log-holder.ts';
 import type { RoleState } from '../cluster/role-machine.ts';
 import type { ArchiveStatus } from '../protocol/archive-document.ts';
+import type { TaskStatus } from '../protocol/status-document.ts';
 
 export interface ArchivingOptions {
   readonly archive: ArchiveOptions;
@@ -32,6 +33,14 @@ export class Archiving implements LogHolder {
     const { source, isToldWhatToKeep } = this.#options;
     if (this.#archiver?.isRunning === true) return this.#archiver.neededAfterLsn;
     return isToldWhatToKeep() ? null : source.wal.start.lsn;
+  }
+
+  get isContested(): boolean {
+    return this.#archiver?.isContested ?? false;
+  }
+
+  get tasks(): readonly TaskStatus[] {
+    return this.#archiver?.tasks ?? [];
   }
 
   status(): ArchiveStatus | null {

@@ -182,6 +182,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     replacement,
     keepsStep,
     failoverReport: () => arbitration?.report(),
+    isArchiveContested: () => generation.current?.archiving?.isContested === true,
   });
   const following = new Following({
     node,

@@ -127,6 +127,7 @@ export class NodeReport {
     const { nodeId } = directory.identity;
     const { state } = role;
     const { engine } = generation;
+    const archiving = generation.current?.archiving;
     const current = engine?.history.current;
     const finding = engine?.tableHealth.finding;
     return {
@@ -158,10 +159,10 @@ export class NodeReport {
       promise: book.latest,
       fence: directory.identity.fence,
       failover: this.#options.arbitration?.status() ?? null,
-      archive: this.role === 'primary' ? (generation.current?.archiving?.status() ?? null) : null,
+      archive: this.role === 'primary' ? (archiving?.status() ?? null) : null,
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
       salvage: this.#options.salvage.pending,
-      tasks: [...snapshots.tasks, ...replacement.tasks],
+      tasks: [...snapshots.tasks, ...replacement.tasks, ...(archiving?.tasks ?? [])],
       log: {
         segments: engine?.wal.segments.length ?? 0,
         bytes: engine?.wal.sizeBytes ?? 0,

@@ -14,12 +14,13 @@ import { MARK_PAUSE_MS_MAX } from './mark-writer.ts';
 const CHECK_INTERVAL_COUNT = 6;
 
 const HOW_TO_GO_ON =
-  'Give a copy an archive of its own. If this node is the rightful primary, run "shiplog promote" on it';
+  'If this node is a test, give it another archive. If it is the rightful primary, run "shiplog promote --force" on it';
 
 export class ArchiveSurvey {
   readonly #term: ArchiveTerm;
   readonly #startedMs: number;
   #isDue = true;
+  #isContested = false;
   #checkedMs = 0;
 
   constructor(term: ArchiveTerm) {
@@ -30,6 +31,10 @@ export class ArchiveSurvey {
   /** True while the archiver does not know where to go on, and so must store nothing. */
   get isDue(): boolean {
     return this.#isDue;
+  }
+
+  get isContested(): boolean {
+    return this.#isContested;
   }
 
   /**
@@ -51,6 +56,7 @@ export class ArchiveSurvey {
     // Compression hides the size of the archived log, so the node's own log has to tell it.
     progress.resume(catalog, run, run?.base === undefined ? 0 : wal.bytesAfter(run.base.lsn));
     this.#isDue = false;
+    this.#isContested = catalog.rivalEpochs.length > 0;
     this.#checkedMs = source.environment.clock.monotonicMs();
     const fields = { url: store.url, afterLsn: progress.restorableLsn };
     if (run?.base === undefined && catalog.spans.length > 0) {
@@ -73,6 +79,7 @@ export class ArchiveSurvey {
       this.#refuse('is in use by the node whose data directory this node has copied');
     }
     if (source.environment.clock.wallMs() >= untilMs) return;
+    this.#isContested = true;
     throw new ShiplogError(
       'not-ready',
       `this data directory is a copy. Its original may still use ${archive.store.url}, so this node ` +
@@ -82,6 +89,7 @@ export class ArchiveSurvey {
 
   #refuse(finding: string): never {
     const message = `${this.#term.archive.store.url} ${finding}, so this node archives nothing. ${HOW_TO_GO_ON}`;
+    this.#isContested = true;
     throw new ShiplogError('history-diverged', message);
   }
 
@@ -102,8 +110,10 @@ export class ArchiveSurvey {
    */
   noteCatalog(catalog: Catalog): void {
     const { source, epoch, progress } = this.#term;
-    // Retention reports a rival primary's line itself. That line says nothing about this node's uploads.
-    if (catalog.history.current !== undefined && catalog.history.current.id !== epoch.id) return;
+    const latest = catalog.history.current ?? epoch;
+    this.#isContested = catalog.rivalEpochs.length > 0 || latest.id !== epoch.id;
+    // Retention reports another primary's line itself. That line says nothing about this node's uploads.
+    if (latest.id !== epoch.id) return;
     const endOf = (each: Catalog | undefined): number => each?.spans.at(-1)?.throughLsn ?? 0;
     const hasShrunk = endOf(catalog) < endOf(progress.catalog);
     const hasOpenGap = catalog.gaps.at(-1)?.beforeLsn === null && progress.run?.base !== undefined;

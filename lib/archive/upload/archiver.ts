@@ -14,6 +14,7 @@ import type { Timer } from '../../env/time/clock.ts';
 import type { ArchiveStatus } from '../../protocol/archive-document.ts';
 import type { Epoch } from '../../protocol/epoch-history.ts';
 import { formatPosition } from '../../protocol/position.ts';
+import type { TaskStatus } from '../../protocol/status-document.ts';
 import type { ArchiveOptions } from '../archive-options.ts';
 import { encodeEpochObject } from '../format/epoch-object.ts';
 import { Retention } from '../retention/retention.ts';
@@ -114,6 +115,15 @@ export class Archiver {
     const { source, progress } = this.#term;
     if (progress.catalog === undefined) return source.wal.start.lsn;
     return progress.run?.uploadedLsn ?? null;
+  }
+
+  /** True if another primary has used the archive, or may use it. Only a new epoch makes it this node's. */
+  get isContested(): boolean {
+    return this.#survey.isContested;
+  }
+
+  get tasks(): readonly TaskStatus[] {
+    return this.#snapshots.tasks;
   }
 
   status(): ArchiveStatus {

@@ -1,6 +1,7 @@
 /** Starts a snapshot when one is due. Snapshots run one at a time, beside the upload of the log. */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
+import type { TaskStatus } from '../../protocol/status-document.ts';
 import type { ArchiveTerm } from './archive-term.ts';
 import type { LogUploader } from './log-uploader.ts';
 import { reasonForSnapshot } from './snapshot-plan.ts';
@@ -22,7 +23,7 @@ export class SnapshotScheduler {
   readonly #options: SnapshotSchedulerOptions;
   readonly #failure: LogOnce;
   readonly #logChanges = new Broadcast();
-  #running: Promise<void> | undefined;
+  #running: { readonly upload: SnapshotUpload; readonly ended: Promise<void> } | undefined;
   #previous: { readonly tookMs: number; readonly endedMs: number } | undefined;
   #retryAtMs = 0;
 
@@ -33,7 +34,12 @@ export class SnapshotScheduler {
 
   /** Resolves when the snapshot that is under way has succeeded or failed. */
   get running(): Promise<void> | undefined {
-    return this.#running;
+    return this.#running?.ended;
+  }
+
+  get tasks(): readonly TaskStatus[] {
+    const upload = this.#running?.upload;
+    return upload === undefined ? [] : [{ name: 'archive snapshot', ...upload.meter.progress }];
   }
 
   get error(): string | undefined {
@@ -62,17 +68,18 @@ export class SnapshotScheduler {
       previous: previous && { tookMs: previous.tookMs, agoMs: monotonicMs - previous.endedMs },
     });
     if (reason === undefined) return this.#failure.end();
-    this.#running = this.#run(reason).finally(() => {
+    const upload = new SnapshotUpload(term, (lsn) => this.#untilLogReaches(lsn));
+    const ended = this.#run(upload, reason).then(() => {
       this.#running = undefined;
     });
+    this.#running = { upload, ended };
   }
 
-  async #run(reason: string): Promise<void> {
+  async #run(upload: SnapshotUpload, reason: string): Promise<void> {
     const { term, retryMs, onStored } = this.#options;
     const { source, progress, signal } = term;
     const { clock } = source.environment;
     const startedMs = clock.monotonicMs();
-    const upload = new SnapshotUpload(term, (lsn) => this.#untilLogReaches(lsn));
     try {
       const snapshot = await upload.run();
       const endedMs = clock.monotonicMs();

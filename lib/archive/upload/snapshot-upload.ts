@@ -5,6 +5,7 @@
 import { ShiplogError, assert } from '../../base/errors.ts';
 import { GIB, MIB } from '../../base/limits.ts';
 import { sleep } from '../../env/time/clock.ts';
+import { ProgressMeter } from '../../storage/snapshot/progress-meter.ts';
 import type { TableCopy } from '../../storage/table/store.ts';
 import { snapshotRefOf } from '../format/manifest.ts';
 import { type EncodedObject, type SnapshotRef, manifestName } from '../format/object-names.ts';
@@ -20,10 +21,13 @@ const RETRY_PAUSES_MS = [250, 1_000, 2_000, 4_000, 8_000];
 export class SnapshotUpload {
   /** How long the copy of the table took. */
   copyMs = 0;
+  /** Counts the compressed bytes, whose total is not known in advance. */
+  readonly meter: ProgressMeter;
   readonly #term: ArchiveTerm;
   readonly #untilLogReaches: (lsn: number) => Promise<void>;
 
   constructor(term: ArchiveTerm, untilLogReaches: (lsn: number) => Promise<void>) {
+    this.meter = new ProgressMeter(term.source.environment.clock, null);
     this.#term = term;
     this.#untilLogReaches = untilLogReaches;
   }
@@ -75,6 +79,7 @@ export class SnapshotUpload {
       if (object.name === manifestName(clusterId, snapshot)) return { snapshot, manifest: object };
       await this.#requireFreeBytes(MARGIN_BYTES_MIN);
       await this.#put(object);
+      this.meter.add(object.body.length);
     }
     assert(false, 'a snapshot ends with its manifest');
   }

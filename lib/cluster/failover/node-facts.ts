@@ -32,6 +32,7 @@ export interface NodeFactsOptions {
   readonly keepsStep: () => boolean;
   /** Returns this node's view of automatic failover, or undefined if it has no arbiter. */
   readonly failoverReport: () => FailoverReport | undefined;
+  readonly isArchiveContested: () => boolean;
 }
 
 export class NodeFacts {
@@ -54,6 +55,11 @@ export class NodeFacts {
 
   get nodeId(): string {
     return this.#options.directory.identity.nodeId;
+  }
+
+  /** True if this primary can't archive in its epoch, because another primary has used the archive. */
+  get isArchiveContested(): boolean {
+    return this.#options.isArchiveContested();
   }
 
   get state(): RoleState {

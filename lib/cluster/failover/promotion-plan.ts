@@ -41,6 +41,8 @@ export interface PromotionFacts {
   readonly tableDamage?: string | null;
   /** True if the node is configured for `ack=step`: writes wait for the replicas that hold a read lease. */
   readonly keepsStep: boolean;
+  /** True if this primary can't archive in its epoch, because another primary has used the archive. */
+  readonly isArchiveContested?: boolean;
   /** What the arbiter holds. This is undefined if the node has no arbiter. */
   readonly arbiter?: Pick<ClaimFacts, 'reading' | 'known'> | undefined;
   readonly options: PromoteOptions;
@@ -105,9 +107,8 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       // replication when it voted for another node, and that node has died. A vote ends when the voter
       // reaches a later epoch. So the primary opens a new epoch by running a failover to itself.
       // With `--force`, a primary also frees itself from holders that it can't remove from the arbiter's
-      // record.
-      kind =
-        hasLaterVote(facts) || (facts.options.force && own.failover?.isStuck === true) ? 'failover' : 'none';
+      // record, or takes the archive over from another primary.
+      kind = hasLaterVote(facts) || (facts.options.force && isStuck(facts)) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
         warnings.push(
@@ -487,6 +488,11 @@ function hasLaterVote({ own, answers }: PromotionFacts): boolean {
       peer.clusterId === own.clusterId &&
       peer.promises.some(({ kind, epoch }) => kind === 'failover' && epoch.number > number),
   );
+}
+
+/** Returns true if the primary has a problem that only a new epoch ends. */
+function isStuck({ own, isArchiveContested }: PromotionFacts): boolean {
+  return own.failover?.isStuck === true || isArchiveContested === true;
 }
 
 /**

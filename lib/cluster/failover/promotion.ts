@@ -238,6 +238,7 @@ export class Promotion {
       fenceReason: this.#facts.fenceReason,
       tableDamage: this.#facts.tableDamage,
       keepsStep: this.#facts.keepsStep,
+      isArchiveContested: this.#facts.isArchiveContested,
       options: this.#options,
       haveVoted,
     });

@@ -44,9 +44,9 @@ export class ArchivedCluster extends ArbitratedCluster {
     return this.until(() => endOf(replica) === endOf(primary));
   }
 
-  promote(machine: Machine): Promise<void> {
+  promote(machine: Machine, { force } = { force: false }): Promise<void> {
     const promoting = async (): Promise<void> => {
-      const options = { force: false, acceptLoss: null, isDryRun: false };
+      const options = { force, acceptLoss: null, isDryRun: false };
       for await (const event of machine.node.admin.promote(options)) {
         if (event.type === 'refused') throw new Error(event.message);
       }

@@ -85,6 +85,15 @@ describe('the archiver', () => {
       expect(namesWith('/manifest')).to.have.length(2);
     });
 
+    it('shows a snapshot as a task while it is under way', async () => {
+      cluster.objectStore.latencyMsOf = () => 500;
+      const a = await cluster.start('a');
+      await cluster.until(() => a.node.report.status().tasks[0]?.name === 'archive snapshot');
+      await cluster.untilArchived(a);
+      await cluster.clock.settle();
+      expect(a.node.report.status().tasks).to.deep.equal([]);
+    });
+
     it('stores a manifest only after the log before it', async () => {
       const a = await startPrimary({}, { intervalMs: 60_000, retentionMs: 70_000 });
       await cluster.expectWritten(a, 'key');
@@ -158,6 +167,23 @@ describe('the archiver', () => {
       await cluster.untilArchived(a);
       await cluster.expectArchive({ keyCount: 300, gapCount: 1 });
       expect(statusOf(a)).to.include({ gapCount: 1, error: null });
+    });
+
+    it('goes on from a snapshot if the log that it lacks is damaged', async () => {
+      const a = await startPrimary();
+      cluster.objectStore.fault = 'refusing';
+      await a.fill(300);
+      await cluster.clock.advance(3_000);
+      await a.stop();
+      await a.start();
+      const directory = a.disk.directories('/data/node').find((path) => path.endsWith('/wal'))!;
+      const [name, bytes] = [...a.disk.contents(directory)].find(([each]) => each.endsWith('.wal'))!;
+      const file = await a.disk.open(`${directory}/${name}`, { mode: 'write' });
+      await file.writeAt(bytes.indexOf('key7'), [Buffer.from('K')]);
+      await file.close();
+      cluster.objectStore.fault = undefined;
+      await cluster.untilArchived(a);
+      await cluster.expectArchive({ keyCount: 300, gapCount: 1 });
     });
 
     it('gets past a piece of log that the store never takes', async () => {
@@ -287,18 +313,19 @@ describe('the archiver', () => {
     });
   });
 
-  describe('on a data directory from the past', () => {
-    async function startCopy(original: Machine): Promise<Machine> {
+  describe('on a copy of a data directory', () => {
+    async function copyOf(original: Machine): Promise<Machine> {
       await original.stop();
       const copy = cluster.machine('copy');
       copy.archive = {};
-      copy.mount(original.image());
+      copy.mount(original.image(), { fileMark: 'copy' });
+      await cluster.clock.advance(100);
       return copy;
     }
 
     it('refuses to mix its writes with those that it lacks, until it begins an epoch', async () => {
       const a = await startPrimary();
-      const copy = await startCopy(a);
+      const copy = await copyOf(a);
       await a.start();
       await cluster.expectWritten(a, 'original');
       await a.stop();
@@ -308,9 +335,35 @@ describe('the archiver', () => {
       expect(statusOf(copy).error).to.contain('has writes of epoch 1 that this node lacks');
       expect(await cluster.restoredKeys()).to.deep.equal(['original']);
 
-      await cluster.promote(copy);
+      await cluster.promote(copy, { force: true });
       await cluster.untilArchived(copy);
       expect(await cluster.restoredKeys()).to.deep.equal(['key0', 'key1', 'key2']);
+    });
+
+    it('archives nothing beside an original that is idle', async () => {
+      const a = await startPrimary();
+      const copy = await copyOf(a);
+      cluster.network.partition(a.url, copy.url);
+      await copy.start();
+      await copy.fill(3);
+      await a.start();
+      await cluster.clock.advance(5_000);
+      expect(statusOf(copy).error).to.contain(
+        'is in use by the node whose data directory this node has copied',
+      );
+      expect(await cluster.restoredKeys()).to.deep.equal([]);
+    });
+
+    it('goes on without a gap once the original has been silent for long enough', async () => {
+      const copy = await copyOf(await startPrimary());
+      copy.archive = { intervalMs: 10_000 };
+      await copy.start();
+      await copy.fill(3);
+      await cluster.clock.advance(14 * 60_000);
+      expect(statusOf(copy).error).to.contain('this data directory is a copy');
+      expect(await cluster.restoredKeys()).to.deep.equal([]);
+      await cluster.clock.advance(2 * 60_000);
+      await cluster.expectArchive({ keyCount: 3, gapCount: 0 });
     });
   });
 });
