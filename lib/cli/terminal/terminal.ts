@@ -175,12 +175,16 @@ export class ProgressBar {
   }
 
   show(done: number, total: number): void {
-    if (this.#stream.isTTY !== true || this.#clock.monotonicMs() - this.#beganMs < BAR_AFTER_MS) return;
+    const elapsedMs = this.#clock.monotonicMs() - this.#beganMs;
+    if (this.#stream.isTTY !== true || elapsedMs < BAR_AFTER_MS) return;
+    // The library's own estimate is garbled text while its last few updates show no progress.
+    const leftS = Math.max(1, Math.ceil((elapsedMs * (total - done)) / done / 1_000));
+    const left = done === 0 ? '' : `, ${readableDuration(1_000 * leftS)} to go`;
     if (this.#bar === undefined) {
-      this.#bar = newBar(this.#stream, `${this.#label} {bar} {percentage}% of {size}, {eta_formatted} to go`);
-      this.#bar.start(total, done, { size: this.#sizeOf(total) });
+      this.#bar = newBar(this.#stream, `${this.#label} {bar} {percentage}% of {size}{left}`);
+      this.#bar.start(total, done, { size: this.#sizeOf(total), left });
     }
-    this.#bar.update(done);
+    this.#bar.update(done, { left });
   }
 
   stop(): void {

@@ -116,6 +116,23 @@ describe('Terminal', () => {
     expect(said.pipe).to.equal('');
   });
 
+  it('estimates the remaining time from all progress so far, also right after the bar appears', () => {
+    let nowMs = 0;
+    const clock = { monotonicMs: () => nowMs } as unknown as Clock;
+    let said = '';
+    const stderr = Object.assign(new PassThrough(), { isTTY: true }).on(
+      'data',
+      (chunk) => (said += String(chunk)),
+    );
+    const bar = new Terminal({ stdout: new PassThrough(), stderr, environment: {}, clock }).progress(
+      'restore',
+    );
+    nowMs = 2_000;
+    bar.show(1, 4);
+    bar.stop();
+    expect(said).to.include('25% of 4 B, 6s to go');
+  });
+
   it('names sizes and durations for people', () => {
     expect([0, 1023, 1024, 1536, 10 * 1024 ** 2, 250 * 1024 ** 3].map(readableBytes)).to.deep.equal([
       '0 B',
