@@ -114,7 +114,12 @@ function fishScript(completions: readonly Completion[]): string {
       .slice(0, -1)
       .map((each) => `; and __fish_seen_subcommand_from ${each}`)
       .join('');
-    const rule = `complete -c shiplog -n '${condition}${parent}'`;
+    // Fish looks for a word anywhere on the line, so it would take `snapshot restore` for `restore`, too.
+    const otherParents = completions
+      .filter((other) => other.path.endsWith(` ${path}`))
+      .map((other) => `; and not __fish_seen_subcommand_from ${other.path.split(' ')[0]!}`)
+      .join('');
+    const rule = `complete -c shiplog -n '${condition}${parent}${otherParents}'`;
     return [
       ...commands.map(({ word, description }) => `${rule} -f -a ${word} -d ${quoted(description)}`),
       ...flags.map(({ word, description }) => `${rule} -l ${word.slice(2)} -d ${quoted(description)}`),

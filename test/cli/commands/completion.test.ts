@@ -49,8 +49,12 @@ describe('shiplog completion', () => {
         offer(stdout, ['shiplog', ...words])
           .split('\n')
           .map((line) => line.split(/[\t:]/)[0]!);
-      expect(wordsAfter('')).to.include.members(['get', 'serve', 'snapshot']).and.not.include('restore');
+      expect(wordsAfter('')).to.include.members(['get', 'serve', 'snapshot', 'undo']).and.not.include('save');
       expect(wordsAfter('snapshot', '')).to.include.members(['save', 'restore']).and.not.include('get');
+      expect(wordsAfter('restore', '--')).to.include('--from');
+      expect(wordsAfter('snapshot', 'restore', '--'))
+        .to.include('--json')
+        .and.not.include('--from');
       expect(wordsAfter('wal', 'dump', '--v'))
         .to.include('--values')
         .and.not.include('--min');
