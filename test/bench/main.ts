@@ -37,7 +37,7 @@ Modes:
 Options:
   --runs N         rounds that count (5; for the sustained rows, undo and restore 1); medians are of these
   --duration N     seconds of load in the sustained rows: sessions (90), large-table (90),
-                   short-deadlines (40), endurance (1200), archive-cost (20)
+                   short-deadlines (40), endurance (1200), archive-cost (10)
   --replica        sessions also runs with a replica, at half the rate
   --seconds N      length of each load, whole seconds (3)
   --connections N  connections of the generator (64)

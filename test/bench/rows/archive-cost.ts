@@ -9,7 +9,7 @@ import { type Row, type RowReport, type RowsOptions, ratioFinding } from './row.
 import { durationOf } from './sustained-load.ts';
 
 /** The load lasts a whole number of upload intervals, so that it pays for as much log as it writes. */
-const DURATION_S = 20;
+const DURATION_S = 10;
 const ROUNDS_WANTED = 5;
 const SETUPS = ['without', 'with'] as const;
 
@@ -81,6 +81,7 @@ export function renderArchiveCost(rounds: readonly ArchiveCostRound[], options: 
   const method = [
     `${connections} connections overwrite ${whole(keys)} keys with one value of ${valueBytes} bytes, so the log compresses well.`,
     "The archive is a directory on the node's disk. The node has one core, also for archiving, and the generator another.",
+    'These figures cover the upload of the log. They do not include snapshots, which are rare.',
   ];
   return {
     findings: [ratioFinding('SET with an archive', ratios, '× without', { atLeast: 0.9, aim: 0.95 })],

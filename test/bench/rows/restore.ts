@@ -7,15 +7,19 @@ import { median } from '../statistics.ts';
 import { archiveFlags, describeRuns, timeCommand, untilArchived } from './archiving.ts';
 import { importAll, linesOf } from './import-lines.ts';
 import { durableLsn } from './node-status.ts';
-import type { Rig } from './rig.ts';
+import type { Rig, RunningNode } from './rig.ts';
 import type { Row, RowReport, RowsOptions } from './row.ts';
 import { eachRun } from './sustained-load.ts';
 
 /** The table has this many times `keys`. With the default of `keys`, its values add up to 1 GB. */
 const TABLE_FACTOR = 10;
 const VALUE_BYTES = 1_000;
+/** The two extremes of an archive: all rows are in its log, or all are in a snapshot. */
+const SOURCES = ['the log', 'a snapshot'] as const;
 
-export interface RestoreRun {
+type Source = (typeof SOURCES)[number];
+
+export interface RestoreFigures {
   readonly restoreS: number;
   /** The time from the start of a node on the restored directory until it is ready. */
   readonly startS: number;
@@ -24,6 +28,8 @@ export interface RestoreRun {
   readonly logBytes: number;
 }
 
+export type RestoreRun = Readonly<Record<Source, RestoreFigures>>;
+
 export const restore: Row = {
   name: 'restore',
   run: async (rig) => renderRestore(await measureRestore(rig), rig.options),
@@ -31,54 +37,66 @@ export const restore: Row = {
 
 /** @throws Error unless each restored table equals the original. */
 export async function measureRestore(rig: Rig): Promise<readonly RestoreRun[]> {
-  const archiveDirectory = rig.newPath('archive');
-  const original = await fillArchive(rig, archiveDirectory);
+  const archives = { 'the log': rig.newPath('archive'), 'a snapshot': rig.newPath('archive') };
+  const original = await fillArchives(rig, archives);
   const runs = await eachRun(rig.options, async (step) => {
-    step('restoring');
-    const dataDirectory = rig.newPath('restored');
-    const { result, tookS } = await timeCommand(['restore', '--from', archiveDirectory, dataDirectory]);
-    const startMs = performance.now();
-    const node = await rig.serve({ dataDirectory, core: null });
-    const startS = (performance.now() - startMs) / 1_000;
-
-    step('comparing');
-    const { rowCount, sha256 } = await digestOf(node.url);
-    if (rowCount !== original.rowCount || sha256 !== original.sha256) {
-      throw new Error(
-        `the restored table of ${rowCount} rows differs from the original of ${original.rowCount}`,
-      );
+    const run: Partial<Record<Source, RestoreFigures>> = {};
+    for (const source of SOURCES) {
+      step(`restoring from ${source}`);
+      run[source] = await restoreOnce(rig, archives[source], original);
     }
-    await rig.kill(node);
-    rig.remove(dataDirectory);
-    const { snapshotBytes, logBytes } = result as Pick<RestoreRun, 'snapshotBytes' | 'logBytes'>;
-    return { restoreS: tookS, startS, snapshotBytes, logBytes };
+    return run as RestoreRun;
   });
-  rig.remove(archiveDirectory);
+  for (const source of SOURCES) rig.remove(archives[source]);
   return runs;
 }
 
-/** Fills a node that archives, then kills it and removes its data. Returns the digest of its table. */
-async function fillArchive(rig: Rig, archiveDirectory: string): Promise<DigestDocument> {
-  const count = TABLE_FACTOR * rig.options.keys;
+/** Archives one table in both ways, and then removes its node. Returns the table's digest. */
+async function fillArchives(rig: Rig, archives: Readonly<Record<Source, string>>): Promise<DigestDocument> {
+  const { keys, onStep } = rig.options;
+  const count = TABLE_FACTOR * keys;
   const dataDirectory = rig.newPath('original');
-  const node = await rig.serve({
-    dataDirectory,
-    core: null,
-    flags: archiveFlags(archiveDirectory, rig.options),
-  });
-  rig.options.onStep(`importing ${count} keys`);
-  const rowAt = (index: number) => ({
+  const serve = (source: Source): Promise<RunningNode> =>
+    rig.serve({ dataDirectory, core: null, flags: archiveFlags(archives[source], rig.options) });
+
+  onStep(`importing ${count} keys`);
+  const importing = await serve('the log');
+  await untilArchived(importing.url);
+  const lines = linesOf(count, (index) => ({
     key: keyAt(index),
     value: randomBytes(VALUE_BYTES / 2).toString('hex'),
-  });
-  await importAll(node.url, count, linesOf(count, rowAt));
-  rig.options.onStep('archiving');
-  const digest = await digestOf(node.url);
+  }));
+  await importAll(importing.url, count, lines);
+  const digest = await digestOf(importing.url);
   if (digest.rowCount !== count) throw new Error(`the table has ${digest.rowCount} rows, expected ${count}`);
-  await untilArchived(node.url);
-  await rig.kill(node);
+  await untilArchived(importing.url);
+  await rig.stop(importing);
+
+  // A node begins a new archive with a snapshot.
+  onStep('archiving a snapshot');
+  const restarted = await serve('a snapshot');
+  await untilArchived(restarted.url);
+  await rig.kill(restarted);
   rig.remove(dataDirectory);
   return digest;
+}
+
+async function restoreOnce(rig: Rig, archive: string, original: DigestDocument): Promise<RestoreFigures> {
+  const dataDirectory = rig.newPath('restored');
+  const { result, tookS } = await timeCommand(['restore', '--from', archive, dataDirectory]);
+  const startMs = performance.now();
+  const node = await rig.serve({ dataDirectory, core: null });
+  const startS = (performance.now() - startMs) / 1_000;
+  const { rowCount, sha256 } = await digestOf(node.url);
+  if (rowCount !== original.rowCount || sha256 !== original.sha256) {
+    throw new Error(
+      `the restored table of ${rowCount} rows differs from the original of ${original.rowCount}`,
+    );
+  }
+  await rig.kill(node);
+  rig.remove(dataDirectory);
+  const { snapshotBytes, logBytes } = result as Pick<RestoreFigures, 'snapshotBytes' | 'logBytes'>;
+  return { restoreS: tookS, startS, snapshotBytes, logBytes };
 }
 
 async function digestOf(url: string): Promise<DigestDocument> {
@@ -91,26 +109,28 @@ async function digestOf(url: string): Promise<DigestDocument> {
 
 export function renderRestore(runs: readonly RestoreRun[], { keys }: RowsOptions): RowReport {
   const count = TABLE_FACTOR * keys;
-  const of = (figure: keyof RestoreRun): number => median(runs.map((run) => run[figure]));
+  const findings = SOURCES.map((source) => ({
+    what: `restore of ${megabytes(count * VALUE_BYTES)} from ${source}`,
+    measured: `${withRange(runs.map((run) => run[source].restoreS))} s`,
+    atLeast: null,
+    aim: null,
+  }));
+  const rows = SOURCES.map((source) => {
+    const of = (figure: keyof RestoreFigures): number => median(runs.map((run) => run[source][figure]));
+    return [
+      source,
+      megabytes(of('snapshotBytes')),
+      megabytes(of('logBytes')),
+      `${of('restoreS').toFixed(1)} s`,
+      `${of('startS').toFixed(1)} s`,
+    ];
+  });
   const method = [
-    `${whole(count)} keys are imported into a node that archives to a directory; then the node is killed and its data removed.`,
-    'The archive is on the same disk, and the operating system may have it in memory. Each restored table had the SHA-256 of the original.',
-  ];
-  const figures = [
-    megabytes(of('snapshotBytes')),
-    megabytes(of('logBytes')),
-    `${of('restoreS').toFixed(1)} s`,
-    `${of('startS').toFixed(1)} s`,
+    `One archive has the log of an import of ${whole(count)} keys in key order; the other has a snapshot of the same table.`,
+    'Both are directories on the same disk, which the operating system may have in memory. Each restored table had the SHA-256 of the original.',
   ];
   return {
-    findings: [
-      {
-        what: `restore of ${megabytes(count * VALUE_BYTES)}`,
-        measured: `${withRange(runs.map((run) => run.restoreS))} s`,
-        atLeast: null,
-        aim: null,
-      },
-    ],
+    findings,
     conditions: {
       text: `${describeRuns(runs.length)}. Values of ${whole(VALUE_BYTES)} random hexadecimal digits`,
       isShort: false,
@@ -118,7 +138,7 @@ export function renderRestore(runs: readonly RestoreRun[], { keys }: RowsOptions
     text: [
       ...method,
       '',
-      ...table(['snapshot read', 'log read', 'restore', 'start of the node'], [figures]),
+      ...table(['from', 'snapshot read', 'log read', 'restore', 'start of the node'], rows),
     ].join('\n'),
   };
 }

@@ -270,7 +270,8 @@ describe('npm run bench -- --rows', () => {
     it('restore: restores the table of a node that is gone', async () => {
       const runs = await withRig({ archiveIntervalMs: 100 }, measureRestore);
       // The values hold 250,000 random bytes, which no compression can shrink.
-      expect(runs[0]!.snapshotBytes + runs[0]!.logBytes).to.be.above(250_000);
+      expect(runs[0]!['the log'].logBytes).to.be.above(250_000);
+      expect(runs[0]!['a snapshot'].snapshotBytes).to.be.above(250_000);
       expectReport(renderRestore(runs, options), '500 keys');
     });
 
