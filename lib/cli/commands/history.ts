@@ -123,7 +123,7 @@ function conclude(
   end: HistoryDone | HistoryFailed,
   flags: HistoryFlags,
 ): void {
-  if (end.type === 'failed') throw reportedError(end, 'older writes are not listed');
+  if (end.type === 'failed') throw reportedError(end, 'Older writes are not listed.');
   const nodeFlags = { url: flags.url, ...flagsOf(flags) };
   const since = end.since === null ? '' : ` since ${localTime(end.since)}`;
   if (end.count === 0) {

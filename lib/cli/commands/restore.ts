@@ -6,6 +6,7 @@ import { type RestorePlan, planRestore } from '../../archive/restore-plan.ts';
 import { resolveMoment } from '../../archive/restore/resolve-moment.ts';
 import { restoreArchive } from '../../archive/restore/restore-archive.ts';
 import { counted } from '../../base/counted.ts';
+import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { SILENT_LOGGER } from '../../env/observe/logger.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { Moment } from '../../protocol/moment.ts';
@@ -70,18 +71,28 @@ Examples:
     .action((path: string, { from, at, cluster, dryRun, json }: RestoreFlags) => {
       const moment = at === undefined ? undefined : momentAt(at, clock.wallMs());
       return withArchive(context, from, async (store, signal) => {
-        const catalog = await findCatalog(store, { cluster, moment, signal });
-        const rivalry = rivalryOf(summarize(catalog));
-        if (rivalry !== undefined) context.terminal.warn(rivalry);
-        const job = { store, catalog, moment, path, signal, asJson: json === true };
-        await (dryRun === true ? showPlan(context, job) : restore(context, job));
+        try {
+          const catalog = await findCatalog(store, { cluster, moment, signal });
+          const rivalry = rivalryOf(summarize(catalog));
+          if (rivalry !== undefined) context.terminal.warn(rivalry);
+          const job = { store, catalog, moment, path, signal, asJson: json === true };
+          await (dryRun === true ? showPlan(context, job) : restore(context, job));
+        } catch (error) {
+          if (!isShiplogError(error, 'not-archived')) throw error;
+          const list = commandLine(['shiplog', 'archive', 'list', store.url], {});
+          const advice = `Check --from and --at. To see what can be restored: ${list}`;
+          throw new ShiplogError(error.code, `${error.message}\n${advice}`, { cause: error });
+        }
       });
     });
 }
 
-async function showPlan({ terminal }: CommandContext, job: RestoreJob): Promise<void> {
+async function showPlan({ terminal, environment: { disk } }: CommandContext, job: RestoreJob): Promise<void> {
   const { plan, position, wallMs } = await resolveMoment(job);
   const source = sourceOf(job, plan, { position: formatPosition(position), wallMs });
+  if ((await disk.exists(job.path)) && (await disk.list(job.path)).length > 0) {
+    terminal.warn(`${job.path} is not empty: restore into an empty or missing directory`);
+  }
   if (job.asJson) return terminal.json({ isDryRun: true, ...source });
   terminal.note(
     `This restores cluster ${source.fromClusterId} as of ${localTime(wallMs)} (position ${source.position}).`,

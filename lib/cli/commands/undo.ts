@@ -16,7 +16,7 @@ import {
   momentParser,
 } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
-import type { ClientFiles } from '../terminal/command-line.ts';
+import { type ClientFiles, commandLine } from '../terminal/command-line.ts';
 import { canAsk } from '../terminal/question.ts';
 import { UndoRun } from '../undo/undo-run.ts';
 
@@ -62,6 +62,8 @@ export function addUndoCommand(program: Command, context: CommandContext): void 
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
     .option(...JSON_OPTION)
+    // `keysOf` refuses arguments, with better advice than Commander has.
+    .allowExcessArguments()
     .addHelpText(
       'after',
       `
@@ -99,6 +101,14 @@ Exit code 6: the undo did not finish; the message has the command that finishes 
 }
 
 function keysOf(command: Command, { prefix, key, all }: UndoFlags): UndoKeys {
+  const [argument] = command.args;
+  if (argument !== undefined) {
+    const asPrefix = commandLine([], { prefix: argument });
+    const asKey = commandLine([], { key: argument });
+    command.error(
+      `error: undo takes only flags: write ${asPrefix} or ${asKey}, and quote a moment that has spaces`,
+    );
+  }
   if (all === true) return { all: 'yes' };
   if (key !== undefined) return { key };
   // An empty prefix often comes from an unset shell variable, so it does not stand for all keys.

@@ -1,6 +1,6 @@
 import { ShiplogError, isErrorCode } from '../../base/errors.ts';
 
-/** Turns the `failed` line of a streamed response into an error, so that its code decides the exit code. */
+/** Returns an error for a failure that a node has reported, with a second line that says what it means. */
 export function reportedError(
   { code, message }: { readonly code: string; readonly message: string },
   consequence: string,

@@ -1,7 +1,7 @@
 /** Takes a user through one undo: the preview, the question, the undo itself and the way back from it. */
 import { AssertionError } from 'node:assert';
 import { counted } from '../../base/counted.ts';
-import { messageOf } from '../../base/errors.ts';
+import { isShiplogError, messageOf } from '../../base/errors.ts';
 import { isResponseLost } from '../../client/admin/lost-response.ts';
 import { type UndoRequest, undoLines } from '../../client/admin/past-calls.ts';
 import { outcomeUnknown } from '../../client/errors.ts';
@@ -46,7 +46,7 @@ export class UndoRun {
     if (this.#options.isConfirmed && !isDryRun) return this.#carryOut(this.#options);
 
     const preview = await this.#follow({ ...this.#options, isDryRun: true });
-    if (preview.type === 'failed') throw reportedError(preview, 'nothing was changed');
+    if (preview.type === 'failed') throw reportedError(preview, 'Nothing was changed.');
     const total = changedCount(preview.counts);
     if (asJson && (isDryRun || total === 0)) return this.#printJson(preview);
     if (total === 0) return this.#showNothingToDo(preview);
@@ -88,6 +88,9 @@ export class UndoRun {
         if (line.type !== 'progress') return line;
         activity.show(describeProgress(line, total));
       }
+    } catch (error) {
+      if (!isShiplogError(error, 'not-archived')) throw error;
+      throw reportedError(error, `Nothing was changed. ${this.#historyAdvice}`);
     } finally {
       activity.stop();
     }
@@ -108,10 +111,7 @@ export class UndoRun {
     const { keys } = this.#options;
     terminal.note(printable(`Nothing to change for ${describeKeys(keys)} since ${describeTarget(report)}.`));
     this.#showCounts(report);
-    const history = commandLine(['shiplog', 'history', 'key' in keys ? keys.key : 'KEY'], this.#nodeFlags);
-    terminal.note(
-      printable(`If the mistake was earlier, give an earlier --to. To see when a key changed: ${history}`),
-    );
+    terminal.note(`Check the spelling, or give an earlier --to. ${this.#historyAdvice}`);
   }
 
   #showDone(done: UndoDone): void {
@@ -165,6 +165,12 @@ export class UndoRun {
     return printable(
       commandLine(words, { ...('all' in keys ? {} : keys), to, until, ack, ...this.#nodeFlags }),
     );
+  }
+
+  get #historyAdvice(): string {
+    const { keys } = this.#options;
+    const history = commandLine(['shiplog', 'history', 'key' in keys ? keys.key : 'KEY'], this.#nodeFlags);
+    return printable(`To find the last moment before the mistake: ${history}`);
   }
 
   get #nodeFlags(): Readonly<Record<string, string | undefined>> {

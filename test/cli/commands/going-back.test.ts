@@ -197,6 +197,9 @@ describe('the commands that go back, with a real node and its archive', () => {
       const { stdout } = await shiplog(['restore', '--from', archive, path, '--json']);
       expect(JSON.parse(stdout)).to.include({ position: lastPosition, keys: 1 });
       expect(await shiplog(['restore', '--from', archive, path])).to.include({ code: 70 });
+      expect((await shiplog(['restore', '--from', archive, path, '--dry-run'])).stderr).to.include(
+        'not empty',
+      );
     });
 
     it('names the position in a dry run, and writes nothing', async () => {
@@ -224,7 +227,7 @@ describe('the commands that go back, with a real node and its archive', () => {
         await newPath(),
       ]);
       expect(code).to.equal(1);
-      expect(stderr).to.include('does not reach back').and.include(lastPosition);
+      expect(stderr).to.include('does not reach back').and.include('shiplog archive list file://');
     });
 
     it('stops at SIGTERM', async () => {

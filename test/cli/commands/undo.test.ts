@@ -114,6 +114,7 @@ describe('shiplog undo', () => {
 
   for (const [args, advice] of [
     [['--to', '5min ago', '--yes'], 'say which keys'],
+    [['order/', '--to', '5min ago', '--yes'], 'write --prefix order/ or --key order/'],
     [['--prefix', '', '--to', '5min ago', '--yes'], 'use --all'],
     [['--prefix', 'order/', '--yes'], 'say how far to go back'],
     [[...ORDERS, '--all', '--yes'], 'cannot be used with'],
@@ -167,7 +168,9 @@ describe('shiplog undo', () => {
 
     it('passes a refusal on', async () => {
       carryOut = (response) => answerProblem(response, 410, 'not-archived');
-      expect(await rejectionOf(undo(...ORDERS, '--yes'))).to.include({ code: 'not-archived' });
+      const error = await rejectionOf(undo(...ORDERS, '--yes'));
+      expect(error).to.include({ code: 'not-archived' });
+      expect(String(error)).to.include('Nothing was changed').and.include('shiplog history KEY');
     });
 
     it('asks nothing after a preview that has failed', async () => {
@@ -175,7 +178,7 @@ describe('shiplog undo', () => {
       answerAtTerminal('y\n');
       expect(await rejectionOf(undo(...ORDERS))).to.include({
         code: 'archive-damaged',
-        message: 'log/7 is missing\nnothing was changed',
+        message: 'log/7 is missing\nNothing was changed.',
       });
     });
 
