@@ -17,6 +17,7 @@ import {
   partName,
   type SnapshotRef,
 } from './format/object-names.ts';
+import { FrameTimes } from './frame-times.ts';
 import { coverLog, type LineLogObject, logOnLine } from './log-cover.ts';
 
 export interface CatalogSource {
@@ -90,8 +91,9 @@ export function buildCatalog({ clusterId, objects, history, manifests }: Catalog
   const source = { clusterId, objects, history, manifests };
   const log = logOnLine(objects, history);
   const marks = objects.filter((object) => object.kind === 'mark').filter((mark) => holds(mark, history));
-  const { snapshots, problems } = findSnapshots(source, log);
-  const spans = findSpans(snapshots, log, marks);
+  const times = new FrameTimes(log);
+  const { snapshots, problems } = findSnapshots(source, times);
+  const spans = findSpans(snapshots, log, marks, times);
   return {
     ...source,
     snapshots,
@@ -120,7 +122,7 @@ function holds(mark: MarkObject, history: EpochHistory): boolean {
 
 function findSnapshots(
   { clusterId, objects, history, manifests }: CatalogSource,
-  log: readonly LineLogObject[],
+  times: FrameTimes,
 ): Pick<Catalog, 'snapshots' | 'problems'> {
   const partSizes = new Map(
     objects.filter(({ kind }) => kind === 'part').map(({ name, sizeBytes }) => [name, sizeBytes]),
@@ -140,7 +142,7 @@ function findSnapshots(
       const name = partName(clusterId, object, index);
       return sizeProblem(name, partSizes.get(name), sizeBytes) ?? [];
     });
-    if (badParts.length === 0) snapshots.push(snapshotOf(object, manifest, log));
+    if (badParts.length === 0) snapshots.push(snapshotOf(object, manifest, times));
     else problems.push(badParts[0]!);
   }
   snapshots.sort((one, other) => one.lsn - other.lsn || one.wallMs - other.wallMs);
@@ -156,28 +158,18 @@ function sizeProblem(name: string, foundBytes: number | undefined, sizeBytes: nu
   return { name, message };
 }
 
-function snapshotOf(object: ManifestObject, manifest: Manifest, log: readonly LineLogObject[]): Snapshot {
+function snapshotOf(object: ManifestObject, manifest: Manifest, times: FrameTimes): Snapshot {
   const { name, epoch, lsn, wallMs } = object;
   const sizeBytes = manifest.parts.reduce((sum, part) => sum + part.sizeBytes, object.sizeBytes);
-  const fromMs = Math.max(wallMs, latestFrameMs(log, lsn));
+  const fromMs = Math.max(wallMs, times.latestMsThrough(lsn));
   return { name, epoch, lsn, wallMs, manifest, sizeBytes, fromMs };
-}
-
-/** Returns the latest time in the objects that end by `throughLsn` and have only frames of the line. */
-function latestFrameMs(log: readonly LineLogObject[], throughLsn: number): number {
-  let latestMs = 0;
-  for (const object of log) {
-    if (object.firstLsn > throughLsn) break;
-    const counts = object.lastLsn === object.throughLsn && object.lastLsn <= throughLsn;
-    if (counts) latestMs = Math.max(latestMs, object.wallMs);
-  }
-  return latestMs;
 }
 
 function findSpans(
   snapshots: readonly Snapshot[],
   log: readonly LineLogObject[],
   marks: readonly MarkObject[],
+  times: FrameTimes,
 ): Span[] {
   const spans: Span[] = [];
   for (const first of snapshots) {
@@ -186,7 +178,7 @@ function findSpans(
     // The next frame may have the same millisecond as the last one, so that millisecond is not complete.
     const throughMs = marks
       .filter(({ lsn }) => lsn <= throughLsn)
-      .reduce((latestMs, { wallMs }) => Math.max(latestMs, wallMs), latestFrameMs(log, throughLsn) - 1);
+      .reduce((latestMs, { wallMs }) => Math.max(latestMs, wallMs), times.latestMsThrough(throughLsn) - 1);
     spans.push({
       fromLsn: first.lsn,
       throughLsn,

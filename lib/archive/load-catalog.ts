@@ -1,6 +1,7 @@
 /** Reads from a store what the catalog is built from: the listing, the latest epoch and the manifests. */
 import { isShiplogError, ShiplogError } from '../base/errors.ts';
 import { isId } from '../base/id.ts';
+import { type Clock, nextTurn } from '../env/time/clock.ts';
 import { EpochHistory, type EpochRef } from '../protocol/epoch-history.ts';
 import type { Moment } from '../protocol/moment.ts';
 import { buildCatalog, type Catalog, type CatalogSource } from './catalog.ts';
@@ -18,7 +19,11 @@ export interface LoadOptions {
   readonly history?: EpochHistory | undefined;
   /** The manifests of an earlier catalog. They never change, so the sound ones are not fetched again. */
   readonly manifests?: CatalogSource['manifests'] | undefined;
+  /** With a clock, the event loop gets turns while a long listing is parsed. A node passes its own. */
+  readonly clock?: Clock | undefined;
 }
+
+const NAMES_PER_TURN = 4_000;
 
 /**
  * Loads the catalog of one cluster. It has no spans if the store holds nothing of that cluster.
@@ -29,7 +34,13 @@ export async function loadCatalog(
   clusterId: string,
   options: LoadOptions,
 ): Promise<Catalog> {
-  const objects = parseListing(await store.list(clusterFolder(clusterId), options.signal));
+  const { signal, clock } = options;
+  const listing = await store.list(clusterFolder(clusterId), signal);
+  const objects: ArchiveObject[] = [];
+  for (let start = 0; start < listing.length; start += NAMES_PER_TURN) {
+    if (start > 0 && clock !== undefined) await nextTurn(clock);
+    objects.push(...parseListing(listing.slice(start, start + NAMES_PER_TURN)));
+  }
   return catalogOf(store, clusterId, objects, options);
 }
 

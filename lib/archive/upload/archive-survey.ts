@@ -45,7 +45,8 @@ export class ArchiveSurvey {
     const { archive, source, epoch, progress, signal } = this.#term;
     const { store } = archive;
     const { wal, clusterId } = source;
-    const catalog = await loadCatalog(store, clusterId, { signal, history: wal.history });
+    const { clock } = source.environment;
+    const catalog = await loadCatalog(store, clusterId, { signal, clock, history: wal.history });
     const options = { source, store, epoch, catalog, signal };
     if (await hasForeignWrites(options))
       this.#refuse(`has writes of epoch ${epoch.number} that this node lacks`);

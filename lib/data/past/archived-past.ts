@@ -86,12 +86,12 @@ export function storedRowOf({ value, lsn, expiresAtMs }: ArchivedRow): StoredRow
 }
 
 async function catalogOf(
-  { store, engine, signal }: ArchivedPastOptions,
+  { store, engine, clock, signal }: ArchivedPastOptions,
   earlier?: Catalog,
 ): Promise<Catalog> {
   const { clusterId, history } = engine;
   try {
-    return await loadCatalog(store, clusterId, { signal, history, manifests: earlier?.manifests });
+    return await loadCatalog(store, clusterId, { signal, clock, history, manifests: earlier?.manifests });
   } catch (error) {
     throw archiveErrorOf(error);
   }
