@@ -8,7 +8,7 @@
  * 5. Join small log objects. A later pass finds their pieces obsolete.
  */
 import type { Logger } from '../../env/observe/logger.ts';
-import type { Clock } from '../../env/time/clock.ts';
+import { type Clock, nextTurn } from '../../env/time/clock.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { ArchiveOptions } from '../archive-options.ts';
 import { buildCatalog, type Catalog } from '../catalog.ts';
@@ -29,6 +29,8 @@ export interface CleanerOptions {
   /** The epoch of this primary. */
   readonly epoch: EpochRef;
   readonly clock: Clock;
+  /** Returns the cluster time, which the archive's objects carry. It may be far from the wall clock. */
+  readonly nowMs: () => number;
   readonly logger: Logger;
 }
 
@@ -36,7 +38,7 @@ export interface PassResult {
   /** The archive after the pass, without what the archiver has stored meanwhile. */
   readonly catalog: Catalog;
   readonly needsSnapshot: boolean;
-  /** True if obsolete objects are waiting for a later pass, and nothing suggests that it will fail. */
+  /** True if a later pass can free room, even if nothing more is stored. */
   readonly canDeleteMore: boolean;
   /** What an operator has to look at: a rival primary, a damaged object or a refused deletion. */
   readonly problem: string | undefined;
@@ -77,48 +79,51 @@ export class ArchiveCleaner {
     const plan = await this.#planWithVerifiedBase(listed, signal);
     const manifests = plan.expired.filter(({ kind }) => kind === 'manifest');
     for (const { name } of manifests) await archive.store.delete(name, signal);
-    const { deleted, keptCount, failure } = await this.#deleteObsolete(plan, listed, signal);
+    const { deleted, keptBytes, failure } = await this.#deleteObsolete(plan, listed, signal);
     const removed = new Set([...manifests, ...deleted].map(({ name }) => name));
     const remaining = listed.objects.filter(({ name }) => !removed.has(name));
 
-    // Joining takes room until the pieces are gone.
-    const canJoin =
-      failure === undefined && totalBytes(remaining) <= sizeBound(archive.sizeBytesMax).urgentBytes;
-    const joined = canJoin ? await this.#join(plan, listed, signal) : [];
+    // Joining takes room until the pieces are gone, so it waits while the store refuses to delete.
+    const roomBytes = sizeBound(archive.sizeBytesMax).urgentBytes - totalBytes(remaining);
+    const joined = failure === undefined ? await this.#join(plan, listed, roomBytes, signal) : [];
     if (removed.size + joined.length > 0) {
       logger.debug('cleaned up the archive', { deletedCount: removed.size, joinedCount: joined.length });
     }
     const catalog = buildCatalog({ ...listed, objects: [...remaining, ...joined] });
+    // Joining may have found damage.
+    const { needsSnapshot } = await this.#plan(catalog);
     return {
       catalog,
-      needsSnapshot: this.#plan(catalog).needsSnapshot,
-      canDeleteMore: failure === undefined && keptCount + joined.length > 0,
+      needsSnapshot,
+      canDeleteMore: failure === undefined && (keptBytes > 0 || joined.length > 0),
       problem: failure ?? this.#checker.latestDamage ?? catalog.problems.at(-1)?.message,
     };
   }
 
   /** A listing that runs beside an upload may show a mark but not the log before it. So it checks a new gap. */
   async #list(signal: AbortSignal): Promise<Catalog> {
-    const { archive, clusterId } = this.#options;
+    const { archive, clusterId, clock } = this.#options;
     const knownGapLsn = this.#lastListed?.gaps.at(-1)?.afterLsn;
     const load = (): Promise<Catalog> =>
-      loadCatalog(archive.store, clusterId, { signal, manifests: this.#lastListed?.manifests });
+      loadCatalog(archive.store, clusterId, { signal, clock, manifests: this.#lastListed?.manifests });
     this.#lastListed = await load();
     const gap = this.#lastListed.gaps.at(-1);
     if (gap !== undefined && gap.afterLsn !== knownGapLsn) this.#lastListed = await load();
     return this.#lastListed;
   }
 
-  #plan(catalog: Catalog): RetentionPlan {
+  /** A plan for a busy week takes about as long as its catalog, so each gets a turn of the event loop. */
+  async #plan(catalog: Catalog): Promise<RetentionPlan> {
+    await nextTurn(this.#options.clock);
     const { retentionMs, sizeBytesMax } = this.#options.archive;
-    const nowMs = this.#options.clock.wallMs();
+    const nowMs = this.#options.nowMs();
     return planRetention({ catalog, nowMs, retentionMs, sizeBytesMax, damaged: this.#checker.damaged });
   }
 
   /** A damaged snapshot is no candidate in the next round, so the loop ends. */
   async #planWithVerifiedBase(catalog: Catalog, signal: AbortSignal): Promise<RetentionPlan> {
     for (;;) {
-      const plan = this.#plan(catalog);
+      const plan = await this.#plan(catalog);
       if (plan.base === undefined || (await this.#checker.verifySnapshot(plan.base, signal))) return plan;
     }
   }
@@ -127,11 +132,12 @@ export class ArchiveCleaner {
     plan: RetentionPlan,
     catalog: Catalog,
     signal: AbortSignal,
-  ): Promise<Deletion & { readonly keptCount: number }> {
+  ): Promise<Deletion & { readonly keptBytes: number }> {
     const { archive, clock } = this.#options;
     const unneeded = [...plan.leftovers, ...plan.expired.filter(({ kind }) => kind !== 'manifest')];
     const obsolete = [...plan.log.flatMap(({ pieces }) => pieces), ...unneeded];
-    const excessBytes = catalog.sizeBytes - sizeBound(archive.sizeBytesMax).urgentBytes;
+    const { urgentBytes, offeredBytes } = sizeBound(archive.sizeBytesMax);
+    const excessBytes = catalog.sizeBytes > urgentBytes ? catalog.sizeBytes - offeredBytes : 0;
     const dueNames = this.#grace.select(obsolete, clock.monotonicMs(), excessBytes);
 
     let due = unneeded.filter(({ name }) => dueNames.has(name));
@@ -140,18 +146,24 @@ export class ArchiveCleaner {
       if (pieces.length > 0) due = due.concat(await this.#checker.verifyPieces({ object, pieces }, signal));
     }
     const deletion = await deleteObjects(archive.store, due, signal);
-    return { ...deletion, keptCount: obsolete.length - deletion.deleted.length };
+    return { ...deletion, keptBytes: totalBytes(obsolete) - totalBytes(deletion.deleted) };
   }
 
-  async #join(plan: RetentionPlan, { snapshots }: Catalog, signal: AbortSignal): Promise<ArchiveObject[]> {
-    const { archive, clock } = this.#options;
+  async #join(
+    plan: RetentionPlan,
+    { snapshots }: Catalog,
+    roomBytes: number,
+    signal: AbortSignal,
+  ): Promise<ArchiveObject[]> {
+    const { archive, nowMs } = this.#options;
     const log = plan.log
       .map(({ object }) => object)
       .filter(({ lastLsn }) => lastLsn > this.#joinedThroughLsn);
     const { periodMs } = retentionTiming(archive.retentionMs);
-    const runs = planJoins({ log, snapshots, nowMs: clock.wallMs(), periodMs });
+    const runs = planJoins({ log, snapshots, nowMs: nowMs(), periodMs });
     const joined: ArchiveObject[] = [];
     for (const run of runs.slice(0, JOIN_RUNS_PER_PASS_MAX)) {
+      if (totalBytes(joined) + totalBytes(run) > roomBytes) break;
       for await (const { body, ...object } of joinLog(this.#checker.readLog(run, signal))) {
         await archive.store.put(object.name, body, signal);
         joined.push(object);
@@ -169,6 +181,7 @@ function whyNotLatest({ history, rivalEpochs }: Catalog, own: EpochRef): string 
   if (rival === undefined) return `the archive has lost this primary's epoch ${own.number}`;
   return (
     `another primary has archived epoch ${rival.number} (id ${rival.id}), and this one is in epoch ` +
-    `${own.number}: nothing is removed from the archive until a promotion opens an epoch after ${rival.number}`
+    `${own.number}. A restore may follow the other one, and nothing expires. If this node is the rightful ` +
+    `primary, run "shiplog promote" on it until its epoch is above ${rival.number}`
   );
 }

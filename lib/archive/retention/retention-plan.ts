@@ -72,8 +72,14 @@ export function planRetention(facts: RetentionFacts): RetentionPlan {
 /** Returns the index of the latest snapshot that serves the beginning of the retention, or -1. */
 function baseIndexByAge(snapshots: readonly Snapshot[], facts: RetentionFacts): number {
   const sinceMs = trustedNowMs(facts) - facts.retentionMs;
-  const firstYoung = snapshots.findIndex(({ fromMs }) => fromMs > sinceMs);
-  return (firstYoung === -1 ? snapshots.length : firstYoung) - 1;
+  let baseIndex = -1;
+  for (const [index, { fromMs, wallMs }] of snapshots.entries()) {
+    // A clock that was once ahead has left times in the future. Nothing would expire until they have come.
+    const timeMs = fromMs > facts.nowMs ? wallMs : fromMs;
+    if (timeMs <= sinceMs) baseIndex = index;
+    else if (timeMs <= facts.nowMs) break;
+  }
+  return baseIndex;
 }
 
 /**
@@ -100,10 +106,15 @@ function baseIndexBySize(
 ): number {
   const { offeredBytes } = sizeBound(sizeBytesMax);
   if (sizeBytesMax === undefined || catalog.sizeBytes <= offeredBytes) return -1;
-  const index = snapshots.findIndex(
-    (snapshot) => totalBytes(useful.filter((each) => !isBefore(each, snapshot, catalog))) <= offeredBytes,
-  );
-  return index === -1 ? snapshots.length - 1 : index;
+  let low = 0;
+  let high = snapshots.length - 1;
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    const keptBytes = totalBytes(useful.filter((each) => !isBefore(each, snapshots[middle]!, catalog)));
+    if (keptBytes <= offeredBytes) high = middle;
+    else low = middle + 1;
+  }
+  return high;
 }
 
 /** Returns whether no moment from `base` on needs an object. */
@@ -111,7 +122,7 @@ function isBefore(object: ArchiveObject, base: Snapshot, { history }: Catalog): 
   // An epoch's object is tiny, and it tells a former primary that it has been replaced.
   if (object.kind === 'epoch') return false;
   const lsn = object.kind === 'log' ? object.lastLsn : object.lsn;
-  if (!isOnLine({ ...object, lsn }, history)) {
+  if (history.epochAt(lsn)?.id !== object.epoch.id) {
     // A dead branch may hold the only copy of writes that a failover lost. So it stays for as long as the
     // moment of that failover can be restored.
     return object.epoch.number < base.epoch.number && object.wallMs <= base.fromMs;

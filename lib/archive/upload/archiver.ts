@@ -100,6 +100,7 @@ export class Archiver {
       clusterId,
       epoch,
       clock: environment.clock,
+      nowMs: () => source.nowMs(),
       logger,
       onCatalog: (catalog) => this.#survey.noteCatalog(catalog),
     });
