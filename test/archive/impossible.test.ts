@@ -194,7 +194,7 @@ describe('an archive never has', () => {
     });
 
     after(async () => {
-      environment.transport.close();
+      await environment.transport.close();
       await processes.dispose();
     });
 

@@ -1,6 +1,6 @@
 /** Runs random histories against the catalog and retention together, and judges the archive after each pass. */
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Catalog } from '../../../lib/archive/catalog.ts';
 import { spanOf } from '../../../lib/archive/restore-plan.ts';
 import { testEpoch } from '../../support/log-writer.ts';
