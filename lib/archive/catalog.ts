@@ -64,8 +64,8 @@ export interface Span {
   readonly throughLsn: number;
   readonly fromMs: number;
   /**
-   * The latest time that can be restored. It is below `fromMs` while no frame or mark after the snapshot shows
-   * that the archive is complete up to some time. Then only positions can be restored.
+   * The latest time that can be restored. It is below `fromMs` while no frame or mark after the snapshot
+   * shows that the archive is complete up to some time. Then only positions can be restored.
    */
   readonly throughMs: number;
   /** The span's snapshots, ordered by LSN. The first is at `fromLsn`. */

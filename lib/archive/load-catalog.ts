@@ -15,7 +15,7 @@ import { describeSpans, spanOf } from './restore-plan.ts';
 
 export interface LoadOptions {
   readonly signal: AbortSignal;
-  /** The line of history. A node passes its own. By default it is the ancestry of the archive's latest epoch. */
+  /** The line of history. A node passes its own. By default it is that of the archive's latest epoch. */
   readonly history?: EpochHistory | undefined;
   /** The manifests of an earlier catalog. They never change, so the sound ones are not fetched again. */
   readonly manifests?: CatalogSource['manifests'] | undefined;

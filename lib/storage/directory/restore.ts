@@ -44,8 +44,8 @@ export async function restoreDirectory(
  * A node that starts on this directory becomes a primary. To make it a replica instead, set `follow` to
  * another node that was restored from the same snapshot (see `RestoredPrimary`).
  *
- * A restore that fails or is killed leaves a mark. No node starts on a directory with that mark, where it would
- * found an empty cluster. The next restore begins anew.
+ * A restore that fails or is killed leaves a mark. No node starts on a directory with that mark, where it
+ * would found an empty cluster. The next restore begins anew.
  * @param writeTable writes the database, syncs it and closes it.
  * @throws ShiplogError `data-directory-invalid` if the directory holds data.
  */
