@@ -8,6 +8,7 @@ import type { LogSpan } from './log-spans.ts';
 export interface LoggedWrite {
   readonly key: string;
   readonly lsn: number;
+  readonly isDelete: boolean;
   /** True if the primary has deleted the key because its deadline had passed. */
   readonly isExpiry: boolean;
   /** Decodes the row that the write leaves, or returns null for a delete. Call it only during the visit. */
@@ -31,7 +32,7 @@ export function visitWrites(
     if (lsn <= span.afterLsn || !cursor.isData) continue;
     if (isKeyBelow(payload, cursor, bounds.low) || !isKeyBelow(payload, cursor, bounds.high)) continue;
     const key = payload.toString('utf8', cursor.keyStart, cursor.valueStart);
-    visit({ key, lsn, isExpiry: cursor.isExpiry, row });
+    visit({ key, lsn, isDelete: !cursor.isPut, isExpiry: cursor.isExpiry, row });
   }
 }
 

@@ -73,7 +73,7 @@ export class Past {
     if (moment.kind === 'position') return this.#checkedLsn(name, moment.position);
     const wallMs = this.wallMsOf(moment)!;
     const lsn = await this.#lsnAt(wallMs);
-    if (lsn === undefined) throw await this.#tooEarly(`${name} is ${new Date(wallMs).toISOString()}`);
+    if (lsn === undefined) throw await this.#tooEarly(new Date(wallMs).toISOString());
     return lsn;
   }
 
@@ -83,7 +83,7 @@ export class Past {
       visibleLsn: this.headLsn,
     });
     if (verdict === 'reached') return position.lsn;
-    const given = `${name} is ${formatPosition(position)}`;
+    const given = `"${name}" is ${formatPosition(position)}`;
     if (verdict === 'lost') {
       throw new ShiplogError('position-lost', `${given}, which is not in the history of this cluster`);
     }
@@ -119,10 +119,10 @@ export class Past {
    * Returns the snapshot from which the table at `lsn` can be computed, or undefined for the empty table.
    * @throws ShiplogError `not-archived` unless the log is complete from there to the head.
    */
-  async baseOf(name: string, lsn: number): Promise<PastSnapshot | undefined> {
+  async baseOf(lsn: number): Promise<PastSnapshot | undefined> {
     const snapshot = this.snapshots.findLast((each) => each.lsn <= lsn);
     if ((snapshot?.lsn ?? 0) >= this.#completeAfterLsn) return snapshot;
-    throw await this.#tooEarly(`${name} is at ${formatPosition(this.positionOf(lsn))}`);
+    throw await this.#tooEarly(formatPosition(this.positionOf(lsn)));
   }
 
   /** The log has no gap from this LSN to the head. */
@@ -142,17 +142,16 @@ export class Past {
         this.#options.archive === undefined
           ? 'this node has no archive, and its log no longer begins at the start; see the option archive'
           : 'the archive has no snapshot yet from which the log is complete; see `shiplog status`';
-      return new ShiplogError('not-archived', `${given}, but ${reason}`);
+      return new ShiplogError('not-archived', `can not go back to ${given}: ${reason}`);
     }
     const time = new Date(earliest.wallMs).toISOString();
     const position = formatPosition(this.positionOf(earliest.lsn));
-    const hasOlder = this.snapshots.some(({ lsn }) => lsn < afterLsn);
+    const reason = this.snapshots.some(({ lsn }) => lsn < afterLsn)
+      ? 'the archive has a gap, which only `shiplog restore` can go behind'
+      : 'the known past does not reach that far';
     return new ShiplogError(
       'not-archived',
-      `${given}, expected ${time} (${position}) or later: ` +
-        (hasOlder
-          ? 'the archive has a gap before that; `shiplog restore` reaches earlier times'
-          : 'nothing earlier is known'),
+      `can not go back to ${given}: ${reason}; choose ${time} (position ${position}) or later`,
       { extra: { earliest: position, earliestTime: time } },
     );
   }
@@ -162,7 +161,7 @@ export class Past {
     const [snapshot] = this.snapshots;
     const [span] = this.spans;
     if (span !== undefined && span.afterLsn < (snapshot?.lsn ?? Infinity)) {
-      for await (const { wallMs } of this.batches(span)) return wallMs;
+      for await (const { wallMs } of this.batches({ ...span, throughLsn: span.afterLsn + 1 })) return wallMs;
     }
     return snapshot?.wallMs;
   }

@@ -7,11 +7,14 @@
 import { type KeyBounds, boundsOfKey } from '../../protocol/key-range.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import { type Clock, nextTurn } from '../../env/time/clock.ts';
+import type { LoggedWrite } from '../past/logged-writes.ts';
 
 export interface ChangedKey {
   readonly key: string;
   /** The key's old row, null if it had none, or undefined if the log does not say. */
   old: StoredRow | null | undefined;
+  /** True if the last of the writes that are taken back is a delete. */
+  isDeleted: boolean;
   isWrittenLater: boolean;
 }
 
@@ -57,9 +60,14 @@ export class ChangedKeys {
     return this.#keys.values();
   }
 
-  add(key: string): void {
-    if (this.#keys.has(key)) return;
-    const changed = { key, old: undefined, isWrittenLater: false };
+  /** Notes a write that is taken back. The writes must come in the order of the log. */
+  add({ key, isDelete }: LoggedWrite): void {
+    const known = this.#keys.get(key);
+    if (known !== undefined) {
+      known.isDeleted = isDelete;
+      return;
+    }
+    const changed = { key, old: undefined, isDeleted: isDelete, isWrittenLater: false };
     this.#keys.set(key, changed);
     this.#bytes += bytesOf(changed);
   }

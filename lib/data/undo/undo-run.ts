@@ -66,15 +66,18 @@ export class UndoRun implements RunningUndo {
     const toWallMs = past.wallMsOf(request.to);
     if (toWallMs !== undefined && toWallMs > past.nowMs) {
       const [given, now] = [toWallMs, past.nowMs].map((wallMs) => new Date(wallMs).toISOString());
-      throw new ShiplogError('bad-request', `to is ${given}, expected a time in the past: it is now ${now}`);
+      throw new ShiplogError(
+        'bad-request',
+        `"to" is ${given}, expected a time in the past: it is now ${now}`,
+      );
     }
     const toLsn = await past.lsnOf('to', request.to);
     const untilLsn = request.until === undefined ? past.headLsn : await past.lsnOf('until', request.until);
     if (untilLsn < toLsn) {
       const [until, to] = [untilLsn, toLsn].map((lsn) => formatPosition(past.positionOf(lsn)));
-      throw new ShiplogError('bad-request', `until is at ${until}, expected it after to, which is at ${to}`);
+      throw new ShiplogError('bad-request', `"until" is at ${until}, expected it after "to", at ${to}`);
     }
-    return new UndoRun(parts, request, { base: await past.baseOf('to', toLsn), toLsn, untilLsn });
+    return new UndoRun(parts, request, { base: await past.baseOf(toLsn), toLsn, untilLsn });
   }
 
   get keysFound(): number {
@@ -112,7 +115,7 @@ export class UndoRun implements RunningUndo {
     this.#earlierKeyCount = this.keysFound;
     this.#slice = keys;
     this.phase = 'reading';
-    await this.#read(keys, { afterLsn: this.to.lsn, throughLsn: this.until.lsn }, ({ key }) => keys.add(key));
+    await this.#read(keys, { afterLsn: this.to.lsn, throughLsn: this.until.lsn }, (write) => keys.add(write));
     if (keys.size === 0) return keys.bounds.high;
 
     const noteLater = ({ key, isExpiry }: LoggedWrite): void => {

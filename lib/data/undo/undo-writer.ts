@@ -53,7 +53,8 @@ export class UndoWriter {
 
   /** Takes up to `BATCH_KEYS` keys. Some of their writes may wait for the next call, or for `flush`. */
   async add(keys: readonly UndoneKey[]): Promise<void> {
-    await this.#parts.engine.prefetchFromDisk(keys.map(({ changed }) => changed.key));
+    const lookedUp = keys.filter(({ changed }) => mayExist(changed)).map(({ changed }) => changed.key);
+    if (lookedUp.length > 0) await this.#parts.engine.prefetchFromDisk(lookedUp);
     for (const key of keys) {
       this.#decide(key);
       const { keyCount, length } = this.#batch;
@@ -66,7 +67,7 @@ export class UndoWriter {
     const { key, isWrittenLater } = changed;
     const nowMs = table.nowMs();
     // `storedRow` leaves the row cache to the keys that clients read.
-    const current = unlessExpired(table.storedRow(key) ?? null, nowMs);
+    const current = mayExist(changed) ? unlessExpired(table.storedRow(key) ?? null, nowMs) : null;
     const facts = { key, old, current, isWrittenLater };
     const { outcome, operation } = decideUndo(facts, nowMs);
     this.#batch.keyCount += 1;
@@ -107,4 +108,9 @@ export class UndoWriter {
     }
     return written;
   }
+}
+
+/** Returns false if the log shows that the key is missing, which saves a lookup in the table. */
+function mayExist({ isDeleted, isWrittenLater }: ChangedKey): boolean {
+  return !isDeleted || isWrittenLater;
 }

@@ -70,8 +70,9 @@ class Model {
     if (JSON.stringify(wanted) === JSON.stringify(current)) {
       return { outcome: old?.kind === 'put' && wanted === undefined ? 'expired' : 'unchanged' };
     }
-    if (writes.some(({ lsn, operation }) => lsn > untilLsn && !isExpiry(operation)))
+    if (writes.some(({ lsn, operation }) => lsn > untilLsn && !isExpiry(operation))) {
       return { outcome: 'kept' };
+    }
     if (wanted === undefined) return { outcome: 'deleted', operation: { kind: 'delete', key } };
     return { outcome: current === undefined ? 'restored' : 'reverted', operation: wanted };
   }

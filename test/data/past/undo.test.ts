@@ -154,7 +154,7 @@ describe('an undo', () => {
     for (const [asked, message] of [
       [{ to: { kind: 'time', wallMs: cluster.clock.wallMs() + 1_000 } }, /expected a time in the past/],
       [{ to: at({ ...head, lsn: head.lsn + 1 }) }, `expected a position up to ${formatPosition(head)}`],
-      [{ to: at(head), until: early }, /expected it after to/],
+      [{ to: at(head), until: early }, /expected it after "to"/],
     ] as const) {
       const failure = await failureOf(cluster.undo(asked));
       expect(failure.code).to.equal('bad-request');
