@@ -66,7 +66,7 @@ export class ArchiveCleaner {
   async pass(signal: AbortSignal): Promise<PassResult> {
     const { archive, epoch, logger } = this.#options;
     const listed = await this.#list(signal);
-    this.#checker.forgetRemoved(listed);
+    await this.#checker.forgetMended(listed, signal);
     if (listed.history.current?.id !== epoch.id || listed.rivalEpochs.length > 0) {
       return {
         catalog: listed,
@@ -182,6 +182,6 @@ function whyNotLatest({ history, rivalEpochs }: Catalog, own: EpochRef): string 
   return (
     `another primary has archived epoch ${rival.number} (id ${rival.id}), and this one is in epoch ` +
     `${own.number}. A restore may follow the other one, and nothing expires. If this node is the rightful ` +
-    `primary, run "shiplog promote" on it until its epoch is above ${rival.number}`
+    `primary, run "shiplog promote --force" on it until its epoch is above ${rival.number}`
   );
 }

@@ -13,13 +13,19 @@ import { readAhead } from '../read-ahead.ts';
 import type { DecodedLogObject } from './join-log.ts';
 import type { WidestLogObject } from './redundant-objects.ts';
 
+interface Damage {
+  readonly message: string;
+  /** Reads the object again. It is undefined if the object is sound in itself. */
+  readonly isMended: ((signal: AbortSignal) => Promise<boolean>) | undefined;
+}
+
 /** Every method throws the store's errors. A store that fails says nothing about its objects. */
 export class ObjectChecker {
   readonly #store: ObjectStore;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  /** The messages by the names of log objects and manifests. */
-  readonly #damage = new Map<string, string>();
+  /** The findings by the names of log objects and manifests. */
+  readonly #damage = new Map<string, Damage>();
   #verifiedSnapshotName: string | undefined;
 
   constructor(store: ObjectStore, clock: Clock, logger: Logger) {
@@ -35,13 +41,14 @@ export class ObjectChecker {
 
   /** The message of the damage that was found last. */
   get latestDamage(): string | undefined {
-    return [...this.#damage.values()].at(-1);
+    return [...this.#damage.values()].at(-1)?.message;
   }
 
-  /** Forgets the damage of the objects that have been removed. */
-  forgetRemoved({ objects }: Catalog): void {
-    for (const name of this.#damage.keys()) {
-      if (!objects.some((object) => object.name === name)) this.#damage.delete(name);
+  /** Forgets the damage of the objects that have been removed, or that an operator has put back from a copy. */
+  async forgetMended({ objects }: Catalog, signal: AbortSignal): Promise<void> {
+    for (const [name, { isMended }] of this.#damage) {
+      const isListed = objects.some((object) => object.name === name);
+      if (!isListed || (await isMended?.(signal)) === true) this.#damage.delete(name);
     }
   }
 
@@ -52,10 +59,13 @@ export class ObjectChecker {
     const objects = parts.map((entry, index) => ({ ...entry, name: partName(clusterId, snapshot, index) }));
     for await (const { object, body } of readAhead(this.#store, objects, signal)) {
       await nextTurn(this.#clock);
-      if (body !== null && sha256Of(body) === object.sha256) continue;
-      const { name } = object;
+      const { name, sha256 } = object;
+      if (hasSha256(body, sha256)) continue;
       const reason = 'its SHA-256 is not the one in the manifest';
-      this.#note(snapshot.name, body === null ? missingObject(name) : damagedObject(name, reason));
+      const error = body === null ? missingObject(name) : damagedObject(name, reason);
+      this.#note(snapshot.name, error, async (later) =>
+        hasSha256(await this.#store.get(name, later), sha256),
+      );
       return false;
     }
     this.#verifiedSnapshotName = snapshot.name;
@@ -91,13 +101,22 @@ export class ObjectChecker {
       return { object, ...decodeLogObject(object, body) };
     } catch (error) {
       if (!isShiplogError(error, 'archive-damaged')) throw error;
-      this.#note(object.name, error);
+      const damagedSha256 = sha256Of(body);
+      this.#note(
+        object.name,
+        error,
+        async (later) => !hasSha256(await this.#store.get(object.name, later), damagedSha256),
+      );
       return undefined;
     }
   }
 
-  #note(name: string, { message }: Error): void {
-    this.#damage.set(name, message);
+  #note(name: string, { message }: Error, isMended?: Damage['isMended']): void {
+    this.#damage.set(name, { message, isMended });
     this.#logger.error('found damage in the archive', { url: this.#store.url, reason: message });
   }
+}
+
+function hasSha256(body: Buffer | null, sha256: string): boolean {
+  return body !== null && sha256Of(body) === sha256;
 }

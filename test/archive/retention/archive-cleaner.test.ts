@@ -63,6 +63,21 @@ describe('ArchiveCleaner', () => {
       await primary.expectRestorable(primary.positionOf(earlier!.lsn + 1));
     });
 
+    it('reports damage until an operator has put the objects back', async () => {
+      await primary.work(9);
+      const part = partName(CLUSTER_ID, (await primary.snapshots())[2]!, 0);
+      const names = [part, primary.write()];
+      primary.write();
+      await primary.clock.advance(HOUR_MS);
+      for (const name of names) flipLastByte(primary.store, name);
+      const pass = primary.cleaner();
+      for (const name of names.toReversed()) {
+        expect((await cleanUp(pass)).problem).to.include(name);
+        flipLastByte(primary.store, name);
+      }
+      expect((await pass()).problem).to.equal(undefined);
+    });
+
     it('deletes nothing while the base can not be read', async () => {
       await primary.work(9);
       primary.store.faultOf = ({ name }) => (name.includes('/part-') ? 'refusing' : undefined);
