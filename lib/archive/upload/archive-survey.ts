@@ -14,7 +14,8 @@ import { MARK_PAUSE_MS_MAX } from './mark-writer.ts';
 const CHECK_INTERVAL_COUNT = 6;
 
 const HOW_TO_GO_ON =
-  'If this node is a test, give it another archive. If it is the rightful primary, run "shiplog promote --force" on it';
+  'If this node is a test, give it another archive. If it is the rightful primary, run "shiplog promote ' +
+  '--force" on it. Writes that only the archive has can no longer be restored after that, so restore them first';
 
 export class ArchiveSurvey {
   readonly #term: ArchiveTerm;
