@@ -2,6 +2,7 @@
  * Judges each copy of the archive's store against the logs on the nodes' disks.
  *
  * - Each time and position that the catalog offers restores to exactly the table of that moment.
+ *   That holds also if retention goes on during the restore.
  * - Where an arbiter guards the log, the catalog offers nothing that a failover has discarded.
  * - What the catalog has offered stays on offer for as long as the retention says.
  * - In the end the archive has the whole surviving log, and each gap has a cause.
@@ -9,6 +10,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Catalog, Gap, Span } from '../../../lib/archive/catalog.ts';
 import { loadCatalogs } from '../../../lib/archive/load-catalog.ts';
+import { retentionTiming } from '../../../lib/archive/retention/retention-timing.ts';
 import { messageOf } from '../../../lib/base/errors.ts';
 import { MIB } from '../../../lib/base/limits.ts';
 import type { Moment } from '../../../lib/protocol/moment.ts';
@@ -22,12 +24,13 @@ import type { SimulatedArchive, StoreCopy } from './simulated-archive.ts';
 /** A copy of the store, and what the product's catalog makes of it. */
 interface Listing {
   readonly copy: StoreCopy;
-  readonly store: MemoryObjectStore;
   readonly catalog: Catalog;
 }
 
 /** Cluster time differs from the world's time by less than this, unless a clock was set. */
 const CLOCK_ERROR_MS = 1_000;
+/** A node's clock may run fast, so a restore can count on only this share of the grace. */
+const GRACE_SHARE = 0.95;
 
 export class ArchiveJudge {
   readonly #world: World;
@@ -59,11 +62,9 @@ export class ArchiveJudge {
   }
 
   async #list(copy: StoreCopy): Promise<Listing | undefined> {
-    const store = new MemoryObjectStore();
-    for (const [name, body] of copy.objects) store.objects.set(name, body);
     try {
-      const [catalog] = await loadCatalogs(store, { signal: this.#signal });
-      return catalog && { copy, store, catalog };
+      const [catalog] = await loadCatalogs(storeOf(copy), { signal: this.#signal });
+      return catalog && { copy, catalog };
     } catch (error) {
       this.#object('archive-unrestorable', copy, `it can't be listed: ${messageOf(error)}`);
       return undefined;
@@ -83,13 +84,15 @@ export class ArchiveJudge {
     ];
   }
 
-  async #judgeMoment({ copy, store, catalog }: Listing, moment: Moment): Promise<void> {
+  async #judgeMoment({ copy, catalog }: Listing, moment: Moment): Promise<void> {
     const asked = moment.kind === 'time' ? `the time ${moment.wallMs}` : formatPosition(moment.position);
+    const read = this.#drawCopyToRead(copy);
     let restored: RestoredTable;
     try {
-      restored = await restoreTable({ store, catalog, signal: this.#signal }, moment);
+      restored = await restoreTable({ store: storeOf(read), catalog, signal: this.#signal }, moment);
     } catch (error) {
-      return this.#object('archive-unrestorable', copy, `it offers ${asked}, but: ${messageOf(error)}`);
+      const message = `it offers ${asked}, but a restore fails after event ${read.at}: ${messageOf(error)}`;
+      return this.#object('archive-unrestorable', copy, message);
     }
     this.#world.counters[moment.kind === 'time' ? 'restoresByTime' : 'restoresByPosition'] += 1;
     const { lsn, table } = restored;
@@ -108,6 +111,14 @@ export class ArchiveJudge {
       const meantLsn = moment.kind === 'time' ? branches[0]!.lsnAtTime(moment.wallMs) : moment.position.lsn;
       this.#object('archive-wrong-moment', copy, `${result}, expected LSN ${meantLsn}`);
     }
+  }
+
+  /** A restore may read its objects up to a grace after its listing, unless a bound of size cuts the grace. */
+  #drawCopyToRead(listed: StoreCopy): StoreCopy {
+    const { plan, copies, random } = this.#archive;
+    if (plan.sizeBytesMax !== null || random.chance(0.5)) return listed;
+    const { graceMs } = retentionTiming(plan.retentionMs);
+    return copies.findLast(({ wallMs }) => wallMs < listed.wallMs + GRACE_SHARE * graceMs)!;
   }
 
   /** Returns true if `lsn` is where a restore of `moment` has to end on this branch. */
@@ -177,4 +188,10 @@ export class ArchiveJudge {
     if (this.#world.violations.some((violation) => violation.code === code)) return;
     this.#world.violate(code, `the archive after event ${at}: ${message}`);
   }
+}
+
+function storeOf({ objects }: StoreCopy): MemoryObjectStore {
+  const store = new MemoryObjectStore();
+  for (const [name, body] of objects) store.objects.set(name, body);
+  return store;
 }
