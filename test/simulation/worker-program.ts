@@ -16,14 +16,17 @@ const REQUIRE =
   "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);";
 
 let directory: string | undefined;
-let unchanged: Promise<string> | undefined;
+/** Each program is built once. A second build would rewrite the file while a worker is reading it. */
+const programs = new Map<Mutant | undefined, Promise<string>>();
 
 /**
  * @returns the path of the program, which is there until this process ends.
  * @throws Error where the mutant does not fit.
  */
 export function workerProgram(mutant?: Mutant): Promise<string> {
-  return mutant === undefined ? (unchanged ??= bundle('worker')) : bundle(mutant.name, mutant.edits);
+  const program = programs.get(mutant) ?? bundle(mutant?.name ?? 'worker', mutant?.edits);
+  programs.set(mutant, program);
+  return program;
 }
 
 async function bundle(name: string, edits: readonly Edit[] = []): Promise<string> {
