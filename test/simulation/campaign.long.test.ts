@@ -17,6 +17,8 @@ const SEEDS_MAX = 300;
 /** For clusters whose machines change, of each kind. */
 const CHANGES_SEEDS = 4;
 const FAILOVER_SEEDS = 24;
+/** For clusters that archive, with and without an arbiter. */
+const ARCHIVE_SEEDS = 4;
 
 const CHANGES: readonly (readonly [string, Partial<SimulationPlan>])[] = [
   ['nodes join meanwhile', { newcomers: 2 }],
@@ -82,6 +84,24 @@ describe('simulated clusters', () => {
     expect(failures.map((failure) => describeFailure(failure, ' --failover'))).to.deep.equal([]);
     expect(missingIn(counters, COUNTED_WITH_ARBITER), 'what never came about').to.deep.equal([]);
   });
+
+  for (const [profile, flags] of [
+    ['default', ' --archive'],
+    ['failover', ' --failover --archive'],
+  ] as const) {
+    it(`restore all that their archive offers, whatever befalls them and their store (${profile})`, async () => {
+      const { failures, counters } = await runCampaign({
+        ...WORLD,
+        profile,
+        seeds: ARCHIVE_SEEDS,
+        plan: { archive: {} },
+      });
+      expect(failures.map((failure) => describeFailure(failure, flags))).to.deep.equal([]);
+      expect(missingIn(counters, ['restoresByTime', 'restoresByPosition', 'archiveDeletes'])).to.deep.equal(
+        [],
+      );
+    });
+  }
 
   for (const [what, plan] of CHANGES) {
     it(`find them kept where ${what}`, async () => {

@@ -28,7 +28,7 @@ interface Listing {
 }
 
 /** Cluster time differs from the world's time by less than this, unless a clock was set. */
-const CLOCK_ERROR_MS = 1_000;
+const CLOCK_ERROR_MS = 100;
 /** A node's clock may run fast, so a restore can count on only this share of the grace. */
 const GRACE_SHARE = 0.95;
 

@@ -36,6 +36,9 @@ export const BUGS = {
   B36: "the arbiter's record names a holder that lacks an acknowledged write",
   B37: 'a node becomes the primary though the record does not entitle it',
   B38: 'writes stop after a fault that the cluster can tolerate',
+  B39: 'an archive offers a moment that it does not restore as it was',
+  B40: 'retention deletes what a restore needs',
+  B41: 'an archive gets a gap without a cause',
 } as const;
 
 export type Bug = keyof typeof BUGS;

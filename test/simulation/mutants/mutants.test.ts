@@ -35,6 +35,9 @@ const ALL_BUGS: readonly Bug[] = [
   'B36',
   'B37',
   'B38',
+  'B39',
+  'B40',
+  'B41',
 ];
 
 describe('the mutants', () => {

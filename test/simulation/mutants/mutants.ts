@@ -3,6 +3,7 @@
  */
 import type { Store } from '../../../lib/storage/table/store.ts';
 import type { MemoryStore } from '../../support/memory-store.ts';
+import { ARCHIVE_MUTANTS } from './archive-mutants.ts';
 import { FAILOVER_MUTANTS } from './failover-mutants.ts';
 import type { Mutant } from './mutant.ts';
 import {
@@ -1075,6 +1076,7 @@ export const MUTANTS: readonly Mutant[] = [
     caughtAt: 22,
   },
   ...FAILOVER_MUTANTS,
+  ...ARCHIVE_MUTANTS,
 ];
 
 /** Says that everything applied is durable, and does nothing for it. */

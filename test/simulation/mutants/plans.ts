@@ -163,3 +163,21 @@ export const WITH_ARBITER = {
   faultsMin: 0,
   actions: [],
 } as const satisfies Partial<SimulationPlan>;
+
+/** A pair that archives often to a store without faults, and keeps all history. Each mutant adds its trouble. */
+export const ARCHIVED = {
+  archive: { intervalMs: 200, retentionMs: 3_600_000, sizeBytesMax: null, faults: [] },
+  nodeCount: 2,
+  hasCascade: false,
+  clientCount: 3,
+  operations: 150,
+  calmOperations: 6,
+  thinkMs: 200,
+  acks: [['local', 1]],
+  retention: { bytesMin: 1 << 24, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 },
+  faultMs: 2_000,
+  faultsMin: 0,
+  faults: [],
+  actionMs: 2_000,
+  actions: [],
+} as const satisfies Partial<SimulationPlan>;
