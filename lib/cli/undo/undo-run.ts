@@ -132,7 +132,12 @@ export class UndoRun {
     }
     if (this.#options.asJson) this.#printJson(report, reason);
     terminal.fail(`the undo did not finish: ${reason}`);
-    terminal.note(`It has changed at least ${counted(changedCount(report.counts), 'key')}.`);
+    const changed = changedCount(report.counts);
+    terminal.note(
+      changed === 0
+        ? 'It may have changed some keys.'
+        : `It has changed at least ${counted(changed, 'key')}.`,
+    );
     terminal.note(`To finish it: ${this.#command(report.to, report.until)}`);
     // The undo may have written beyond the position that it reported last, so this command has no end.
     terminal.note(`To take it back: ${this.#command(report.positionBefore)}`);
