@@ -69,7 +69,7 @@ export const LIMITS = {
   undosMax: 2,
   /** The most histories of keys that a node searches at once. */
   historiesMax: 4,
-  /** The memory for the keys and values that one undo or history collects. Beyond it, the log is read again. */
+  /** The memory for the keys and values of one undo or history. Beyond it, the log is read again. */
   pastBytesMax: 64 * MIB,
   /** The default number of writes in the history of a key. A client may ask for up to `historyWritesMax`. */
   historyWrites: 100,

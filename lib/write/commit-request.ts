@@ -80,8 +80,8 @@ export interface PlainBatchCommit extends CommitOptions, ResultCallbacks<BatchOu
 }
 
 /**
- * Writes keys that the caller has looked up, for expiry, a range delete or an undo. Each key that a client has
- * written since then is skipped, and the others are still written.
+ * Writes keys that the caller has looked up, for expiry, a range delete or an undo. Each key that a client
+ * has written since then is skipped, and the others are still written.
  */
 export interface GuardedCommit extends ResultCallbacks<GuardedOutcome> {
   readonly kind: 'guarded';
