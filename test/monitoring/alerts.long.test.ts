@@ -6,7 +6,7 @@ import Sqlite from 'better-sqlite3';
 import { expect } from 'chai';
 import dashboard from '../../config/grafana/shiplog.json' with { type: 'json' };
 import { MIB } from '../../lib/base/limits.ts';
-import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { type Flags, type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { requires } from '../support/requires.ts';
 import { TestCa } from '../support/test-ca.ts';
 import { Prometheus } from './prometheus.ts';
@@ -78,12 +78,24 @@ describe('Prometheus, with our configuration and real nodes', () => {
     for (const alert of alerts) await prometheus!.until(alert);
   }
 
+  /** Kills both nodes and starts them again, so that neither takes over from the other. */
+  async function restartBoth(flags: Flags = {}): Promise<void> {
+    for (const node of [b, a]) await node.kill();
+    for (const node of [a, b]) await node.restart(flags);
+    await cluster.inStep();
+  }
+
   it('has data for every panel of the dashboard', async () => {
+    // The failover panel needs an arbiter, and an obstacle: here a pause.
+    await restartBoth({ arbiter: `file://${cluster.directory}/arbiter` });
+    await prometheus!.until('shiplog_failover_holders == 2');
+    expect(await a.request('POST', '/admin/failover/pause')).to.include({ status: 200 });
     const queries = dashboard.panels.flatMap(({ targets }) => targets.map(({ expr }) => expr));
     expect(queries).to.have.length.above(10);
     for (const query of queries) {
       await prometheus!.until(query.replaceAll('$job', 'shiplog').replaceAll('$__rate_interval', '1m'));
     }
+    await restartBoth();
   });
 
   it('tells of a disk that fills up', async () => {
