@@ -139,3 +139,52 @@ tests:
         exp_alerts:
           - exp_labels: { job: shiplog, instance: a, severity: warning }
             exp_annotations: { summary: 'A failover left writes behind on a. Run shiplog salvage show there.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_archive_age_seconds{job="shiplog", instance="a"}', values: 0 10 310 0 250+60x6 }
+      - { series: 'shiplog_archive_failing{job="shiplog", instance="a"}', values: 0 1 1 0 1x20 }
+    alert_rule_test:
+      - { alertname: ShiplogArchiveBehind, eval_time: 2m }
+      - alertname: ShiplogArchiveBehind
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, severity: warning }
+            exp_annotations: { summary: 'The archive of shiplog is more than 5 minutes behind. Run shiplog status.' }
+      - { alertname: ShiplogArchiveFailing, eval_time: 17m }
+      - alertname: ShiplogArchiveFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, severity: warning }
+            exp_annotations: { summary: 'a gets errors from its archive. Run shiplog status.' }
+
+  # A gap appears after 5 minutes. The primary changes after 80, and a second gap appears after 100.
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_archive_gaps{job="shiplog", instance="a"}', values: 0x4 1x74 stale }
+      - { series: 'shiplog_archive_gaps{job="shiplog", instance="b"}', values: _x80 1x19 2x10 }
+    alert_rule_test:
+      - { alertname: ShiplogArchiveGap, eval_time: 4m }
+      - alertname: ShiplogArchiveGap
+        eval_time: 8m
+        exp_alerts: &gap
+          - exp_labels: { job: shiplog, severity: warning }
+            exp_annotations: { summary: 'The archive of shiplog has a new gap. Run shiplog archive list.' }
+      - { alertname: ShiplogArchiveGap, eval_time: 70m }
+      - { alertname: ShiplogArchiveGap, eval_time: 90m }
+      - { alertname: ShiplogArchiveGap, eval_time: 105m, exp_alerts: *gap }
+
+  # The node b takes over without an archive. The cluster of c never had one.
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_primary{job="shiplog", instance="a"}', values: 1x9 0x10 }
+      - { series: 'shiplog_archive_age_seconds{job="shiplog", instance="a"}', values: 0x9 stale }
+      - { series: 'shiplog_primary{job="shiplog", instance="b"}', values: 0x9 1x10 }
+      - { series: 'shiplog_primary{job="shiplog-cache", instance="c"}', values: 1x20 }
+    alert_rule_test:
+      - { alertname: ShiplogArchiveStopped, eval_time: 12m }
+      - alertname: ShiplogArchiveStopped
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: b, severity: warning }
+            exp_annotations: { summary: 'The primary b has no archive, but its cluster had one. Set archive on every node.' }

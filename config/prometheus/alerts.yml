@@ -72,6 +72,41 @@ groups:
         annotations:
           summary: 'The table of {{ $labels.instance }} is damaged. Run shiplog status.'
 
+      # Raise the threshold if archiveIntervalMs is more than a few minutes.
+      - alert: ShiplogArchiveBehind
+        expr: shiplog_archive_age_seconds > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The archive of {{ $labels.job }} is more than 5 minutes behind. Run shiplog status.'
+
+      # A failing clean-up does not raise the age, and neither does a store that is down while nothing is written.
+      - alert: ShiplogArchiveFailing
+        expr: shiplog_archive_failing == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} gets errors from its archive. Run shiplog status.'
+
+      # A gap stays until it is older than archiveRetention, so this alert reports only those of the last hour.
+      - alert: ShiplogArchiveGap
+        expr: >
+          max by (job) (shiplog_archive_gaps > 0)
+          unless max by (job) (shiplog_archive_gaps) <= max by (job) (shiplog_archive_gaps offset 1h)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The archive of {{ $labels.job }} has a new gap. Run shiplog archive list.'
+
+      - alert: ShiplogArchiveStopped
+        expr: >
+          (shiplog_primary == 1 unless on (job, instance) shiplog_archive_age_seconds)
+          and on (job) count_over_time(shiplog_archive_age_seconds[1d])
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The primary {{ $labels.instance }} has no archive, but its cluster had one. Set archive on every node.'
+
       - alert: ShiplogCertificateEnding
         expr: shiplog_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         for: 1m

@@ -1,6 +1,6 @@
 /** One cluster gets into one trouble after the other, while Prometheus watches. */
 import { execFileSync } from 'node:child_process';
-import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import Sqlite from 'better-sqlite3';
 import { expect } from 'chai';
@@ -34,6 +34,8 @@ describe('Prometheus, with our configuration and real nodes', () => {
       'tmpfs',
       (smallDisk = join(directory, 'replica')),
     ]);
+    await mkdir(join(directory, 'objects'));
+    await linkArchiveTo('objects');
     ca = new TestCa(directory);
     cluster.tls = { ca: ca.certificate };
     const { certFile, keyFile } = ca.issue('node', { days: 90 });
@@ -48,6 +50,8 @@ describe('Prometheus, with our configuration and real nodes', () => {
       'key-file': keyFile,
       'ca-file': ca.certFile,
       'token-file': join(directory, 'tokens'),
+      archive: `file://${directory}/archive`,
+      'archive-interval-ms': '200ms',
     });
     a.accessToken = b.accessToken = secretOf('admin');
     await a.fill(100);
@@ -78,6 +82,12 @@ describe('Prometheus, with our configuration and real nodes', () => {
     for (const alert of alerts) await prometheus!.until(alert);
   }
 
+  /** Points the archive's path at another entry of the directory, in one step. */
+  async function linkArchiveTo(name: string): Promise<void> {
+    await symlink(name, join(cluster.directory, 'link'));
+    await rename(join(cluster.directory, 'link'), join(cluster.directory, 'archive'));
+  }
+
   /** Kills both nodes and starts them again, so that neither takes over from the other. */
   async function restartBoth(flags: Flags = {}): Promise<void> {
     for (const node of [b, a]) await node.kill();
@@ -102,6 +112,14 @@ describe('Prometheus, with our configuration and real nodes', () => {
     const ballast = join(smallDisk!, 'ballast');
     await expectAlerts(['DiskFillingUp'], () => writeFile(ballast, Buffer.alloc(64 * MIB)), b);
     await rm(ballast);
+  });
+
+  it('tells of an archive that fails', async () => {
+    await expectAlerts(['ArchiveFailing'], async () => {
+      await linkArchiveTo('tokens');
+      await a.set('not', 'archived');
+    });
+    await linkArchiveTo('objects');
   });
 
   it('tells of a replica that is gone', async () => {
