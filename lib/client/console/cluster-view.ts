@@ -1,5 +1,6 @@
 import type { NodeStatus } from '../../protocol/status-document.ts';
 import type { Access } from './access.ts';
+import { archiveNoteOf } from './archive-note.ts';
 import { Chart } from './chart.ts';
 import { type MemberRow, failoverReadinessOf, lagMsOf, memberRows, warningsOf } from './members.ts';
 import { byId, element, say } from './page.ts';
@@ -31,6 +32,8 @@ export class ClusterView {
         : memberRows(status),
     );
     say(byId('p', 'failover'), status === undefined ? '' : failoverReadinessOf(status), 'good');
+    const archive = archiveNoteOf(status?.archive ?? null);
+    say(byId('p', 'archive'), archive.text, archive.tone);
     this.#last = status;
     if (status === undefined) return;
     document.title = `${status.name} · Shiplog`;

@@ -22,7 +22,7 @@ describe('the console', () => {
     requires(this, 'chromium');
     browser = await chromium.launch({ executablePath: '/usr/bin/chromium' });
     cluster = await TestCluster.create();
-    [primary, replica] = await cluster.startPair();
+    [primary, replica] = await cluster.startPair({ archive: `file://${cluster.directory}/archive` });
     db = connect(primary.url);
   });
   afterEach(async () => {
@@ -310,6 +310,11 @@ describe('the console', () => {
     await sees('Paused');
     await button('Stop').click();
     await sees('Stopped.');
+  });
+
+  it('shows how far the archive reaches', async () => {
+    await visit(primary);
+    await sees(/It reaches from .+ to (now|\d+ s ago)/);
   });
 
   it('shows the node that is behind', async () => {
