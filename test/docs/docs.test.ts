@@ -57,7 +57,8 @@ describe('the manual', () => {
 
   after(async () => {
     if (cluster?.pid !== undefined && cluster.exitCode === null) {
-      const ended = new Promise((done) => cluster!.once('exit', done));
+      // npm exits before the nodes have made their last upload. The output closes only when they have ended.
+      const ended = new Promise((done) => cluster!.once('close', done));
       process.kill(-cluster.pid, 'SIGTERM');
       await ended;
     }
