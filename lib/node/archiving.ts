@@ -59,7 +59,7 @@ export class Archiving implements LogHolder {
       case 'diverged':
       case 'bootstrapping':
       case 'failed':
-        return void this.#archiver?.abort();
+        return this.#archiver?.abort();
       case 'starting':
       case 'handing-over':
       case 'following':
@@ -75,7 +75,7 @@ export class Archiving implements LogHolder {
     const { archive, source } = this.#options;
     const epoch = source.wal.history.current!;
     if (this.#isClosed || this.#archiver?.epoch.id === epoch.id) return;
-    void this.#archiver?.abort();
+    this.#archiver?.abort();
     this.#archiver = new Archiver({ archive, source, epoch });
   }
 

@@ -128,7 +128,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
       generation.downstream?.leases.minAppliedLsn ??
       (arbitration?.awaited.ids?.length ? -1 : Number.POSITIVE_INFINITY),
     failover: arbiter && {
-      mayBeReplaced: () => facts.recordedIds !== null && !generation.downstream!.leases.isFollowed,
+      mayBeReplaced: () => generation.downstream?.leases.mayBeReplaced === true,
       stallReason: () => arbitration?.stallReason,
     },
     mayAcknowledge: (lsn, isReplicated) =>

@@ -208,13 +208,16 @@ export class OpenGeneration {
         nowMs: () => time.nowMs(),
         heldLsn: () => this.#downstream?.leases.holdersLsn ?? -1,
         isQuiet: () => this.groupCommit.isIdle && this.#downstream?.leases.mayBeReplaced === false,
-        copiedMs: () => {
-          if (this.#downstream?.followers.all.some(({ hasConfirmed }) => hasConfirmed) === true)
-            return undefined;
-          return directory.isCopy ? node.environment.clock.wallMs() : directory.identity.copiedMs;
-        },
+        copiedMs: () => this.#copiedMs,
       },
     });
+  }
+
+  get #copiedMs(): number | undefined {
+    const { node, directory } = this.#options;
+    const isFollowed = this.#downstream?.followers.all.some(({ hasConfirmed }) => hasConfirmed) ?? false;
+    if (isFollowed) return undefined;
+    return directory.isCopy ? node.environment.clock.wallMs() : directory.identity.copiedMs;
   }
 
   /** On a replica, this is the LSN after which the primary has asked it to keep the log. */

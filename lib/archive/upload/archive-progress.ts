@@ -1,5 +1,5 @@
 /**
- * The archiver's knowledge of how far the archive has come. The archiver works on one run of log without a hole:
+ * Tracks how far the archive has come. The archiver works on one run of log without a hole:
  *
  *   earlier spans      gap      fromLsn        base         uploadedLsn      end of the node's log
  *   ━━━━━━━━━━━━━┥ · · · · · · ┝━━━━━━━━━━━━━━━S━━━━━━━━━━━━━━┥ · · · · · · · ┥

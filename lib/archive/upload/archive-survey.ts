@@ -49,8 +49,9 @@ export class ArchiveSurvey {
     const { clock } = source.environment;
     const catalog = await loadCatalog(store, clusterId, { signal, clock, history: wal.history });
     const options = { source, store, epoch, catalog, signal };
-    if (await hasForeignWrites(options))
+    if (await hasForeignWrites(options)) {
       this.#refuse(`has writes of epoch ${epoch.number} that this node lacks`);
+    }
     if (progress.catalog === undefined) this.#watchOriginal(catalog);
     const run = await findResumePoint(options);
     await this.#term.putEpoch();
@@ -90,7 +91,8 @@ export class ArchiveSurvey {
   }
 
   #refuse(finding: string): never {
-    const message = `${this.#term.archive.store.url} ${finding}, so this node archives nothing. ${HOW_TO_GO_ON}`;
+    const { url } = this.#term.archive.store;
+    const message = `${url} ${finding}, so this node archives nothing. ${HOW_TO_GO_ON}`;
     this.#isContested = true;
     throw new ShiplogError('history-diverged', message);
   }

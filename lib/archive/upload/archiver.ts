@@ -208,9 +208,9 @@ export class Archiver {
   }
 
   #startRound({ isLast } = { isLast: false }): void {
-    // The epoch's object would make it the archive's line, so no failover may be able to discard its beginning.
-    if (this.#round !== undefined || !this.isRunning || this.#updateUploadableLsn() < this.epoch.firstLsn)
-      return;
+    if (this.#round !== undefined || !this.isRunning) return;
+    // Any object of this epoch makes it the archive's line of history, so its first record must be safe.
+    if (this.#updateUploadableLsn() < this.epoch.firstLsn) return;
     this.#isRoundRequested = false;
     this.#round = this.#runRound(isLast).then(() => {
       this.#round = undefined;

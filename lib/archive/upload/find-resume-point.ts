@@ -66,7 +66,7 @@ async function endOf(span: Span, { store, catalog, signal }: ResumeOptions): Pro
   }
 }
 
-/** Returns true if the log does not pass through `point`. A log that no longer reaches back to it can't tell. */
+/** Returns true if the log reaches back to `point`, but does not pass through it. */
 async function contradicts({ wal, environment }: ResumeOptions['source'], point: LogPoint): Promise<boolean> {
   if (point.lsn < wal.start.lsn) return false;
   try {

@@ -93,8 +93,6 @@ export class SnapshotScheduler {
       if (signal.aborted) return;
       this.#failure.note(error);
       this.#retryAtMs = clock.monotonicMs() + Math.max(retryMs, RETRY_FACTOR * upload.copyMs);
-      // Log without a snapshot can't be restored, so the node need not keep it for the next attempt.
-      if (progress.run?.base === undefined) progress.endRun();
     }
   }
 

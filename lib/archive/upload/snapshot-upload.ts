@@ -1,6 +1,6 @@
 /**
- * Uploads one snapshot. It reads a temporary copy of the table, so that a slow store holds up no checkpoint. The
- * copy is removed before the manifest is stored, and as soon as the node's disk runs low.
+ * Uploads one snapshot. It reads a temporary copy of the table, so that a slow store holds up no checkpoint.
+ * The copy is removed before the manifest is stored, and as soon as the node's disk runs low.
  */
 import { ShiplogError, assert } from '../../base/errors.ts';
 import { GIB, MIB } from '../../base/limits.ts';

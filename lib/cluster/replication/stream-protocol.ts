@@ -80,8 +80,8 @@ export interface HeartbeatFrame {
    */
   readonly keepsStep?: boolean;
   /**
-   * A member of the cluster still needs the part of the log that follows this LSN. The receiving replica must
-   * keep that part.
+   * A member of the cluster or the archive still needs the part of the log that follows this LSN. The
+   * receiving replica must keep that part.
    */
   readonly neededAfterLsn?: number;
 }

@@ -155,6 +155,16 @@ describe('the archiver', () => {
       await cluster.expectArchive({ keyCount: 30, gapCount: 0 });
     });
 
+    it('leaves no gap after a first snapshot whose success it never learns', async () => {
+      cluster.objectStore.faultOf = ({ name }) => (name.endsWith('/manifest') ? 'answer-lost' : undefined);
+      const a = await cluster.start('a');
+      await cluster.until(() => statusOf(a).error !== null);
+      await a.fill(10);
+      cluster.objectStore.faultOf = () => undefined;
+      await cluster.untilArchived(a);
+      await cluster.expectArchive({ keyCount: 10, gapCount: 0 });
+    });
+
     it('lets the log go beyond its cap, and shows the gap', async () => {
       const a = await startPrimary(SHORT_LOG);
       cluster.objectStore.fault = 'refusing';

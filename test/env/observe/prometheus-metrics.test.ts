@@ -79,6 +79,24 @@ describe('createMetrics', () => {
     }
   });
 
+  it('shows the archive only on a primary that has one', async () => {
+    const restorableSince = new Date(90_000).toISOString();
+    const metrics = create({
+      archive: { ageMs: 1_500, restorableSince, gapCount: 2, sizeBytes: 300, error: 'down' },
+    });
+    const expected = {
+      age_seconds: 1.5,
+      restorable_since_timestamp_seconds: 90,
+      gaps: 2,
+      bytes: 300,
+      failing: 1,
+    };
+    for (const [name, value] of Object.entries(expected)) {
+      expect(await valueOf(metrics, `shiplog_archive_${name}`), name).to.equal(value);
+    }
+    expect(await create({ archive: null }).text()).not.to.match(/^shiplog_archive_/m);
+  });
+
   it('keeps two nodes of one process apart', async () => {
     const one = create();
     const other = create();
