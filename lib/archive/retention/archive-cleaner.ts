@@ -7,6 +7,7 @@
  * 4. Delete what has been obsolete for the grace. The restores that began earlier have had their time.
  * 5. Join small log objects. A later pass finds their pieces obsolete.
  */
+import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { type Clock, nextTurn } from '../../env/time/clock.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
@@ -40,7 +41,7 @@ export interface PassResult {
   readonly needsSnapshot: boolean;
   /** True if a later pass can free room, even if nothing more is stored. */
   readonly canDeleteMore: boolean;
-  /** What an operator has to look at: a rival primary, a damaged object or a refused deletion. */
+  /** What an operator has to look at: a rival primary, a damaged object or a refused request. */
   readonly problem: string | undefined;
 }
 
@@ -52,7 +53,7 @@ export class ArchiveCleaner {
   readonly #checker: ObjectChecker;
   readonly #grace: GracePeriod;
   #lastListed: Catalog | undefined;
-  /** A listing does not show how large an object's content is. This keeps full objects from being read again. */
+  /** Each run gets one attempt, so that objects which are full or unreadable are not read in every pass. */
   #joinedThroughLsn = 0;
 
   constructor(options: CleanerOptions) {
@@ -85,7 +86,8 @@ export class ArchiveCleaner {
 
     // Joining takes room until the pieces are gone, so it waits while the store refuses to delete.
     const roomBytes = sizeBound(archive.sizeBytesMax).urgentBytes - totalBytes(remaining);
-    const joined = failure === undefined ? await this.#join(plan, listed, roomBytes, signal) : [];
+    const joining = failure === undefined ? await this.#join(plan, listed, roomBytes, signal) : undefined;
+    const joined = joining?.joined ?? [];
     if (removed.size + joined.length > 0) {
       logger.debug('cleaned up the archive', { deletedCount: removed.size, joinedCount: joined.length });
     }
@@ -96,11 +98,11 @@ export class ArchiveCleaner {
       catalog,
       needsSnapshot,
       canDeleteMore: failure === undefined && (keptBytes > 0 || joined.length > 0),
-      problem: failure ?? this.#checker.latestDamage ?? catalog.problems.at(-1)?.message,
+      problem: failure ?? joining?.failure ?? this.#checker.latestDamage ?? catalog.problems.at(-1)?.message,
     };
   }
 
-  /** A listing that runs beside an upload may show a mark but not the log before it. So it checks a new gap. */
+  /** A listing beside an upload may show a mark but not the log before it. So a new gap is listed twice. */
   async #list(signal: AbortSignal): Promise<Catalog> {
     const { archive, clusterId, clock } = this.#options;
     const knownGapLsn = this.#lastListed?.gaps.at(-1)?.afterLsn;
@@ -149,12 +151,13 @@ export class ArchiveCleaner {
     return { ...deletion, keptBytes: totalBytes(obsolete) - totalBytes(deletion.deleted) };
   }
 
+  /** A failure ends the joining but not the pass, whose result the size bound depends on. */
   async #join(
     plan: RetentionPlan,
     { snapshots }: Catalog,
     roomBytes: number,
     signal: AbortSignal,
-  ): Promise<ArchiveObject[]> {
+  ): Promise<{ readonly joined: readonly ArchiveObject[]; readonly failure?: string }> {
     const { archive, nowMs } = this.#options;
     const log = plan.log
       .map(({ object }) => object)
@@ -164,13 +167,18 @@ export class ArchiveCleaner {
     const joined: ArchiveObject[] = [];
     for (const run of runs.slice(0, JOIN_RUNS_PER_PASS_MAX)) {
       if (totalBytes(joined) + totalBytes(run) > roomBytes) break;
-      for await (const { body, ...object } of joinLog(this.#checker.readLog(run, signal))) {
-        await archive.store.put(object.name, body, signal);
-        joined.push(object);
-      }
       this.#joinedThroughLsn = run.at(-1)!.lastLsn;
+      try {
+        for await (const { body, ...object } of joinLog(this.#checker.readLog(run, signal))) {
+          await archive.store.put(object.name, body, signal);
+          joined.push(object);
+        }
+      } catch (error) {
+        signal.throwIfAborted();
+        return { joined, failure: messageOf(error) };
+      }
     }
-    return joined;
+    return { joined };
   }
 }
 

@@ -16,8 +16,8 @@ export class GracePeriod {
   /**
    * Takes all objects that a listing shows to be obsolete, and returns the names of those that may go now.
    *
-   * An object never goes after one listing alone. A listing is not atomic: it may show a snapshot's parts, but
-   * miss the manifest that was stored meanwhile.
+   * An object never goes after one listing alone. A listing is not atomic: it may show a snapshot's parts,
+   * but miss the manifest that was stored meanwhile.
    * @param excessBytes this much goes even if its grace has not ended.
    */
   select(obsolete: readonly ListedObject[], nowMs: number, excessBytes: number): Set<string> {

@@ -44,7 +44,7 @@ export class ObjectChecker {
     return [...this.#damage.values()].at(-1)?.message;
   }
 
-  /** Forgets the damage of the objects that have been removed, or that an operator has put back from a copy. */
+  /** Forgets the damage of the objects that are gone, or that an operator has put back from a copy. */
   async forgetMended({ objects }: Catalog, signal: AbortSignal): Promise<void> {
     for (const [name, { isMended }] of this.#damage) {
       const isListed = objects.some((object) => object.name === name);

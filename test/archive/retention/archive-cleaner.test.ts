@@ -260,6 +260,18 @@ describe('ArchiveCleaner', () => {
       expect(needsSnapshot).to.equal(true);
     });
 
+    it('reports an object that the store can not read, and goes on with later hours', async () => {
+      const [unreadable] = await writeAnHour(3);
+      const later = await writeAnHour(3);
+      primary.store.faultOf = ({ name }) => (name === unreadable ? 'refusing' : undefined);
+      const pass = primary.cleaner();
+      expect((await pass()).problem).to.include(unreadable);
+      await cleanUp(pass);
+      expect(later.filter(has)).to.deep.equal([]);
+      primary.store.faultOf = () => undefined;
+      await primary.expectRestorable();
+    });
+
     it('keeps an object of a cloned primary, whose frames differ from those with its LSNs', async () => {
       const [original, clone] = [primary.successor(testEpoch(2)), primary.successor(testEpoch(2))];
       primary = original;

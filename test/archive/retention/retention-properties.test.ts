@@ -1,4 +1,4 @@
-/** Runs random histories against the catalog and retention together, and judges the archive after each pass. */
+/** Runs random histories against the catalog and retention, and judges the archive after each pass. */
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import type { Catalog } from '../../../lib/archive/catalog.ts';
@@ -84,7 +84,7 @@ class RandomHistory {
     this.#pass = this.#newCleaner();
   }
 
-  /** Promotes a replica that lacks the last writes. Like the archiver, it takes a snapshot if it needs one. */
+  /** Promotes a replica that lacks the last writes. It takes a snapshot if it needs one. */
   async failOver(lostCount: number): Promise<void> {
     const old = this.primary;
     this.#cutOff = { primary: old, pass: this.#pass };

@@ -1,6 +1,6 @@
 /**
- * A primary that archives exactly what a test says, and remembers its whole log. It needs no node, so weeks of
- * history take milliseconds.
+ * A primary that archives exactly what a test says, and remembers its whole log. It needs no node, so weeks
+ * of history take milliseconds.
  */
 import { expect } from 'chai';
 import type { ArchiveOptions } from '../../../lib/archive/archive-options.ts';
