@@ -122,9 +122,13 @@ export class ArchiveJudge {
   }
 
   /** Returns true if `lsn` is where a restore of `moment` has to end on this branch. */
-  #isMoment(branch: Branch, moment: Moment, lsn: number, { history }: Catalog): boolean {
+  #isMoment(branch: Branch, moment: Moment, lsn: number, { history, spans }: Catalog): boolean {
     if (moment.kind === 'position') return lsn === moment.position.lsn;
-    const meantLsn = branch.lsnAtTime(moment.wallMs);
+    // A clock that was ahead has left frames in the future. The archive can't know of those before its span.
+    const unknownThroughLsn = this.#wasClockSet
+      ? (spans.findLast(({ fromLsn }) => fromLsn <= lsn)?.fromLsn ?? 0)
+      : 0;
+    const meantLsn = branch.lsnAtTime(moment.wallMs, unknownThroughLsn);
     if (meantLsn <= lsn) return meantLsn === lsn;
     // The branch has a further frame up to that time. Without an arbiter, a primary can't know that it has a
     // successor. And after a clock was set, no node can know the times of the frames to come.

@@ -35,9 +35,9 @@ export class Branch {
       .at(-1);
   }
 
-  /** Returns the end of the longest beginning of the branch in which no frame is later than `wallMs`. */
-  lsnAtTime(wallMs: number): number {
-    const later = this.frames.find((frame) => frame.wallMs > wallMs);
+  /** Returns the LSN before the first frame that comes after `afterLsn` and is later than `wallMs`. */
+  lsnAtTime(wallMs: number, afterLsn = 0): number {
+    const later = this.frames.find((frame) => frame.firstLsn > afterLsn && frame.wallMs > wallMs);
     return later === undefined ? this.endLsn : later.firstLsn - 1;
   }
 
