@@ -23,6 +23,7 @@ export function ratio(values: readonly number[]): string {
 
 /** The median, in brackets the lowest and the highest. */
 export function withRange(values: readonly number[]): string {
+  if (values.length === 1) return ratio(values);
   return `${ratio(values)} [${Math.min(...values).toFixed(2)}–${Math.max(...values).toFixed(2)}]`;
 }
 
