@@ -18,7 +18,7 @@ const MULTIPLIER = 0x9e3779b1;
  *
  * The results must never change, because nodes of different releases compare table checksums built from them.
  * @param text A text longer than `SHORT_LENGTH_MAX` characters may be passed as UTF-8 bytes. Any other text
- * must be a string.
+ * must be a string. Bytes that are not UTF-8 may have any length.
  */
 export function mixText(seed: number, text: string | Uint8Array): number {
   if (typeof text !== 'string' || text.length > SHORT_LENGTH_MAX) return mixNumber(seed, crc32(text));

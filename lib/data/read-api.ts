@@ -2,6 +2,7 @@
 import type { KeyDetail, KeyRange, PageRange } from '../protocol/key-range.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RowContent } from '../protocol/row.ts';
+import type { Value } from '../protocol/value.ts';
 import type { HotReads } from '../storage/hot-reads.ts';
 
 export interface Reads {
@@ -21,7 +22,7 @@ export interface Reads {
    */
   readAll(
     keys: readonly string[],
-    onValue?: (value: string, index: number) => void,
+    onValue?: (value: Value, index: number) => void,
   ): readonly (ReadResult | undefined)[];
 
   /** Returns direct access to the row cache, or undefined while the node has no consistent state. */
@@ -61,7 +62,7 @@ export interface Reads {
 }
 
 export interface ReadResult {
-  readonly value: string;
+  readonly value: Value;
   /** This is the position of the key's last write. */
   readonly position: Position;
   /**
@@ -93,7 +94,7 @@ export interface ListedEntry {
   readonly position?: Position;
   /** When the key expires, in ms since 1970, or null if it never expires. */
   readonly expiresAtMs?: number | null;
-  readonly value?: string;
+  readonly value?: Value;
   /**
    * If set, this entry stands for all keys that share a prefix, like a directory. `key` is then that prefix,
    * which ends with the request's delimiter.

@@ -8,6 +8,7 @@ import type { KeyRange } from '../protocol/key-range.ts';
 import { POSITION_ZERO, type Position, formatPosition } from '../protocol/position.ts';
 import type { KeyedRow, RowContent, StoredRow } from '../protocol/row.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
+import type { Value } from '../protocol/value.ts';
 import { type Clock, type Deadline, deadlineAfter } from '../env/time/clock.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { HotReads } from '../storage/hot-reads.ts';
@@ -56,7 +57,7 @@ export class ReadService implements Reads {
 
   readAll(
     keys: readonly string[],
-    onValue: (value: string, index: number) => void = () => {},
+    onValue: (value: Value, index: number) => void = () => {},
   ): readonly (ReadResult | undefined)[] {
     // This loop is synchronous, so no write becomes visible between the first key and the last.
     return keys.map((key, index) => {

@@ -14,8 +14,8 @@ import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
-import { type ByteRange, textOf } from '../protocol/operation-codec.ts';
-import { type RequestedOperation, setsDeadline } from '../protocol/requested-operation.ts';
+import { type ByteRange, type ValueRange, textOf, valueOfRange } from '../protocol/operation-codec.ts';
+import { type RequestedOperation, setsBinaryValue, setsDeadline } from '../protocol/requested-operation.ts';
 import { type Clock, deadlineAfter } from '../env/time/clock.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
@@ -64,9 +64,10 @@ export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'> {
    * Checks that every member is new enough to read log records of the given `kind`:
    * - `expiry`: a key that expires.
    * - `answers`: the stored result of a request with an idempotency key.
+   * - `binary`: a value that is not UTF-8.
    * @throws ShiplogError `outdated-member` if a member is too old.
    */
-  readonly requireSupport: (kind: 'expiry' | 'answers') => void;
+  readonly requireSupport: (kind: 'expiry' | 'answers' | 'binary') => void;
   /** Returns whether every member is new enough for this kind of log record. */
   readonly isSupported: (kind: 'orderedIds') => boolean;
 }
@@ -134,6 +135,7 @@ export class WriteService implements Writes {
     try {
       if (write.ttlMs !== undefined) host.requireSupport('expiry');
       if (write.request !== undefined) host.requireSupport('answers');
+      if (write.value.isBinary === true) host.requireSupport('binary');
       if (level !== 'local') host.ackPolicy.admit(write.durability.ack, host.settings());
     } catch (error) {
       return write.listener.onFailed(error);
@@ -299,6 +301,7 @@ export class WriteService implements Writes {
     }
     if (operations.some(setsDeadline)) this.#host.requireSupport('expiry');
     if (request !== undefined) this.#host.requireSupport('answers');
+    if (operations.some(setsBinaryValue)) this.#host.requireSupport('binary');
     return target;
   }
 
@@ -340,11 +343,13 @@ export class WriteService implements Writes {
  * needed where the optimized code does not apply: at `ack=memory`, or on a node that is not the primary.
  */
 function singleWriteOf({ key, value, ttlMs, request, durability, listener }: PlainSet): SingleWrite {
-  const text = { key: textOf(key), value: textOf(value) };
+  const content = { key: textOf(key), value: valueOfRange(value) };
   return {
     kind: 'single',
     operation:
-      ttlMs === undefined ? { kind: 'put', ...text } : { kind: 'timed-put', ...text, expiry: { ttlMs } },
+      ttlMs === undefined
+        ? { kind: 'put', ...content }
+        : { kind: 'timed-put', ...content, expiry: { ttlMs } },
     condition: {},
     durability,
     request,
@@ -363,7 +368,7 @@ function singleWriteOf({ key, value, ttlMs, request, durability, listener }: Pla
 class ReplicatedSet implements PlainSetCommit, SyncListener, AcknowledgementWaiter {
   readonly kind = 'plain-set';
   readonly key: ByteRange;
-  readonly value: ByteRange;
+  readonly value: ValueRange;
   readonly ttlMs: number | undefined;
   readonly request: PlainSet['request'];
   readonly listener: SyncListener = this;

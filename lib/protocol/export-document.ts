@@ -3,7 +3,7 @@
  *
  *   {"type":"header","format":1,"clusterId":"…","position":"1.c04d-42","keys":2}
  *   {"key":"a","value":"1"}
- *   {"key":"b","value":"2"}
+ *   {"key":"b","base64":"/w=="}
  *   {"type":"footer","count":2,"position":"1.c04d-42"}
  *
  * The rows are sorted by the bytes of their keys. protocol/row.ts defines their fields.

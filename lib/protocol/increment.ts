@@ -3,6 +3,7 @@ import { type ErrorCode, isShiplogError, unexpectedText } from '../base/errors.t
 import { parseTtl } from './expiry.ts';
 import type { PutOperation } from './operation.ts';
 import type { RowContent } from './row.ts';
+import { type Value, isBinary } from './value.ts';
 
 export interface Increment {
   readonly kind: 'increment';
@@ -73,7 +74,7 @@ export function incremented(
   present: RowContent | undefined,
   nowMs: number,
 ): PutOperation | CountRefusal {
-  const stored = present === undefined ? 0n : parseCount(present.value);
+  const stored = present === undefined ? 0n : countIn(present.value);
   if (stored === undefined) {
     const message = `the value of ${shownKey(key)} is ${shownValue(present!.value)}, expected ${COUNT_EXPECTED}`;
     return { code: 'not-a-number', message };
@@ -107,6 +108,10 @@ export function incremented(
 
 const NUMBER = /^(?:0|-?[1-9]\d*)$/;
 
+function countIn(value: Value): bigint | undefined {
+  return isBinary(value) ? undefined : parseCount(value);
+}
+
 function isInRange(count: bigint): boolean {
   return count <= COUNT_MAX && count >= -COUNT_MAX;
 }
@@ -115,6 +120,7 @@ function shownKey(key: string): string {
   return JSON.stringify(key.length > 100 ? `${key.slice(0, 100)}…` : key);
 }
 
-function shownValue(value: string): string {
+function shownValue(value: Value): string {
+  if (isBinary(value)) return 'binary';
   return JSON.stringify(value.length > 40 ? `${value.slice(0, 40)}…` : value);
 }

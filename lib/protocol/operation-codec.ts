@@ -4,10 +4,10 @@
  * Replication uses the same encoding, and so do writes that wait in memory for SQLite. Operations are decoded
  * into objects only on demand.
  */
-import { isUtf8 } from 'node:buffer';
 import { assert, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { isZero, readU64, writeU64 } from '../base/integers.ts';
+import { isText } from '../base/utf8.ts';
 import type {
   IdempotencyOperation,
   Batch,
@@ -17,6 +17,7 @@ import type {
   EpochBeginOperation,
   Operation,
 } from './operation.ts';
+import { type Value, copyValue } from './value.ts';
 import { FIRST_WRITE_LEVEL, WRITE_KINDS } from './write-level.ts';
 
 export const OPERATION_HEADER_BYTES = 8;
@@ -34,6 +35,7 @@ export const FINGERPRINT_BYTES = 8;
 
 const FLAG_EXPIRY = 1;
 const FLAG_REQUEST_ID = 2;
+const FLAG_BINARY = 4;
 
 const BEGIN_KINDS: readonly (EpochBeginKind | undefined)[] = [
   undefined,
@@ -74,7 +76,7 @@ export function encodedSize(operation: Operation): number {
   }
 }
 
-/** Unconditional puts without deadlines, already encoded as a log payload. */
+/** Unconditional puts of text without deadlines, already encoded as a log payload. */
 export interface EncodedPuts {
   readonly payload: Buffer;
   readonly operationCount: number;
@@ -108,13 +110,16 @@ export function encodeOperation(operation: Operation, target: Buffer, offset: nu
       if (operation.requestId !== undefined) at += target.write(operation.requestId, at, 'hex');
       const keyBytes = writeText(operation.key, target, at);
       at += keyBytes;
-      const valueBytes = isPut ? writeText(operation.value, target, at) : 0;
+      const valueBytes = isPut ? writeValue(operation.value, target, at) : 0;
+      // The bytes decide the flag, not their type: readers refuse a log in which the flag is wrong.
+      const isBinary = isPut && typeof operation.value !== 'string' && !isText(target, at, at + valueBytes);
       at += valueBytes;
       encodeDataHeader(target, offset, {
         kind: isPut ? KIND_PUT : KIND_DELETE,
         flags:
           (expiresAtMs === undefined ? 0 : FLAG_EXPIRY) |
-          (operation.requestId === undefined ? 0 : FLAG_REQUEST_ID),
+          (operation.requestId === undefined ? 0 : FLAG_REQUEST_ID) |
+          (isBinary ? FLAG_BINARY : 0),
         keyBytes,
         valueBytes,
       });
@@ -173,6 +178,17 @@ export function textOf({ bytes, start, end }: ByteRange): string {
   return bytes.toString('utf8', start, end);
 }
 
+/** The bytes of a value within a larger buffer. */
+export interface ValueRange extends ByteRange {
+  /** This must be true exactly if the bytes are not UTF-8. */
+  readonly isBinary?: boolean;
+}
+
+/** Returns the value in a range. It shares no memory with the range. */
+export function valueOfRange({ bytes, start, end, isBinary = false }: ValueRange): Value {
+  return copyValue(bytes, start, end, isBinary);
+}
+
 export function encodedPutSize(key: ByteRange, value: ByteRange, expiresAtMs: number | undefined): number {
   return (
     OPERATION_HEADER_BYTES +
@@ -185,12 +201,12 @@ export function encodedPutSize(key: ByteRange, value: ByteRange, expiresAtMs: nu
 }
 
 /**
- * Works like `encodeOperation` for a put whose key and value are UTF-8 bytes already.
+ * Works like `encodeOperation` for a put whose key and value are bytes already.
  * @returns the offset after the put.
  */
 export function encodePut(
   key: ByteRange,
-  value: ByteRange,
+  value: ValueRange,
   expiresAtMs: number | undefined,
   target: Buffer,
   offset: number,
@@ -199,7 +215,7 @@ export function encodePut(
   const valueBytes = value.end - value.start;
   encodeDataHeader(target, offset, {
     kind: KIND_PUT,
-    flags: expiresAtMs === undefined ? 0 : FLAG_EXPIRY,
+    flags: (expiresAtMs === undefined ? 0 : FLAG_EXPIRY) | (value.isBinary === true ? FLAG_BINARY : 0),
     keyBytes,
     valueBytes,
   });
@@ -214,8 +230,8 @@ export function encodePut(
 }
 
 /**
- * Writes only the header of a put without a deadline. The caller must already have placed the key and value
- * in `target`, right after the space for the header.
+ * Writes only the header of a put of text without a deadline. The caller must already have placed the key and
+ * value in `target`, right after the space for the header.
  */
 export function encodePutHeader(target: Buffer, offset: number, keyBytes: number, valueBytes: number): void {
   encodeDataHeader(target, offset, { kind: KIND_PUT, flags: 0, keyBytes, valueBytes });
@@ -256,6 +272,11 @@ export function copyBytes({ bytes, start, end }: ByteRange, target: Buffer, offs
     return;
   }
   for (let from = start, to = offset; from < end; from += 1, to += 1) target[to] = bytes[from]!;
+}
+
+/** Writes the bytes of a value, and returns their number. */
+export function writeValue(value: Value, target: Buffer, offset: number): number {
+  return typeof value === 'string' ? writeText(value, target, offset) : value.copy(target, offset);
 }
 
 /** Writes text as UTF-8, and returns the number of bytes written. */
@@ -359,6 +380,16 @@ export class OperationCursor {
     return this.kind === KIND_PUT;
   }
 
+  /** True for a put whose value is not UTF-8. */
+  get isBinary(): boolean {
+    return (this.flags & FLAG_BINARY) !== 0;
+  }
+
+  /** Decodes the current put's value. The result shares no memory with the cursor's buffer. */
+  readValue(): Value {
+    return copyValue(this.#bytes, this.valueStart, this.end, this.isBinary);
+  }
+
   /** The time at which the current put's key expires, in ms since 1970, or null if it never expires. */
   get expiresAtMs(): number | null {
     return (this.flags & FLAG_EXPIRY) === 0 ? null : expiryAt(this.#bytes, this.start);
@@ -381,6 +412,7 @@ export class OperationCursor {
    */
   get writeLevel(): number {
     if (this.isIdempotencyRecord) return WRITE_KINDS.answers.level;
+    if (this.isBinary) return WRITE_KINDS.binary.level;
     return (this.flags & FLAG_EXPIRY) === 0 ? FIRST_WRITE_LEVEL : WRITE_KINDS.expiry.level;
   }
 
@@ -454,9 +486,9 @@ export function operationCount({ firstLsn, lastLsn }: Batch): number {
 
 function checkData(
   payload: Buffer,
-  { isPut, flags, start, keyStart, valueStart, end }: OperationCursor,
+  { isPut, isBinary, flags, start, keyStart, valueStart, end }: OperationCursor,
 ): void {
-  const allowedFlags = isPut ? FLAG_EXPIRY | FLAG_REQUEST_ID : FLAG_REQUEST_ID;
+  const allowedFlags = isPut ? FLAG_EXPIRY | FLAG_REQUEST_ID | FLAG_BINARY : FLAG_REQUEST_ID;
   if ((flags & ~allowedFlags) !== 0) {
     throw new OperationFormatError(`operation flags ${flags} are not known to this version`);
   }
@@ -468,8 +500,9 @@ function checkData(
   if (valueBytes > LIMITS.valueBytesMax || (!isPut && valueBytes !== 0)) {
     throw new OperationFormatError(`value of ${valueBytes} bytes`);
   }
-  if (!isText(payload, keyStart, valueStart) || !isText(payload, valueStart, end)) {
-    throw new OperationFormatError('a key or value is not UTF-8');
+  if (!isText(payload, keyStart, valueStart)) throw new OperationFormatError('a key is not UTF-8');
+  if (isText(payload, valueStart, end) === isBinary) {
+    throw new OperationFormatError(isBinary ? 'a binary value is UTF-8' : 'a text value is not UTF-8');
   }
   if ((flags & FLAG_EXPIRY) !== 0 && Number.isNaN(expiryAt(payload, start))) {
     throw new OperationFormatError('an expiry is out of range');
@@ -503,29 +536,15 @@ export function decodeIdempotencyRecord(
   };
 }
 
-/** Whether the bytes are UTF-8. */
-export function isText(bytes: Buffer, start: number, end: number): boolean {
-  if (end - start <= SHORT_BYTES_MAX) {
-    let index = start;
-    while (index < end && bytes[index]! < 0x80) index += 1;
-    if (index === end) return true;
-  }
-  return isUtf8(bytes.subarray(start, end));
-}
-
 function expiryAt(payload: Buffer, start: number): number {
   return readU64(payload, start + OPERATION_HEADER_BYTES);
 }
 
-function decodeData(
-  payload: Buffer,
-  { isPut, flags, start, keyStart, valueStart, end }: OperationCursor,
-): DataOperation {
+function decodeData(payload: Buffer, cursor: OperationCursor): DataOperation {
+  const { isPut, flags, start, keyStart, valueStart } = cursor;
   const key = payload.toString('utf8', keyStart, valueStart);
   return {
-    ...(isPut
-      ? { kind: 'put' as const, key, value: payload.toString('utf8', valueStart, end) }
-      : { kind: 'delete' as const, key }),
+    ...(isPut ? { kind: 'put' as const, key, value: cursor.readValue() } : { kind: 'delete' as const, key }),
     ...((flags & FLAG_EXPIRY) !== 0 && { expiresAtMs: expiryAt(payload, start) }),
     // The request id directly precedes the key.
     ...((flags & FLAG_REQUEST_ID) !== 0 && { requestId: payload.toString('hex', keyStart - 16, keyStart) }),

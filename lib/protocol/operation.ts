@@ -1,10 +1,11 @@
 /** The operations in the log. The log does not record who sent a write, or when it was acknowledged. */
 import type { EpochRef, LogPoint } from './epoch-history.ts';
+import type { Value } from './value.ts';
 
 export interface PutOperation {
   readonly kind: 'put';
   readonly key: string;
-  readonly value: string;
+  readonly value: Value;
   /** The key's deadline in wall-clock ms since 1970; undefined = it never expires. */
   readonly expiresAtMs?: number;
   /**

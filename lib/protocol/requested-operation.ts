@@ -9,6 +9,7 @@ import { type CountRefusal, type Increment, LONGEST_COUNT, incremented } from '.
 import { type JsonObject, kindOf } from './json-document.ts';
 import type { DataOperation, PutOperation } from './operation.ts';
 import type { RowContent } from './row.ts';
+import { type Value, isBinary } from './value.ts';
 
 /**
  * A put whose expiry time is unknown until the put executes. There are two cases:
@@ -18,7 +19,7 @@ import type { RowContent } from './row.ts';
 export interface TimedPut {
   readonly kind: 'timed-put';
   readonly key: string;
-  readonly value: string;
+  readonly value: Value;
   readonly expiry: Expiry;
 }
 
@@ -55,6 +56,11 @@ export function setsDeadline(operation: RequestedOperation): boolean {
     operation.expiry !== undefined &&
     operation.expiry !== 'keep'
   );
+}
+
+/** Returns whether this operation brings a value that is not UTF-8. */
+export function setsBinaryValue(operation: RequestedOperation): boolean {
+  return (operation.kind === 'put' || operation.kind === 'timed-put') && isBinary(operation.value);
 }
 
 /**

@@ -3,7 +3,7 @@
  *
  *   field         in the log     SQLite column   in exports and salvage files
  *   key           key            key             "key"
- *   value         value          value           "value"
+ *   value         value          value           "value", or "base64" for a binary value
  *   lsn           (not stored)   lsn             (not stored)
  *   expiresAtMs   expiry         expires_at_ms   "expires", as an ISO 8601 time
  *
@@ -11,13 +11,14 @@
  * A row without an expiry is permanent.
  *
  * Four other modules encode a row's fields: protocol/operation-codec (log), storage/table/row-cache (memory),
- * storage/table/table-digest (SHA-256) and storage/sqlite/schema (SQLite).
+ * storage/table/table-digest (SHA-256) and storage/sqlite/row-columns (SQLite).
  */
 import type { PutOperation } from './operation.ts';
+import { type Value, type ValueDocument, valueDocumentOf } from './value.ts';
 import { mixNumber, mixText, scatter } from '../base/text-hash.ts';
 
 export interface StoredRow {
-  readonly value: string;
+  readonly value: Value;
   /** LSN of the row's last write. */
   readonly lsn: number;
   /** The row's deadline in wall-clock ms since 1970; null = it never expires. */
@@ -29,7 +30,7 @@ export interface KeyedRow extends StoredRow {
 }
 
 /**
- * A row that is being written to the table. A long value may be given as UTF-8 bytes, which avoids decoding
+ * A row that is being written to the table. A long text may be given as UTF-8 bytes, which avoids decoding
  * it. `digestOfRow` returns the same hash for the bytes as for the string.
  */
 export type WrittenRow = Omit<KeyedRow, 'value'> & { readonly value: string | Uint8Array };
@@ -37,23 +38,6 @@ export type WrittenRow = Omit<KeyedRow, 'value'> & { readonly value: string | Ui
 /** Returns the row that a put creates. */
 export function rowOf({ key, value, expiresAtMs }: PutOperation, lsn: number): KeyedRow {
   return { key, value, lsn, expiresAtMs: expiresAtMs ?? null };
-}
-
-/** The column list of a SELECT that returns a `StoredRow`. */
-export const ROW_FIELDS = 'value, lsn, expires_at_ms AS expiresAtMs';
-/** The column list of a SELECT that returns a `KeyedRow`. */
-export const KEYED_ROW_FIELDS = `key, ${ROW_FIELDS}`;
-
-/** The columns of an INSERT, in the order of `columnsOf`. */
-export const ROW_COLUMNS = ['key', 'value', 'lsn', 'expires_at_ms'] as const;
-
-export function columnsOf({
-  key,
-  value,
-  lsn,
-  expiresAtMs,
-}: WrittenRow): readonly [key: string, value: WrittenRow['value'], lsn: number, expiresAtMs: number | null] {
-  return [key, value, lsn, expiresAtMs];
 }
 
 /**
@@ -74,18 +58,21 @@ export function digestOfRow({ key, value, lsn, expiresAtMs }: WrittenRow): numbe
 }
 
 /** A row as it is written to exports and to salvage files (which hold writes that a failover set aside). */
-export interface RowDocument {
+export type RowDocument = ValueDocument & {
   readonly key: string;
-  readonly value: string;
   /** The row's deadline, ISO 8601. */
   readonly expires?: string;
-}
+};
 
 /** A row's key, value and expiry, without its LSN. Both a stored row and a put operation fit this type. */
 export type RowContent = Pick<KeyedRow, 'key' | 'value'> & { readonly expiresAtMs?: number | null };
 
 export function documentOf({ key, value, expiresAtMs }: RowContent): RowDocument {
-  return { key, value, ...(typeof expiresAtMs === 'number' && { expires: formatDeadline(expiresAtMs) }) };
+  return {
+    key,
+    ...valueDocumentOf(value),
+    ...(typeof expiresAtMs === 'number' && { expires: formatDeadline(expiresAtMs) }),
+  };
 }
 
 /** The latest time that a `Date` can represent. */

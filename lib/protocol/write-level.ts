@@ -4,7 +4,7 @@
  * Each kind has a write level, which works like a version number. A node at level 3 supports every kind up to
  * level 3. Each node tells its peers its level.
  *
- * Levels 1 to 3 also serve as the format versions of the SQLite table (storage/sqlite/schema).
+ * Levels 1, 2, 3 and 5 also serve as the format versions of the SQLite table (storage/sqlite/schema).
  */
 export const WRITE_KINDS = {
   /**
@@ -19,6 +19,8 @@ export const WRITE_KINDS = {
    * such a record, so the table's format stays the same. But as the primary, it would not find the record.
    */
   orderedIds: { level: 4, what: 'ordered request ids' },
+  /** Puts of values that are not UTF-8. An older release would damage such a value when it reads it. */
+  binary: { level: 5, what: 'binary values' },
 } as const satisfies Readonly<Record<string, { readonly level: number; readonly what: string }>>;
 
 export type WriteKind = keyof typeof WRITE_KINDS;

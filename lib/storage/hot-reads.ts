@@ -6,7 +6,7 @@ import type { EpochHistory } from '../protocol/epoch-history.ts';
  * methods take. The offset is valid only until the next `find` or the end of this event loop turn.
  */
 export interface CachedRows {
-  /** This buffer holds the cached keys and values as UTF-8. */
+  /** This buffer holds the bytes of the cached keys and values. */
   readonly bytes: Buffer;
   /**
    * Looks up a key whose bytes are in `source`, from `start` up to but excluding `end`.
@@ -21,6 +21,8 @@ export interface CachedRows {
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void;
   /** Returns true if the cache entry records that the key does not exist. */
   isAbsentAt(place: number): boolean;
+  /** Returns true if the row's value is not UTF-8. */
+  isBinaryAt(place: number): boolean;
   /** Returns the LSN of the row's last write. */
   lsnAt(place: number): number;
   /** Returns the time at which the cached row expires, or null if it never expires. */

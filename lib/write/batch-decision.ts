@@ -64,7 +64,9 @@ export function decideBatch(
       ? (derive(requested, before, nowMs) ?? ({ kind: 'delete', key } as const))
       : requested;
     if ('code' in operation) return { index, refusal: operation };
-    if (requested.kind === 'increment' && operation.kind === 'put') counts.set(index, operation.value);
+    if (requested.kind === 'increment' && operation.kind === 'put') {
+      counts.set(index, String(operation.value));
+    }
     // A touch logs the key's whole value. Check the size after each touch, so that an oversized batch does
     // not load all its values into memory.
     if (requested.kind === 'touch' && operation.kind === 'put') {

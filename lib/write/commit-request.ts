@@ -2,7 +2,7 @@
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { CountRefusal } from '../protocol/increment.ts';
 import type { DataOperation } from '../protocol/operation.ts';
-import type { ByteRange, EncodedPuts } from '../protocol/operation-codec.ts';
+import type { ByteRange, EncodedPuts, ValueRange } from '../protocol/operation-codec.ts';
 import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
 
 export type CommitRequest = PlainSetCommit | SingleCommit | BatchCommit | PlainBatchCommit | GuardedCommit;
@@ -11,12 +11,12 @@ export type CommitRequest = PlainSetCommit | SingleCommit | BatchCommit | PlainB
  * A request to write one key, without a condition.
  *
  * Most writes are of this kind, so the type is designed to need few allocations. The key and the value are
- * UTF-8 bytes, not strings. The caller may reuse those bytes as soon as `GroupCommit.execute` returns.
+ * bytes, not strings. The caller may reuse those bytes as soon as `GroupCommit.execute` returns.
  */
 export interface PlainSetCommit {
   readonly kind: 'plain-set';
   readonly key: ByteRange;
-  readonly value: ByteRange;
+  readonly value: ValueRange;
   /** How long the key lives before it expires. If undefined, the key never expires. */
   readonly ttlMs: number | undefined;
   /** Identifies the request if it has an idempotency key, so that a retry is not written again. */

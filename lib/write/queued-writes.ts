@@ -11,6 +11,7 @@ import {
 import { type DataOperation, type Operation, type PutOperation, isExpiry } from '../protocol/operation.ts';
 import {
   type ByteRange,
+  type ValueRange,
   encodeOperation,
   encodeOperations,
   encodedPutSize,
@@ -94,7 +95,7 @@ export class QueuedWrite implements SharedWrites {
    * ordinary put.
    */
   become(put: PutOperation): void {
-    if (this.operation.kind === 'increment') this.#count = put.value;
+    if (this.operation.kind === 'increment') this.#count = String(put.value);
     this.payload = encodeOperations(withIdempotencyRecord([put], this.request, countOf(this.#count)));
   }
 
@@ -204,7 +205,7 @@ export class QueuedPuts implements SharedWrites {
 
   add(
     key: ByteRange,
-    value: ByteRange,
+    value: ValueRange,
     expiresAtMs: number | undefined,
     bytes: number,
     listener: SyncListener,

@@ -11,6 +11,7 @@ import type { Moment } from '../../lib/protocol/moment.ts';
 import { encodeOperations, operationsOf } from '../../lib/protocol/operation-codec.ts';
 import type { Batch, DataOperation, Operation } from '../../lib/protocol/operation.ts';
 import { type KeyedRow, rowOf } from '../../lib/protocol/row.ts';
+import type { Value } from '../../lib/protocol/value.ts';
 import { encodeFrame, FRAME_HEADER_BYTES } from '../../lib/storage/wal/frame.ts';
 import { testEpoch } from '../support/log-writer.ts';
 import { MemoryObjectStore } from '../support/memory-object-store.ts';
@@ -131,7 +132,7 @@ export class ArchivedLog {
   }
 }
 
-export function put(key: string, value: string, expiresAtMs?: number): DataOperation {
+export function put(key: string, value: Value, expiresAtMs?: number): DataOperation {
   return { kind: 'put', key, value, ...(expiresAtMs !== undefined && { expiresAtMs }) };
 }
 

@@ -5,6 +5,7 @@ import { planRestore } from '../../lib/archive/restore-plan.ts';
 import type { Moment } from '../../lib/protocol/moment.ts';
 import { operationsOf } from '../../lib/protocol/operation-codec.ts';
 import type { Batch } from '../../lib/protocol/operation.ts';
+import { asText } from '../support/as-text.ts';
 
 /** The values by their keys. */
 export type Table = Map<string, string>;
@@ -25,7 +26,7 @@ export async function restoreInMemory(store: ObjectStore, catalog: Catalog, mome
 
 export function applyBatch(table: Table, batch: Batch): void {
   for (const operation of operationsOf(batch)) {
-    if (operation.kind === 'put') table.set(operation.key, operation.value);
+    if (operation.kind === 'put') table.set(operation.key, asText(operation.value));
     if (operation.kind === 'delete') table.delete(operation.key);
   }
 }

@@ -8,6 +8,7 @@ import {
 } from '../../lib/data/write-api.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
+import { asText } from '../support/as-text.ts';
 
 const KEYS = 8;
 
@@ -35,7 +36,7 @@ function seen(machine: Machine): string | undefined {
   const values = new Set(
     machine.node.reads
       .readAll(Array.from({ length: KEYS }, (_, index) => `k${index}`))
-      .map((row) => row?.value.split(' ')[0]),
+      .map((row) => asText(row?.value)?.split(' ')[0]),
   );
   expect([...values], `a part of a batch on ${machine.name}`).to.have.length(1);
   return [...values][0];

@@ -7,10 +7,11 @@ import type { Store } from '../../lib/storage/table/store.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { MemoryCluster } from '../support/memory-cluster.ts';
 import { executeSingle } from '../support/execute.ts';
+import { asText } from '../support/as-text.ts';
 
 async function rowsOf(table: TableExport): Promise<Map<string, string>> {
   const rows = new Map<string, string>();
-  for await (const { key, value } of table.rows('')) rows.set(key, value);
+  for await (const { key, value } of table.rows('')) rows.set(key, asText(value));
   return rows;
 }
 

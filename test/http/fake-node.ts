@@ -5,7 +5,7 @@ import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts
 import { type KeyRange, boundsOf } from '../../lib/protocol/key-range.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
 import type { DataOperation } from '../../lib/protocol/operation.ts';
-import { decodeOperations, textOf } from '../../lib/protocol/operation-codec.ts';
+import { decodeOperations, textOf, valueOfRange } from '../../lib/protocol/operation-codec.ts';
 import { type Position, formatPosition } from '../../lib/protocol/position.ts';
 import { derive, isDerived, type RequestedOperation } from '../../lib/protocol/requested-operation.ts';
 import type { PromoteEvent, PromoteOptions } from '../../lib/protocol/promotion-document.ts';
@@ -34,6 +34,7 @@ import type { KeyCount, KeyList, KeyListRequest, ReadResult, TableExport } from 
 import type { NodeApi, Verdict } from '../../lib/node/node-api.ts';
 import type { NodeRole, NodeStatus } from '../../lib/protocol/status-document.ts';
 import type { FailoverPauseOutcome } from '../../lib/protocol/failover-document.ts';
+import type { Value } from '../../lib/protocol/value.ts';
 import type { StepReadsApi } from '../../lib/cluster/step/step-reads-api.ts';
 import { Imports } from '../../lib/data/import/imports.ts';
 import { WriteIntake } from '../../lib/cluster/forwarding/write-intake.ts';
@@ -107,7 +108,7 @@ export class FakeNode implements NodeApi {
 
   readAll(
     keys: readonly string[],
-    onValue: (value: string, index: number) => void = () => {},
+    onValue: (value: Value, index: number) => void = () => {},
   ): readonly (ReadResult | undefined)[] {
     return keys.map((key, index) => {
       const found = this.read(key);
@@ -152,7 +153,7 @@ export class FakeNode implements NodeApi {
   nowMs = 1_700_000_000_000;
 
   put({ key, value, listener, durability, ttlMs, request }: PlainSet): void {
-    const content = { key: textOf(key), value: textOf(value) };
+    const content = { key: textOf(key), value: valueOfRange(value) };
     this.write(
       ttlMs === undefined
         ? { kind: 'put', ...content }
@@ -218,7 +219,10 @@ export class FakeNode implements NodeApi {
       position: this.visiblePosition(),
       expiresAtMs: operation.expiresAtMs ?? null,
     });
-    return { ...this.#written(durability), ...(wanted.kind === 'increment' && { count: operation.value }) };
+    return {
+      ...this.#written(durability),
+      ...(wanted.kind === 'increment' && { count: String(operation.value) }),
+    };
   }
 
   #decided(wanted: RequestedOperation): DataOperation {
@@ -278,7 +282,7 @@ export class FakeNode implements NodeApi {
       return {
         outcome: 'written',
         position: ack === 'memory' ? null : this.visiblePosition(),
-        ...(wanted.kind === 'increment' && operation.kind === 'put' && { count: operation.value }),
+        ...(wanted.kind === 'increment' && operation.kind === 'put' && { count: String(operation.value) }),
       };
     });
     return {

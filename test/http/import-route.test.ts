@@ -7,6 +7,7 @@ import { KIB, LIMITS, MIB } from '../../lib/base/limits.ts';
 import { formatPosition } from '../../lib/protocol/position.ts';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { settled, until } from '../support/until.ts';
+import { asText } from '../support/as-text.ts';
 import { heldBuffersBytes } from '../simulation/held-buffers.ts';
 import { ManualClock } from './test-clock.ts';
 import { TestServer, type TestServerOptions, problemOf } from './test-server.ts';
@@ -45,7 +46,7 @@ describe('the import route', () => {
   });
 
   const table = (): Map<string, string> =>
-    new Map([...server.node.rows].map(([key, { value }]) => [key, value]));
+    new Map([...server.node.rows].map(([key, { value }]) => [key, asText(value)]));
   const post = (body: string | Uint8Array<ArrayBuffer>, query = ''): Promise<Response> =>
     server.post(`/import${query}`, body, { 'content-type': 'application/x-ndjson' });
   const documents = async (response: Response): Promise<Document[]> =>

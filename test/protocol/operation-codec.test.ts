@@ -68,7 +68,7 @@ describe('the codec of operations', () => {
 
   it('refuses every flag that it does not know, and known ones where they have no place', () => {
     const allowed = new Map<string, readonly number[]>([
-      ['put', [0, 1, 2, 3]],
+      ['put', [0, 1, 2, 3, 4, 5, 6, 7]],
       ['delete', [0, 2]],
       ['epoch-begin', [0]],
       ['epoch-end', [0]],

@@ -22,6 +22,7 @@ import { type DiskImage, type Machine, MemoryCluster } from '../support/memory-c
 import { write } from './client.ts';
 import { DiskFaults, type Moment } from './disk-faults.ts';
 import { withoutRoutes } from '../support/without-routes.ts';
+import { asText } from '../support/as-text.ts';
 import { type ToldWrite, Journal, type Whereabouts, readSalvage } from './journal.ts';
 import { LinkFaults } from './link-faults.ts';
 import { SeededNames } from './seeded-names.ts';
@@ -353,7 +354,7 @@ export class Stage {
 
   async #write(operation: DataOperation, name: string, durability: WriteDurability): Promise<string> {
     const { key } = operation;
-    const value = operation.kind === 'put' ? operation.value : undefined;
+    const value = operation.kind === 'put' ? asText(operation.value) : undefined;
     this.#journal.keys.add(key);
     try {
       const answer = await this.#unlessGone(name, write(this.#node(name), operation, durability));
@@ -377,7 +378,9 @@ export class Stage {
         await node.reads.waitFor(parsePosition(this.#names.fromTranscript(min))!, waitMs);
       }
       const found = node.reads.read(key);
-      return [`${found?.value ?? 'nothing'}, ${name} is at ${formatPosition(node.reads.visiblePosition())}`];
+      return [
+        `${asText(found?.value) ?? 'nothing'}, ${name} is at ${formatPosition(node.reads.visiblePosition())}`,
+      ];
     } catch (error) {
       return [refusalOf(error)];
     }
@@ -502,7 +505,7 @@ export class Stage {
     try {
       const rows = [...this.#journal.keys].flatMap((key) => {
         const found = node.reads.read(key);
-        return found === undefined ? [] : [[key, found.value] as const];
+        return found === undefined ? [] : [[key, asText(found.value)] as const];
       });
       return `at ${formatPosition(node.reads.visiblePosition())}: ${describeRows(rows)}`;
     } catch (error) {
@@ -517,7 +520,9 @@ export class Stage {
       ({ forkPosition, throughPosition, writes }) =>
         `after ${forkPosition}, through ${throughPosition}: ` +
         describeRows(
-          writes.map((each) => [each.key, each.kind === 'put' ? each.value : '(deleted)'] as const),
+          writes.map(
+            (each) => [each.key, each.kind === 'put' ? (each.value ?? each.base64) : '(deleted)'] as const,
+          ),
         ),
     );
   }

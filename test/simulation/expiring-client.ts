@@ -10,6 +10,7 @@ import type { SeededRandom } from '../support/seeded-random.ts';
 import { Connection } from './connection.ts';
 import type { World } from './world.ts';
 import { executeSingle } from '../support/execute.ts';
+import { asText } from '../support/as-text.ts';
 
 /** What the key holds, as far as the client was told. */
 interface Lease {
@@ -129,7 +130,7 @@ export class ExpiringClient {
       machine,
       async (node) => {
         if (lease !== undefined) await node.reads.waitFor(lease.position, 1_000);
-        return { value: node.reads.read(this.#key)?.value, readMs: this.#nowMs };
+        return { value: asText(node.reads.read(this.#key)?.value), readMs: this.#nowMs };
       },
       5_000,
     );

@@ -19,6 +19,7 @@ import type { SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';
 import { type WriteAnswer, batchAnswersOf, writeAnswerOf } from './write-answer.ts';
 import { executeSingle } from '../support/execute.ts';
+import { asText } from '../support/as-text.ts';
 
 /** Some clients give up before the node does, some wait for its own time-outs. */
 const PATIENCES_MS = [1_000, 2_500, 7_000] as const;
@@ -237,7 +238,7 @@ export class SimulatedClient {
       clientId: this.#clientId,
       kind: kindOf(operation),
       key: operation.key,
-      value: operation.kind === 'put' ? operation.value : null,
+      value: operation.kind === 'put' ? asText(operation.value) : null,
       endedAt: answer.outcome === 'unknown' && outcome.kind !== 'refused' ? null : more.endedAt,
       minPosition: null,
       ...(onlyIf !== undefined && { onlyIf }),
@@ -435,7 +436,7 @@ async function read(node: Node, key: string, min: Position | null, waitMs: numbe
   // From here to the end in one turn: position and value belong together.
   const found = node.reads.read(key);
   return {
-    value: found?.value ?? null,
+    value: asText(found?.value) ?? null,
     role: node.report.status().state === 'primary' ? 'primary' : 'replica',
     position: node.reads.visiblePosition(),
     keyPosition: found?.position ?? null,

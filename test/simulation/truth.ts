@@ -10,6 +10,7 @@ import { type Position, epochTagOf, parsePosition } from '../../lib/protocol/pos
 import type { TransportResponse } from '../../lib/env/network/transport.ts';
 import type { Node } from '../../lib/node/node.ts';
 import { type DecodedFrame, type DecodedOperation, decodeFiles } from '../support/second-decoder.ts';
+import { asText } from '../support/as-text.ts';
 import { Branch, type Branches } from './archive/branch.ts';
 import type {
   HistoryTruth,
@@ -233,7 +234,7 @@ export class TruthFinder {
       ...Array.from({ length: this.#world.plan.keyCount }, (_, index) => `k${index}`),
     ])) {
       const found = node.reads.read(key);
-      if (found !== undefined) table.set(key, { value: found.value, lsn: found.position.lsn });
+      if (found !== undefined) table.set(key, { value: asText(found.value), lsn: found.position.lsn });
     }
     return { nodeId: node.nodeId, log: loggedOf(frames, log), table, digest };
   }

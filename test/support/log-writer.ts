@@ -7,6 +7,7 @@ import { EpochHistory, type EpochRef } from '../../lib/protocol/epoch-history.ts
 import type { IdempotencyOperation, Batch, DataOperation, Operation } from '../../lib/protocol/operation.ts';
 import { encodeOperations, operationsOf } from '../../lib/protocol/operation-codec.ts';
 import { type KeyedRow, type StoredRow, rowOf } from '../../lib/protocol/row.ts';
+import type { Value } from '../../lib/protocol/value.ts';
 
 export class LogWriter {
   readonly batches: Batch[] = [];
@@ -70,12 +71,12 @@ export function testEpoch(number: number): EpochRef {
   return { number, id: number.toString(16).padStart(4, '0').padEnd(32, '0') };
 }
 
-export function put(key: string, value: string, expiresAtMs?: number): DataOperation {
+export function put(key: string, value: Value, expiresAtMs?: number): DataOperation {
   return { kind: 'put', key, value, ...(expiresAtMs !== undefined && { expiresAtMs }) };
 }
 
 /** As a store gives it. */
-export function row(value: string, lsn: number, expiresAtMs: number | null = null): StoredRow {
+export function row(value: Value, lsn: number, expiresAtMs: number | null = null): StoredRow {
   return { value, lsn, expiresAtMs };
 }
 

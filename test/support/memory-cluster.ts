@@ -25,6 +25,7 @@ import { noMetrics } from './no-metrics.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { serveSnapshotOf } from './snapshot-route.ts';
 import { executeSingle } from './execute.ts';
+import { asText } from './as-text.ts';
 
 export class MemoryCluster {
   readonly clock = new FakeClock();
@@ -250,7 +251,7 @@ export class Machine {
   }
 
   get(key: string): string | undefined {
-    return this.node.reads.read(key)?.value;
+    return asText(this.node.reads.read(key)?.value);
   }
 
   /** Writes `count` keys, some at a time, and returns when all are durable. */

@@ -11,6 +11,7 @@ import type { Batch } from '../../lib/protocol/operation.ts';
 import { operationsOf } from '../../lib/protocol/operation-codec.ts';
 import { type KeyedRow, type StoredRow, digestOfRow, rowOf } from '../../lib/protocol/row.ts';
 import { FIRST_WRITE_LEVEL, WRITE_KINDS } from '../../lib/protocol/write-level.ts';
+import { type ValueDocument, isBinary, valueDocumentOf, valueInDocument } from '../../lib/protocol/value.ts';
 import { type Clock, nextTurn } from '../../lib/env/time/clock.ts';
 import { type Disk, readWhole, writeFully } from '../../lib/env/disk/disk.ts';
 import { addDigests, formatDigest } from '../../lib/storage/table/rolling-digest.ts';
@@ -47,7 +48,7 @@ interface SnapshotJson extends LogPoint {
   readonly format: 'memory-store';
   readonly clusterId: string;
   readonly epochs: readonly Epoch[];
-  readonly rows: readonly KeyedRow[];
+  readonly rows: readonly (Omit<KeyedRow, 'value'> & ValueDocument)[];
   readonly answers?: readonly (readonly [string, IdempotencyRecord])[];
   readonly writeLevel?: number;
 }
@@ -86,7 +87,7 @@ export class MemoryStore implements Store {
     return new MemoryStore(options, [
       {
         applied: { clusterId, lsn, chain, history: new EpochHistory(json.epochs) },
-        rows: new Map(json.rows.map((row) => [row.key, storedOf(row)])),
+        rows: new Map(json.rows.map((row) => [row.key, storedOf({ ...row, value: valueInDocument(row) })])),
         digestChange: 0,
         answers: new Map(json.answers),
         writeLevel: json.writeLevel ?? FIRST_WRITE_LEVEL,
@@ -260,7 +261,7 @@ export class MemoryStore implements Store {
       lsn,
       chain,
       epochs: history.epochs,
-      rows: [...rows].map(([key, row]) => ({ key, ...row })),
+      rows: [...rows].map(([key, { value, ...row }]) => ({ key, ...valueDocumentOf(value), ...row })),
       ...(answers.size > 0 && { answers: [...answers] }),
       ...(writeLevel > FIRST_WRITE_LEVEL && { writeLevel }),
     };
@@ -387,6 +388,9 @@ export class MemoryStore implements Store {
         } else if (operation.kind === 'put' || operation.kind === 'delete') rows.delete(operation.key);
         if (operation.kind === 'put' && operation.expiresAtMs !== undefined) {
           writeLevel = Math.max(writeLevel, WRITE_KINDS.expiry.level);
+        }
+        if (operation.kind === 'put' && isBinary(operation.value)) {
+          writeLevel = Math.max(writeLevel, WRITE_KINDS.binary.level);
         }
         if (operation.kind === 'answer') {
           answers ??= new Map(this.#newest.answers);

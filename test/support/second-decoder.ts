@@ -7,6 +7,7 @@
  */
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { asText } from './as-text.ts';
 
 export interface DecodedSegment {
   readonly file: string;
@@ -24,7 +25,7 @@ export type DecodedOperation =
   | {
       readonly kind: 'put';
       readonly key: string;
-      readonly value: string;
+      readonly value: string | Buffer;
       readonly expiresAtMs?: number;
       readonly requestId?: string;
     }
@@ -126,13 +127,14 @@ export function decodeFiles(files: ReadonlyMap<string, Uint8Array>, options: Dec
 
 /**
  * What a table holds once these frames are applied in order: the value of each key and the LSN that wrote it.
+ * All values must be text.
  */
 export function foldLog(frames: readonly DecodedFrame[]): Map<string, { value: string; lsn: number }> {
   const table = new Map<string, { value: string; lsn: number }>();
   for (const frame of frames) {
     for (const [index, operation] of frame.operations.entries()) {
       if (operation.kind === 'put') {
-        table.set(operation.key, { value: operation.value, lsn: frame.lsns[index]! });
+        table.set(operation.key, { value: asText(operation.value), lsn: frame.lsns[index]! });
       }
       if (operation.kind === 'delete') table.delete(operation.key);
     }
@@ -471,7 +473,7 @@ function readOperation(bytes: Buffer): [DecodedOperation, number] {
     ];
   }
   if (!isData && kind !== 16 && kind !== 17) throw new BadBytes(`kind ${kind}`);
-  const flagsAllowed = kind === 1 ? 3 : kind === 2 ? 2 : 0;
+  const flagsAllowed = kind === 1 ? 7 : kind === 2 ? 2 : 0;
   if ((flags & ~flagsAllowed) !== 0) throw new BadBytes(`flags ${flags} of kind ${kind}`);
   if (isData ? keyLength < 1 || keyLength > 1024 : keyLength !== 0) {
     throw new BadBytes(`key length ${keyLength} of kind ${kind}`);
@@ -485,7 +487,10 @@ function readOperation(bytes: Buffer): [DecodedOperation, number] {
   if ((flags & 2) !== 0) optional.requestId = take(16).toString('hex');
   const key = readText(take(keyLength));
   const body = take(valueLength);
-  if (kind === 1) return [{ kind: 'put', key, value: readText(body), ...optional }, at];
+  if (kind === 1) {
+    const value = (flags & 4) === 0 ? readText(body) : readBinary(body);
+    return [{ kind: 'put', key, value, ...optional }, at];
+  }
   if (kind === 2) return [{ kind: 'delete', key, ...optional }, at];
   if (kind === 17) {
     return [
@@ -527,6 +532,15 @@ function readText(bytes: Buffer): string {
   } catch {
     throw new BadBytes('invalid UTF-8');
   }
+}
+
+function readBinary(bytes: Buffer): Buffer {
+  try {
+    STRICT_UTF8.decode(bytes);
+  } catch {
+    return Buffer.from(bytes);
+  }
+  throw new BadBytes('a binary value that is valid UTF-8');
 }
 
 function readU64(bytes: Buffer, offset: number): number {

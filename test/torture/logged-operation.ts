@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 
 import { type DecodedFrame, decodeLog } from '../support/second-decoder.ts';
+import { asText } from '../support/as-text.ts';
 import { logDirectoryOf } from './final-check.ts';
 
 /** One put or delete, wherever it was found. */
@@ -58,7 +59,7 @@ export function operationsOf(
       operations.push({
         position: `${tag}-${lsn}`,
         key: operation.key,
-        value: operation.kind === 'put' ? operation.value : null,
+        value: operation.kind === 'put' ? asText(operation.value) : null,
       });
     }
   }

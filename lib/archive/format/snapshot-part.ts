@@ -1,7 +1,7 @@
 /** Encodes and decodes the parts of a snapshot. A part holds rows in the order of their keys' bytes. */
 import { readU64, writeU64 } from '../../base/integers.ts';
 import { CHARACTER_BYTES_MAX } from '../../base/utf8.ts';
-import { writeText } from '../../protocol/operation-codec.ts';
+import { writeText, writeValue } from '../../protocol/operation-codec.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
 import { packBinary, sha256Of, unpackBinary } from './envelope.ts';
 import type { PartEntry } from './manifest.ts';
@@ -11,6 +11,8 @@ import { damagedObject } from './object-errors.ts';
 export interface ArchivedRow {
   readonly key: Buffer;
   readonly value: Buffer;
+  /** True if the value is not UTF-8. */
+  readonly isBinary: boolean;
   readonly lsn: number;
   readonly expiresAtMs: number | null;
 }
@@ -18,6 +20,8 @@ export interface ArchivedRow {
 const ROW_HEADER_BYTES = 16;
 const DEADLINE_BYTES = 8;
 const FLAG_DEADLINE = 1;
+const FLAG_BINARY = 2;
+const KNOWN_FLAGS = FLAG_DEADLINE | FLAG_BINARY;
 
 /** Collects the rows of one part after another. */
 export class PartEncoder {
@@ -42,8 +46,9 @@ export class PartEncoder {
     this.#reserve(keyStart + key.length * CHARACTER_BYTES_MAX + Buffer.byteLength(value));
     const content = this.#content;
     const valueStart = keyStart + writeText(key, content, keyStart);
-    const end = valueStart + writeText(value, content, valueStart);
-    content.writeUInt16LE(expiresAtMs === null ? 0 : FLAG_DEADLINE, start);
+    const end = valueStart + writeValue(value, content, valueStart);
+    const isBinary = typeof value !== 'string';
+    content.writeUInt16LE((expiresAtMs === null ? 0 : FLAG_DEADLINE) | (isBinary ? FLAG_BINARY : 0), start);
     content.writeUInt16LE(valueStart - keyStart, start + 2);
     content.writeUInt32LE(end - valueStart, start + 4);
     writeU64(content, lsn, start + 8);
@@ -56,6 +61,7 @@ export class PartEncoder {
     return {
       key: content.subarray(keyStart, valueStart),
       value: content.subarray(valueStart, end),
+      isBinary,
       lsn,
       expiresAtMs,
     };
@@ -98,8 +104,8 @@ export function decodePart(name: string, body: Buffer, entry: PartEntry): Archiv
   for (let start = 0; start < content.length;) {
     if (start + ROW_HEADER_BYTES > content.length) throw damagedObject(name, 'a row is cut off');
     const flags = content.readUInt16LE(start);
-    if (flags > FLAG_DEADLINE) throw damagedObject(name, `a row has the unknown flags ${flags}`);
-    const hasDeadline = flags === FLAG_DEADLINE;
+    if ((flags & ~KNOWN_FLAGS) !== 0) throw damagedObject(name, `a row has the unknown flags ${flags}`);
+    const hasDeadline = (flags & FLAG_DEADLINE) !== 0;
     const keyStart = start + ROW_HEADER_BYTES + (hasDeadline ? DEADLINE_BYTES : 0);
     const valueStart = keyStart + content.readUInt16LE(start + 2);
     const end = valueStart + content.readUInt32LE(start + 4);
@@ -107,6 +113,7 @@ export function decodePart(name: string, body: Buffer, entry: PartEntry): Archiv
     rows.push({
       key: content.subarray(keyStart, valueStart),
       value: content.subarray(valueStart, end),
+      isBinary: (flags & FLAG_BINARY) !== 0,
       lsn: readU64(content, start + 8),
       expiresAtMs: hasDeadline ? readU64(content, start + ROW_HEADER_BYTES) : null,
     });

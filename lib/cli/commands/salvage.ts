@@ -6,6 +6,7 @@
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { SYNCED_ACK_EXPECTED, type SyncedAck } from '../../protocol/ack-level.ts';
+import { requireText, valueInDocument } from '../../protocol/value.ts';
 import { counted } from '../../base/counted.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { markSalvageDone } from '../../cluster/salvage/salvage-directory.ts';
@@ -243,7 +244,7 @@ function showRow({ class: operationClass, write }: ClassifiedWrite): readonly st
     CLASS_WORDS[operationClass],
     write.kind,
     write.key,
-    write.kind === 'put' ? shortened(write.value) : '-',
+    write.kind === 'put' ? shortened(requireText(write.key, valueInDocument(write))) : '-',
     write.position,
   ];
 }

@@ -3,6 +3,7 @@ import { unreachable } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import type { Operation } from '../../protocol/operation.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
+import { requireText, valueDocumentOf } from '../../protocol/value.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { ControlFrame } from '../../cluster/replication/stream-protocol.ts';
 import { type FrameHeader, lastLsnOf } from '../../storage/wal/frame.ts';
@@ -110,13 +111,16 @@ export class LogPrinter {
       case 'put': {
         const { value, ...rest } = operation;
         const valueBytes = Buffer.byteLength(value);
-        this.#line({ ...head, ...rest, valueBytes, ...(this.#options.withValues ? { value } : {}) }, [
-          position,
-          'put',
-          operation.key,
-          String(valueBytes),
-          ...(this.#options.withValues ? [value] : []),
-        ]);
+        this.#line(
+          { ...head, ...rest, valueBytes, ...(this.#options.withValues ? valueDocumentOf(value) : {}) },
+          [
+            position,
+            'put',
+            operation.key,
+            String(valueBytes),
+            ...(this.#options.withValues ? [requireText(operation.key, value)] : []),
+          ],
+        );
         break;
       }
       case 'delete':

@@ -107,7 +107,7 @@ export class LastWrites {
         continue;
       }
       batch.push(operation);
-      length += operation.kind === 'put' ? operation.value.length : 0;
+      length += operation.kind === 'put' ? (operation.value ?? operation.base64).length : 0;
       if (batch.length < BATCH_COUNT_MAX && length < BATCH_LENGTH_MAX) continue;
       yield batch;
       batch = [];

@@ -10,6 +10,7 @@ import { WHOLE_NUMBER, validated } from '../../base/schema.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
+import { isBase64, valueDocumentOf, valueInDocument } from '../../protocol/value.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { type PeerCalls, peerAnswer, readPeerCall } from '../failover/peer-calls.ts';
 
@@ -34,14 +35,22 @@ const REQUEST = v.object({
   keys: v.pipe(v.array(KEY), v.maxLength(PAGE_KEYS_MAX)),
 });
 
+const ROW_FIELDS = { key: KEY, lsn: WHOLE_NUMBER, expiresAtMs: v.nullable(WHOLE_NUMBER) };
+
+const ROW = v.union([
+  v.object({ ...ROW_FIELDS, value: v.string() }),
+  v.pipe(
+    v.object({ ...ROW_FIELDS, base64: v.pipe(v.string(), v.check(isBase64)) }),
+    v.transform(({ base64, ...row }) => ({ ...row, value: valueInDocument({ base64 }) })),
+  ),
+]);
+
 const ANSWER = v.object({
   /** The end of the primary's log when it read the rows. */
   end: v.object({ lsn: WHOLE_NUMBER, chain: WHOLE_NUMBER }),
   /** The answer covers this many of the request's first keys. */
   keyCount: WHOLE_NUMBER,
-  rows: v.array(
-    v.object({ key: KEY, value: v.string(), lsn: WHOLE_NUMBER, expiresAtMs: v.nullable(WHOLE_NUMBER) }),
-  ),
+  rows: v.array(ROW),
 });
 
 export interface SharedRows {
@@ -128,14 +137,14 @@ export class SharedRowsRoute {
     }
     await this.#readableEngine().prefetchFromDisk(asked.keys);
     const { table, wal } = this.#readableEngine();
-    const rows: KeyedRow[] = [];
+    const rows: v.InferInput<typeof ROW>[] = [];
     let keyCount = 0;
     let characters = 0;
     for (const key of asked.keys) {
       keyCount += 1;
       const row = table.storedRow(key);
       if (row === undefined || row.lsn > asked.forkLsn) continue;
-      rows.push({ key, ...row });
+      rows.push({ key, ...valueDocumentOf(row.value), lsn: row.lsn, expiresAtMs: row.expiresAtMs });
       characters += key.length + row.value.length;
       if (characters >= PAGE_CHARACTERS) break;
     }

@@ -9,6 +9,7 @@
  *   {"format":1,"forkPosition":"1.c04d-42",…}                              header
  *   {"position":"1.c04d-43","wallMs":…,"kind":"put","key":…,"value":…}     a line for each operation
  *   {"position":"1.c04d-44",…,"kind":"put","key":…,"value":…,"expires":…}  a put with a deadline, ISO 8601
+ *   {"position":"1.c04d-45",…,"kind":"put","key":…,"base64":…}             a put of a binary value
  *   {"footer":true,"operations":1,"crc32":"0a1b2c3d"}                      checksum of all earlier bytes
  *
  * A truncated file is recognized by its missing footer.
@@ -24,6 +25,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import type { Operation } from '../../protocol/operation.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import { type RowDocument, documentOf } from '../../protocol/row.ts';
+import { isBase64 } from '../../protocol/value.ts';
 
 export const SALVAGE_FORMAT = 1;
 /** Salvage files are kept in this subdirectory of the data directory. */
@@ -133,14 +135,16 @@ const HEADER = v.object({
   writtenAtMs: v.number(),
 });
 
+const PUT_FIELDS = {
+  kind: v.literal('put'),
+  position: POSITION,
+  key: v.string(),
+  expires: v.optional(DEADLINE),
+};
+
 const OPERATION = v.variant('kind', [
-  v.object({
-    kind: v.literal('put'),
-    position: POSITION,
-    key: v.string(),
-    value: v.string(),
-    expires: v.optional(DEADLINE),
-  }),
+  v.object({ ...PUT_FIELDS, value: v.string(), base64: v.optional(v.never()) }),
+  v.object({ ...PUT_FIELDS, base64: v.pipe(v.string(), v.check(isBase64)), value: v.optional(v.never()) }),
   v.object({ kind: v.literal('delete'), position: POSITION, key: v.string() }),
   v.object({ kind: v.picklist(['answer', 'epoch-begin', 'epoch-end']), position: POSITION }),
 ]);

@@ -7,6 +7,7 @@ import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import type { KeyBounds } from '../../protocol/key-range.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { StoredRow } from '../../protocol/row.ts';
+import { copyValue } from '../../protocol/value.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { ArchiveReader } from '../../archive/archive-reader.ts';
@@ -81,8 +82,8 @@ export class ArchivedPast {
   }
 }
 
-export function storedRowOf({ value, lsn, expiresAtMs }: ArchivedRow): StoredRow {
-  return { value: value.toString(), lsn, expiresAtMs };
+export function storedRowOf({ value, lsn, expiresAtMs, isBinary }: ArchivedRow): StoredRow {
+  return { value: copyValue(value, 0, value.length, isBinary), lsn, expiresAtMs };
 }
 
 async function catalogOf(

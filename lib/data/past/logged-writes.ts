@@ -25,8 +25,7 @@ export function visitWrites(
   let lsn = firstLsn;
   const row = (): StoredRow | null => {
     if (!cursor.isPut) return null;
-    const value = payload.toString('utf8', cursor.valueStart, cursor.end);
-    return { value, lsn, expiresAtMs: cursor.expiresAtMs };
+    return { value: cursor.readValue(), lsn, expiresAtMs: cursor.expiresAtMs };
   };
   for (; lsn <= span.throughLsn && cursor.next(); lsn += 1) {
     if (lsn <= span.afterLsn || !cursor.isData) continue;

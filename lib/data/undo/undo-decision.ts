@@ -2,6 +2,7 @@
 import type { DataOperation } from '../../protocol/operation.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import type { UndoOutcome } from '../../protocol/undo-document.ts';
+import { isSameValue } from '../../protocol/value.ts';
 
 export interface KeyFacts {
   readonly key: string;
@@ -23,7 +24,7 @@ export function decideUndo({ key, old, current, isWrittenLater }: KeyFacts, nowM
   const wanted = unlessExpired(old, nowMs);
   // This check comes before that of later writes. So a repeated undo counts the keys that the first attempt
   // has written as unchanged.
-  if (wanted?.value === current?.value && wanted?.expiresAtMs === current?.expiresAtMs) {
+  if (isSameValue(wanted?.value, current?.value) && wanted?.expiresAtMs === current?.expiresAtMs) {
     return { outcome: wanted === old ? 'unchanged' : 'expired' };
   }
   if (isWrittenLater) return { outcome: 'kept' };

@@ -7,6 +7,7 @@ import {
   type UndoOutcome,
   type UndoSample,
 } from '../../protocol/undo-document.ts';
+import { requireText } from '../../protocol/value.ts';
 import type { KeyFacts } from './undo-decision.ts';
 
 const SAMPLES_PER_OUTCOME = 5;
@@ -27,11 +28,17 @@ export class UndoTally {
   count(outcome: UndoOutcome, { key, current, old }: KeyFacts): void {
     this.#counts[outcome] += 1;
     if (outcome === 'unchanged' || this.#counts[outcome] > SAMPLES_PER_OUTCOME) return;
-    this.#samples.push({ key, outcome, current: current && sampled(current), old: old && sampled(old) });
+    this.#samples.push({
+      key,
+      outcome,
+      current: current && sampled(key, current),
+      old: old && sampled(key, old),
+    });
   }
 }
 
-function sampled({ value, expiresAtMs }: StoredRow): SampledValue {
+function sampled(key: string, { value: stored, expiresAtMs }: StoredRow): SampledValue {
+  const value = requireText(key, stored);
   // Cut between characters, of which some take two code units.
   const beginning = Array.from(value.slice(0, 2 * SAMPLE_CHARACTERS_MAX))
     .slice(0, SAMPLE_CHARACTERS_MAX)

@@ -1,6 +1,7 @@
 /** `GET /get/KEY` returns a value, as text or as JSON. */
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
+import { requireText } from '../../protocol/value.ts';
 import type { Reads } from '../../data/read-api.ts';
 import {
   type DataAnswer,
@@ -31,7 +32,7 @@ export function get(request: DataRequest, calls: CallContext): Answering {
   const text = textOf(key);
   const prefetching = node.reads.hotReads()?.prefetchFromDisk([text]);
   if (prefetching !== undefined) return readAfter(prefetching, request, calls, false);
-  return whenEverywhere(node.reads.read(text), request, calls, false);
+  return whenEverywhere(textRow(node.reads, text), request, calls, false);
 }
 
 /**
@@ -48,7 +49,7 @@ async function readAfter(
 ): Promise<DataAnswer> {
   request.keep();
   await waiting;
-  return whenEverywhere(calls.node.reads.read(textOf(request.key)), request, calls, hasTurn);
+  return whenEverywhere(textRow(calls.node.reads, textOf(request.key)), request, calls, hasTurn);
 }
 
 /**
@@ -118,6 +119,11 @@ interface Row {
   readonly expiresAtMs?: number | null;
 }
 
+function textRow(reads: Reads, key: string): Row | undefined {
+  const row = reads.read(key);
+  return row && { ...row, value: requireText(key, row.value) };
+}
+
 /**
  * Looks a key up in the row cache, without creating a string. Returns null if the key is known to be missing,
  * and undefined on a cache miss.
@@ -125,7 +131,7 @@ interface Row {
 function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
   const hot = reads.hotReads();
   const place = hot?.rows.find(key.bytes, key.start, key.end);
-  if (hot === undefined || place === undefined) return undefined;
+  if (hot === undefined || place === undefined || hot.rows.isBinaryAt(place)) return undefined;
   const { rows, history } = hot;
   hot.noteRead();
   if (rows.isAbsentAt(place)) return null;

@@ -6,6 +6,7 @@ import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
+import { requireText } from '../../protocol/value.ts';
 import type { KeyList, KeyListRequest } from '../../data/read-api.ts';
 import { type DataAnswer, documentAnswer, withHeader } from '../answer/data-answer.ts';
 import { encodeKeepingSlashes, encodeKey } from '../request/key.ts';
@@ -68,7 +69,7 @@ function documentOf({ entries }: KeyList, { delimiter }: KeyListRequest, next: s
       : [
           {
             key,
-            ...(value !== undefined && { value }),
+            ...(value !== undefined && { value: requireText(key, value) }),
             position: formatPosition(position!),
             ...(typeof expiresAtMs === 'number' && { expires: formatDeadline(expiresAtMs) }),
           },

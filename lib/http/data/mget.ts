@@ -8,6 +8,7 @@ import type { ReadResult, Reads } from '../../data/read-api.ts';
 import { type DataAnswer, documentAnswer } from '../answer/data-answer.ts';
 import { LARGE_ANSWER_BYTES, checkJsonBudget, untilTurn } from '../answer/large-answer.ts';
 import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
+import { requireText } from '../../protocol/value.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
 import { isReplicated, replicatedPosition, untilEverywhere, untilShown } from './until-shown.ts';
@@ -70,7 +71,7 @@ function shownText(key: string, found: ReadResult | undefined): string {
   if (found === undefined) return `{"key":${JSON.stringify(key)},"value":null}`;
   const expires =
     typeof found.expiresAtMs !== 'number' ? '' : `,"expires":"${formatDeadline(found.expiresAtMs)}"`;
-  return `{"key":${JSON.stringify(key)},"value":${JSON.stringify(found.value)}${expires},"position":"${formatPosition(found.position)}"}`;
+  return `{"key":${JSON.stringify(key)},"value":${JSON.stringify(requireText(key, found.value))}${expires},"position":"${formatPosition(found.position)}"}`;
 }
 
 /**

@@ -2,6 +2,7 @@
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
+import type { Value } from '../../protocol/value.ts';
 import type { WriteResult } from '../../data/write-api.ts';
 import {
   type DataAnswer,
@@ -12,6 +13,7 @@ import {
   withReplay,
   writtenAnswer,
 } from '../answer/data-answer.ts';
+import { rangeOf } from '../answer/json-value.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 import { type RequestContent, checkIdempotencyKey } from '../request/idempotency-key.ts';
 import type { RequestHead } from '../request/request-head.ts';
@@ -95,9 +97,9 @@ export function singleWrite(call: WriteCall, operation: RequestedOperation): Par
 export function contentOf(
   kind: RequestedOperation['kind'],
   key: string | ByteRange,
-  value: string | ByteRange,
+  value: Value | ByteRange,
 ): RequestContent {
-  return [kind, ' ', key, '\0', value];
+  return [kind, ' ', key, '\0', Buffer.isBuffer(value) ? rangeOf(value) : value];
 }
 
 function answerTo(result: WriteResult, operation: RequestedOperation, call: WriteCall): DataAnswer {

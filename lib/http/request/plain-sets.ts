@@ -8,12 +8,12 @@
  * undefined, and the caller falls back to `JSON.parse`.
  */
 import { LIMITS } from '../../base/limits.ts';
+import { isText } from '../../base/utf8.ts';
 import {
   type ByteRange,
   type EncodedPuts,
   OPERATION_HEADER_BYTES,
   encodePutHeader,
-  isText,
 } from '../../protocol/operation-codec.ts';
 
 const SPACE = 0x20;

@@ -7,12 +7,12 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { ShiplogError } from '../../base/errors.ts';
 import { valueTooLarge } from '../../protocol/json-document.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
-import { type ByteRange, isText } from '../../protocol/operation-codec.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from './body-bounds.ts';
 import { textInForm } from './form.ts';
 import { parseJsonString } from './json-string.ts';
 import { parseMediaType } from './media-type.ts';
-import { decodeUtf8 } from '../../base/utf8.ts';
+import { decodeUtf8, isText } from '../../base/utf8.ts';
 import { quoted } from './query.ts';
 
 export type BodyKind = 'json' | 'form' | 'text';

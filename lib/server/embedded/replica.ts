@@ -1,5 +1,6 @@
 import { formatPosition, parsePosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
+import { requireText } from '../../protocol/value.ts';
 import type { CallOptions, ReadValue } from '../../client/call-types.ts';
 import { Client } from '../../client/client.ts';
 import type { Nodes } from '../../client/nodes.ts';
@@ -58,7 +59,7 @@ export class Replica extends Client implements AsyncDisposable {
     if (waiting !== undefined) await waiting;
     this.session.note(shown);
     if (row === undefined) return undefined;
-    const found = { value: row.value, position: formatPosition(row.position) };
+    const found = { value: requireText(key, row.value), position: formatPosition(row.position) };
     return row.expiresAtMs == null ? found : { ...found, expires: formatDeadline(row.expiresAtMs) };
   }
 

@@ -6,7 +6,9 @@
  */
 import type { Database, Statement } from 'better-sqlite3';
 import { type KeyBounds, type KeyDetail, upperBoundOf, foldedKey } from '../../protocol/key-range.ts';
+import type { Value } from '../../protocol/value.ts';
 import { readAppliedState } from './schema.ts';
+import { KEYED_ROW_FIELDS } from './row-columns.ts';
 import type { KeyPage, KeyPageRequest, ListedKey, ListedRange } from '../table/store.ts';
 
 /**
@@ -63,7 +65,7 @@ function parametersOf({
 const COLUMNS: Readonly<Record<KeyDetail, string>> = {
   key: 'key',
   position: 'key, lsn, expires_at_ms AS expiresAtMs',
-  value: 'key, lsn, expires_at_ms AS expiresAtMs, value',
+  value: KEYED_ROW_FIELDS,
 };
 
 class PageBuilder {
@@ -117,7 +119,7 @@ class PageBuilder {
    * Read the next entry before calling this method. That way, a page counts as full only if more entries
    * exist, and a client never fetches a next page that turns out to be empty.
    */
-  #isFull(value: string | undefined): boolean {
+  #isFull(value: Value | undefined): boolean {
     const { limit, bytesMax } = this.#request;
     this.#bytes += value === undefined ? 0 : Buffer.byteLength(value);
     return this.entries.length >= limit || (this.#bytes > bytesMax && this.entries.length > 0);

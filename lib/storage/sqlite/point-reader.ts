@@ -4,10 +4,11 @@
  */
 import type { Database, Statement } from 'better-sqlite3';
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
-import { ROW_FIELDS, type StoredRow } from '../../protocol/row.ts';
+import type { StoredRow } from '../../protocol/row.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { IdempotencyFilter } from './idempotency-filter.ts';
 import type { RowHints } from './row-hints.ts';
+import { ROW_FIELDS } from './row-columns.ts';
 import type { DueKey } from '../table/store.ts';
 
 export interface PointReaderOptions {

@@ -31,10 +31,12 @@ const FORMAT = {
   first: FIRST_WRITE_LEVEL,
   withDeadlines: WRITE_KINDS.expiry.level,
   withAnswers: WRITE_KINDS.answers.level,
+  withBinaryValues: WRITE_KINDS.binary.level,
 } as const;
 
 const TABLES = {
-  // `expires_at_ms` is null for a row that never expires. The `digest` column is unused and always null.
+  // `expires_at_ms` is null for a row that never expires. Despite its name, the `digest` column only marks
+  // binary values (see row-columns.ts).
   kv: `CREATE TABLE kv(
   key TEXT NOT NULL PRIMARY KEY,
   value TEXT NOT NULL,
@@ -103,6 +105,20 @@ export function allowIdempotencyRecords(database: Database): void {
   database.pragma(`user_version = ${FORMAT.withAnswers}`);
 }
 
+/**
+ * Raises the file's format version, so that earlier releases refuse it. Call it in the transaction that writes
+ * the first binary value.
+ */
+export function allowBinaryValues(database: Database): void {
+  if (allowsBinaryValues(database)) return;
+  if (!hasIdempotencyRecords(database)) allowIdempotencyRecords(database);
+  database.pragma(`user_version = ${FORMAT.withBinaryValues}`);
+}
+
+export function allowsBinaryValues(database: Database): boolean {
+  return formatOf(database) >= FORMAT.withBinaryValues;
+}
+
 export function hasIdempotencyRecords(database: Database): boolean {
   return formatOf(database) >= FORMAT.withAnswers;
 }
@@ -134,11 +150,11 @@ export function assertSchema(database: Database, path: string): void {
     );
   }
   const format = formatOf(database);
-  if (format < FORMAT.first || format > FORMAT.withAnswers) {
+  if (format < FORMAT.first || format > FORMAT.withBinaryValues) {
     throw new ShiplogError(
       'data-directory-invalid',
-      `${path} has format ${format}, this version of Shiplog reads up to ${FORMAT.withAnswers}: ` +
-        (format > FORMAT.withAnswers
+      `${path} has format ${format}, this version of Shiplog reads up to ${FORMAT.withBinaryValues}: ` +
+        (format > FORMAT.withBinaryValues
           ? 'run the newer Shiplog that wrote it'
           : 'it was never completely written'),
     );

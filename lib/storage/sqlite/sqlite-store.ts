@@ -33,6 +33,7 @@ import { bytesLacking } from '../../env/disk/free-bytes.ts';
 import { makeInPlaceFile } from '../../env/disk/in-place-file.ts';
 import { RealClock } from '../../env/time/real-clock.ts';
 import { PointReader } from './point-reader.ts';
+import { receivedRow } from './row-columns.ts';
 import { RowHints } from './row-hints.ts';
 import type {
   AppliedState,
@@ -509,7 +510,7 @@ export class SqliteStore implements Store {
     const page = await this.#list((thread) => thread.call('keyPage', request));
     return {
       ...page,
-      entries: page.entries.map((entry) => (typeof entry === 'string' ? { key: entry } : entry)),
+      entries: page.entries.map((entry) => (typeof entry === 'string' ? { key: entry } : receivedRow(entry))),
     };
   }
 
@@ -541,7 +542,7 @@ export class SqliteStore implements Store {
       await thread.call('pin', undefined);
       for (let afterRowId: number | null = 0; afterRowId !== null;) {
         const page: RowsPage = await thread.call('rowsAfter', { afterLsn, afterRowId });
-        yield* page.rows;
+        yield* page.rows.map(receivedRow);
         afterRowId = page.lastRowId;
       }
     } finally {
@@ -635,7 +636,7 @@ const NO_EPOCH = { number: 0, id: '0'.repeat(32) } as const;
 async function* rowsOfCopy(thread: StoreThread, prefix: string): AsyncGenerator<KeyedRow, void> {
   for (let afterKey: string | null = null; ;) {
     const { rows, isLast }: KeyedRowsPage = await thread.call('rowsByKey', { prefix, afterKey });
-    yield* rows;
+    yield* rows.map(receivedRow);
     if (isLast) return;
     afterKey = rows.at(-1)!.key;
   }

@@ -7,7 +7,7 @@ import type { Database } from 'better-sqlite3';
 import { constants, getPriority, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
 import { ShiplogError, assert, messageOf } from '../../base/errors.ts';
-import { KEYED_ROW_FIELDS, type KeyedRow } from '../../protocol/row.ts';
+import type { KeyedRow } from '../../protocol/row.ts';
 import { bytesLacking, freeBytesBeside } from '../../env/disk/free-bytes.ts';
 import { RowHints } from './row-hints.ts';
 import { TableDigester } from '../table/table-digest.ts';
@@ -41,6 +41,7 @@ import {
 import { rewindDatabaseFile } from './table-rewind.ts';
 import { TableVacuum } from './table-vacuum.ts';
 import { measureWalGrowth } from './wal-growth.ts';
+import { KEYED_ROW_FIELDS } from './row-columns.ts';
 
 /**
  * A worker sends at most this many rows to the main thread in one message. It sends fewer once their keys and

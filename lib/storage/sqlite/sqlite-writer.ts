@@ -2,18 +2,26 @@
 import type { Database, Statement } from 'better-sqlite3';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { assert } from '../../base/errors.ts';
-import { OperationCursor, isText } from '../../protocol/operation-codec.ts';
-import { KEYED_ROW_FIELDS, type KeyedRow, ROW_COLUMNS, columnsOf, digestOfRow } from '../../protocol/row.ts';
+import { OperationCursor } from '../../protocol/operation-codec.ts';
+import { type KeyedRow, digestOfRow } from '../../protocol/row.ts';
 import { SHORT_TEXT_BYTES_MAX } from '../../base/text-hash.ts';
+import { isText } from '../../base/utf8.ts';
 import { RollingDigest } from '../table/rolling-digest.ts';
 import type { RowHints } from './row-hints.ts';
 import type { RowsCheck } from '../table/store.ts';
 import { type IdempotencyBounds, IdempotencyTable, loggedRecordsIn } from './idempotency-table.ts';
 import { LastWrites } from './last-writes.ts';
 import { ShortSleeps } from './short-sleeps.ts';
-import { allowDeadlines, givesSpaceBack, readAppliedState, replaceEpochs } from './schema.ts';
+import {
+  allowBinaryValues,
+  allowDeadlines,
+  givesSpaceBack,
+  readAppliedState,
+  replaceEpochs,
+} from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 import type { ApplyRequest, EmptyWalRequest } from './store-calls.ts';
+import { KEYED_ROW_FIELDS, ROW_COLUMNS, ROW_PARAMETERS, type RowColumns, columnsOf } from './row-columns.ts';
 
 /**
  * How long `emptyWal` waits for readers before it gives up. Single-row reads finish well within this time. A
@@ -280,6 +288,7 @@ export class SqliteWriter {
     let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
     let rows: RowValues[number][] = [];
     let hasDeadline = false;
+    let hasBinaryValue = false;
     for (const place of inOrderOf(rowIds, noRow)) {
       this.#sleeps.count(1);
       const key = keys[place]!;
@@ -294,18 +303,20 @@ export class SqliteWriter {
       const rowId = isNew ? newRowId : rowIds[place]!;
       const row = {
         key,
-        value: valueOf(bytes, operation),
+        value: writtenValueOf(bytes, operation),
         lsn: after.lsn + 1 + index,
         expiresAtMs: operation.expiresAtMs,
       };
       this.#digest.note(rowId, digestOfRow(row), isNew);
-      rows.push(rowId, ...columnsOf(row));
+      rows.push(rowId, ...columnsOf(row, operation.isBinary));
+      hasBinaryValue ||= operation.isBinary;
       hasDeadline ||= row.expiresAtMs !== null;
       if (rows.length < ROWS_PER_STATEMENT * VALUES_PER_ROW) continue;
       this.#putMany.run(rows);
       rows = [];
     }
     if (hasDeadline) allowDeadlines(this.#database);
+    if (hasBinaryValue) allowBinaryValues(this.#database);
     for (let at = 0; at < rows.length; at += VALUES_PER_ROW) {
       this.#put.run(...(rows.slice(at, at + VALUES_PER_ROW) as unknown as RowValues));
     }
@@ -331,15 +342,15 @@ export class SqliteWriter {
   }
 }
 
-type RowValues = readonly [rowId: number, ...ReturnType<typeof columnsOf>];
+type RowValues = readonly [rowId: number, ...RowColumns];
 const VALUES_PER_ROW = 1 + ROW_COLUMNS.length;
 
 /**
- * Returns an operation's value in the form that is cheapest to store. A short value becomes a string. A long
- * one stays UTF-8 bytes, which saves converting it to a string and back.
+ * Returns an operation's value in the form that is cheapest to store. A short text becomes a string. A long
+ * one stays UTF-8 bytes, which saves converting it to a string and back. A binary value always stays bytes.
  */
-function valueOf(bytes: Buffer, { valueStart, end }: OperationCursor): string | Buffer {
-  return end - valueStart > SHORT_TEXT_BYTES_MAX && isText(bytes, valueStart, end)
+function writtenValueOf(bytes: Buffer, { valueStart, end, isBinary }: OperationCursor): string | Buffer {
+  return isBinary || (end - valueStart > SHORT_TEXT_BYTES_MAX && isText(bytes, valueStart, end))
     ? bytes.subarray(valueStart, end)
     : bytes.toString('utf8', valueStart, end);
 }
@@ -367,7 +378,7 @@ function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
  *   error rolls back the whole transaction.
  */
 function upsertOf(rows: number): string {
-  const places = `(?, ${ROW_COLUMNS.map((column) => (column === 'value' ? 'CAST(? AS TEXT)' : '?')).join(', ')})`;
+  const places = `(?, ${ROW_PARAMETERS})`;
   const changes = ROW_COLUMNS.filter((column) => column !== 'key').map(
     (column) => `${column} = excluded.${column}`,
   );

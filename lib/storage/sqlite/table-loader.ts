@@ -1,17 +1,20 @@
 /** Builds a new database from rows. It works in the calling thread, so it is for tools and not for nodes. */
 import type { Database, Statement } from 'better-sqlite3';
 import { messageOf } from '../../base/errors.ts';
-import { ROW_COLUMNS, type StoredRow } from '../../protocol/row.ts';
+import type { StoredRow } from '../../protocol/row.ts';
 import type { AppliedState } from '../table/store.ts';
-import { allowDeadlines, replaceEpochs } from './schema.ts';
+import { allowBinaryValues, allowDeadlines, replaceEpochs } from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 import { openUnchecked } from './sqlite-connection.ts';
 import { createSqliteDatabase } from './sqlite-store.ts';
 import { errorOf } from './store-thread.ts';
+import { BINARY_MARK, ROW_COLUMNS } from './row-columns.ts';
 
 export interface LoadedRow extends Omit<StoredRow, 'value'> {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
+  /** True if the value is not UTF-8. */
+  readonly isBinary: boolean;
 }
 
 /** One SQL statement inserts this many rows, which saves most of the overhead of calling SQLite. */
@@ -44,6 +47,7 @@ class TableLoader {
   readonly #insertOne: Statement;
   readonly #insertMany: Statement;
   #hasDeadline = false;
+  #hasBinaryValue = false;
 
   constructor(database: Database) {
     this.#database = database;
@@ -57,9 +61,10 @@ class TableLoader {
 
   add(rows: readonly LoadedRow[]): void {
     let values: unknown[] = [];
-    for (const { key, value, lsn, expiresAtMs } of rows) {
+    for (const { key, value, lsn, expiresAtMs, isBinary } of rows) {
       this.#hasDeadline ||= expiresAtMs !== null;
-      values.push(key, value, lsn, expiresAtMs);
+      this.#hasBinaryValue ||= isBinary;
+      values.push(key, value, lsn, expiresAtMs, isBinary ? BINARY_MARK : null);
       if (values.length < ROWS_PER_STATEMENT * ROW_COLUMNS.length) continue;
       this.#insertMany.run(values);
       values = [];
@@ -69,6 +74,7 @@ class TableLoader {
 
   finish({ lsn, chain, history }: AppliedState): void {
     if (this.#hasDeadline) allowDeadlines(this.#database);
+    if (this.#hasBinaryValue) allowBinaryValues(this.#database);
     this.#database.prepare('UPDATE applied SET lsn = ?, chain = ?').run(lsn, chain);
     replaceEpochs(this.#database, history.epochs);
     this.#database.exec('COMMIT');
@@ -76,7 +82,7 @@ class TableLoader {
 }
 
 function insertOf(rowCount: number): string {
-  const rows = Array.from({ length: rowCount }, () => '(CAST(? AS TEXT), CAST(? AS TEXT), ?, ?)');
+  const rows = Array.from({ length: rowCount }, () => '(CAST(? AS TEXT), CAST(? AS TEXT), ?, ?, ?)');
   return `INSERT OR FAIL INTO kv(${ROW_COLUMNS.join(', ')}) VALUES ${rows.join(', ')}`;
 }
 

@@ -12,13 +12,16 @@
 import SqliteDatabase, { type Database, type Statement } from 'better-sqlite3';
 import { closeSync, fsyncSync, openSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { KEYED_ROW_FIELDS, type KeyedRow, ROW_COLUMNS, columnsOf } from '../../protocol/row.ts';
+import type { KeyedRow } from '../../protocol/row.ts';
+import { isBinary } from '../../protocol/value.ts';
 import { makeInPlaceFile } from '../../env/disk/in-place-file.ts';
 import type { RowHints } from './row-hints.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 import {
+  allowBinaryValues,
   allowIdempotencyRecords,
   allowDeadlines,
+  allowsBinaryValues,
   createSchema,
   formatOf,
   hasIdempotencyRecords,
@@ -27,6 +30,7 @@ import {
 } from './schema.ts';
 import { SqliteWriter } from './sqlite-writer.ts';
 import type { ApplyRequest } from './store-calls.ts';
+import { INSERT_ROW, KEYED_ROW_FIELDS, type RowColumns, columnsOf } from './row-columns.ts';
 
 /**
  * A vacuum runs in steps, so that it never delays a transaction by more than a few milliseconds. A step ends
@@ -39,7 +43,7 @@ export class TableVacuum {
   readonly #path: string;
   readonly #readAfter: Statement<[number], KeyedRow & { readonly rowId: number }>;
   readonly #new: Database;
-  readonly #insert: Statement<[...ReturnType<typeof columnsOf>]>;
+  readonly #insert: Statement<[...RowColumns]>;
   readonly #writer: SqliteWriter;
   /** The LSN at which the vacuum started. Later writes need no copying: they are applied to both files. */
   readonly #beganLsn: number;
@@ -65,11 +69,10 @@ export class TableVacuum {
     createSchema(this.#new, clusterId);
     if (formatOf(old) > formatOf(this.#new)) allowDeadlines(this.#new);
     if (hasIdempotencyRecords(old)) allowIdempotencyRecords(this.#new);
+    if (allowsBinaryValues(old)) allowBinaryValues(this.#new);
     this.#new.prepare('UPDATE applied SET lsn = ?, chain = ?').run(lsn, chain);
     replaceEpochs(this.#new, history.epochs);
-    this.#insert = this.#new.prepare(
-      `INSERT INTO kv(${ROW_COLUMNS.join(', ')}) VALUES (${ROW_COLUMNS.map(() => '?').join(', ')})`,
-    );
+    this.#insert = this.#new.prepare(INSERT_ROW);
     if (hasIdempotencyRecords(old)) {
       this.#recordsAfter = old
         .prepare<[number, number, number], [lsn: number, ...unknown[]]>(
@@ -102,7 +105,7 @@ export class TableVacuum {
     this.#new.exec('BEGIN');
     for (const row of this.#readAfter.iterate(this.#scannedRowId)) {
       this.#scannedRowId = row.rowId;
-      if (row.lsn <= this.#beganLsn) this.#insert.run(...columnsOf(row));
+      if (row.lsn <= this.#beganLsn) this.#insert.run(...columnsOf(row, isBinary(row.value)));
       rows += 1;
       length += row.key.length + row.value.length;
       if (rows === STEP_ROWS_MAX || length >= STEP_LENGTH_MAX) break;

@@ -124,10 +124,10 @@ export class PendingRows {
     if (this.#usedSlots === 0) return undefined;
     const slot = this.#slotOf(source, start, end, hash, false);
     if (this.#slots[slot + REFERENCE] === 0) return undefined;
-    const { isPut, valueStart, end: valueEnd, expiresAtMs } = this.#found;
+    const { isPut, expiresAtMs } = this.#found;
     return isPut
       ? {
-          value: this.#bytes.toString('utf8', valueStart, valueEnd),
+          value: this.#found.readValue(),
           lsn: this.#firstLsn + this.#slots[slot + LSN]!,
           expiresAtMs,
         }

@@ -3,7 +3,7 @@
  * ring buffer, which gives the garbage collector nothing to trace.
  *
  *   ring    entry ▸ entry ▸ … ▸ head ▸ (free) ▸ tail ▸ entry ▸ … ▸ lapEnd
- *   entry   hash u32 | key length 11 bits | value length 21 bits | LSN u64 |
+ *   entry   hash u32 | key length 11 bits | value length 20 bits | is binary 1 bit | LSN u64 |
  *           1 + deadline u64, 0 = never | key | value | padding to a multiple of 4
  *   index   buckets of 8 slots: hash u32 | 1 + place of the entry, 0 = free
  *
@@ -15,8 +15,9 @@
  * - A key that does not exist is cached as an entry with LSN 0 and no value.
  */
 import { KIB, MIB } from '../../base/limits.ts';
-import type { OperationCursor } from '../../protocol/operation-codec.ts';
+import { type OperationCursor, writeValue } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
+import { copyValue } from '../../protocol/value.ts';
 import { hashOfKey, isSameKey } from './key-hash.ts';
 
 const ENTRY_HEADER_BYTES = 24;
@@ -29,6 +30,9 @@ const DEADLINE = 4;
 const KEY_SIZE_BITS = 11;
 const KEY_SIZE_FACTOR = 2 ** KEY_SIZE_BITS;
 const KEY_SIZE_MASK = KEY_SIZE_FACTOR - 1;
+/** A cached value is shorter than `ENTRY_BYTES_MAX`, so its size leaves the top bit of its word free. */
+const VALUE_SIZE_MASK = 2 ** 20 - 1;
+const BINARY_BIT = 1 << 31;
 
 const BUCKET_SLOTS = 8;
 const SLOT_WORDS = 2;
@@ -121,7 +125,7 @@ export class RowCache {
     const place = this.#used(found);
     if (this.isAbsentAt(place)) return null;
     return {
-      value: this.bytes.toString('utf8', this.valueStartAt(place), this.valueEndAt(place)),
+      value: copyValue(this.bytes, this.valueStartAt(place), this.valueEndAt(place), this.isBinaryAt(place)),
       lsn: this.lsnAt(place),
       expiresAtMs: this.expiresAtMsAt(place),
     };
@@ -188,6 +192,10 @@ export class RowCache {
     return this.lsnAt(place) === 0;
   }
 
+  isBinaryAt(place: number): boolean {
+    return (this.#words[place + SIZES]! & BINARY_BIT) !== 0;
+  }
+
   lsnAt(place: number): number {
     return this.#numberAt(place + LSN);
   }
@@ -211,7 +219,7 @@ export class RowCache {
   }
 
   #valueBytesAt(place: number): number {
-    return this.#words[place + SIZES]! >>> KEY_SIZE_BITS;
+    return (this.#words[place + SIZES]! >>> KEY_SIZE_BITS) & VALUE_SIZE_MASK;
   }
 
   #entrySizeAt(place: number): number {
@@ -221,13 +229,15 @@ export class RowCache {
   /** Adds a key that is not cached yet. Without `row`, the key is cached as missing. */
   keep(source: Buffer, start: number, end: number, hash: number, row: StoredRow = ABSENT): void {
     const place = this.#add(source, start, end, hash, Buffer.byteLength(row.value), row);
-    if (place !== undefined) this.bytes.write(row.value, this.valueStartAt(place), 'utf8');
+    if (place === undefined) return;
+    writeValue(row.value, this.bytes, this.valueStartAt(place));
+    this.#setBinary(place, typeof row.value !== 'string');
   }
 
   /** Applies a put or delete to the cached entry of its key. An uncached key stays uncached. */
   update(
     source: Buffer,
-    { isPut, keyStart, valueStart, end, expiresAtMs }: OperationCursor,
+    { isPut, isBinary, keyStart, valueStart, end, expiresAtMs }: OperationCursor,
     hash: number,
     lsn: number,
   ): void {
@@ -241,7 +251,9 @@ export class RowCache {
         ? this.#add(source, keyStart, valueStart, hash, end - valueStart, { lsn, expiresAtMs })
         : undefined;
     }
-    if (place !== undefined) source.copy(this.bytes, this.valueStartAt(place), valueStart, end);
+    if (place === undefined) return;
+    source.copy(this.bytes, this.valueStartAt(place), valueStart, end);
+    this.#setBinary(place, isBinary);
   }
 
   /**
@@ -266,6 +278,11 @@ export class RowCache {
     source.copy(this.bytes, 4 * place + ENTRY_HEADER_BYTES, start, end);
     this.#setSlot(hash, place);
     return place;
+  }
+
+  #setBinary(place: number, isBinary: boolean): void {
+    const sizes = this.#words[place + SIZES]!;
+    this.#words[place + SIZES] = isBinary ? sizes | BINARY_BIT : sizes & ~BINARY_BIT;
   }
 
   #setNumbers(place: number, { lsn, expiresAtMs }: RowNumbers): void {

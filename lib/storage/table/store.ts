@@ -13,6 +13,7 @@ import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import type { KeyBounds, KeyDetail } from '../../protocol/key-range.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { KeyedRow, StoredRow } from '../../protocol/row.ts';
+import type { Value } from '../../protocol/value.ts';
 
 /** The metadata that the store updates in the same transaction as the rows. */
 export interface AppliedState extends LogPoint {
@@ -114,7 +115,7 @@ export interface ListedKey {
   readonly key: string;
   readonly lsn?: number;
   readonly expiresAtMs?: number | null;
-  readonly value?: string;
+  readonly value?: Value;
   /** If true, this entry stands for all keys that start with `key`, like a directory in a file listing. */
   readonly isFolded?: true;
 }

@@ -6,7 +6,7 @@
  *   u32  length of the key in bytes      (all numbers big endian)
  *   ...  key, UTF-8
  *   u32  length of the value in bytes
- *   ...  value, UTF-8
+ *   ...  value
  *   u64  LSN of the row's last write, plus 2^63 if the row has a deadline
  *   u64  the deadline, only if there is one
  *

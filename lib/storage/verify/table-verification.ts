@@ -14,8 +14,10 @@ import { crc32 } from 'node:zlib';
 import { unreachable } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { openReader } from '../sqlite/sqlite-connection.ts';
+import { VALUE_FIELD } from '../sqlite/row-columns.ts';
 import { decodeOperations } from '../../protocol/operation-codec.ts';
 import { type KeyedRow, formatDeadline } from '../../protocol/row.ts';
+import type { Value } from '../../protocol/value.ts';
 import { SegmentReader } from '../wal/segment-reader.ts';
 import type { Segment } from '../wal/segment.ts';
 import type { FindingList } from './finding.ts';
@@ -81,7 +83,7 @@ interface Row extends Omit<KeyedRow, 'value'> {
   /**
    * The row's value. Null if values are not compared, or if the row was last written before the log starts.
    */
-  readonly value: string | null;
+  readonly value: Value | null;
 }
 
 export async function verifyTable(options: TableVerificationOptions): Promise<TableVerification> {
@@ -167,7 +169,7 @@ function compareRows(
   counts: { -readonly [Name in keyof TableVerification]: TableVerification[Name] },
 ): void {
   const rows = database.prepare<[number], Row>(
-    'SELECT key, lsn, expires_at_ms AS expiresAtMs, CASE WHEN lsn > ? THEN value END AS value FROM kv',
+    `SELECT key, lsn, expires_at_ms AS expiresAtMs, CASE WHEN lsn > ? THEN ${VALUE_FIELD} END AS value FROM kv`,
   );
   for (const row of rows.iterate(comparesValues ? startLsn : Number.MAX_SAFE_INTEGER)) {
     if (!isInPass(row.key)) continue;
@@ -224,6 +226,6 @@ function expiryOf({ expiresAtMs }: Pick<LastWrite, 'expiresAtMs'>): string {
   return expiresAtMs === null ? 'never expires' : `expires at ${formatDeadline(expiresAtMs)}`;
 }
 
-function hashOf(value: string): number {
+function hashOf(value: Value): number {
   return hash('sha256', value, 'buffer').readUIntBE(0, VALUE_HASH_BYTES);
 }

@@ -6,6 +6,7 @@ import { type TransportHandler, readBody } from '../../../lib/env/network/transp
 import { readSalvage } from '../../scenarios/journal.ts';
 import { type Machine, clientTransport, handlerOf } from '../../support/memory-cluster.ts';
 import type { DiskCall, DiskFault } from '../../support/memory-disk.ts';
+import { asText } from '../../support/as-text.ts';
 import { FaultyFile, promote, stateOf, untilEqual } from '../failover/three-nodes.ts';
 import {
   ForkedPair,
@@ -362,5 +363,5 @@ async function crashAt(count: number, how: string): Promise<'old' | 'new' | unde
 
 /** Returns what the machine's table holds. A snapshot or a digest would be made of it, without the log. */
 function storedRowsOf({ stores }: Machine): Record<string, string | undefined> {
-  return Object.fromEntries(Object.keys(OLD_STATE).map((key) => [key, stores.last!.get(key)?.value]));
+  return Object.fromEntries(Object.keys(OLD_STATE).map((key) => [key, asText(stores.last!.get(key)?.value)]));
 }

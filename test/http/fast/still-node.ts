@@ -10,7 +10,7 @@ import type {
 import type { HotReads } from '../../../lib/storage/hot-reads.ts';
 import type { ReadResult } from '../../../lib/data/read-api.ts';
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
-import { textOf } from '../../../lib/protocol/operation-codec.ts';
+import { textOf, valueOfRange } from '../../../lib/protocol/operation-codec.ts';
 import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
 import { RowCache } from '../../../lib/storage/table/row-cache.ts';
 import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
@@ -48,7 +48,7 @@ export class StillNode extends FakeNode {
   }
 
   override put({ key, value, listener, durability, ttlMs }: PlainSet): void {
-    const content = { key: textOf(key), value: textOf(value) };
+    const content = { key: textOf(key), value: valueOfRange(value) };
     this.write(
       ttlMs === undefined
         ? { kind: 'put', ...content }

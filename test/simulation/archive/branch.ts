@@ -1,5 +1,6 @@
 /** One history of the log from LSN 1, as the second decoder has read it from the nodes' disks. */
 import type { DecodedFrame } from '../../support/second-decoder.ts';
+import { asText } from '../../support/as-text.ts';
 
 export interface TableRow {
   readonly value: string;
@@ -49,7 +50,11 @@ export class Branch {
         if (lsn > throughLsn) return table;
         if (operation.kind === 'delete') table.delete(operation.key);
         if (operation.kind !== 'put') continue;
-        table.set(operation.key, { value: operation.value, lsn, expiresAtMs: operation.expiresAtMs ?? null });
+        table.set(operation.key, {
+          value: asText(operation.value),
+          lsn,
+          expiresAtMs: operation.expiresAtMs ?? null,
+        });
       }
     }
     return table;

@@ -4,6 +4,7 @@ import { planRestore } from '../../../lib/archive/restore-plan.ts';
 import type { Moment } from '../../../lib/protocol/moment.ts';
 import { operationsOf } from '../../../lib/protocol/operation-codec.ts';
 import type { Table } from './branch.ts';
+import { asText } from '../../support/as-text.ts';
 
 export interface RestoredTable {
   readonly lsn: number;
@@ -25,7 +26,11 @@ export async function restoreTable(options: ReaderOptions, moment: Moment): Prom
       lsn = batch.firstLsn + index;
       if (operation.kind === 'delete') table.delete(operation.key);
       if (operation.kind !== 'put') continue;
-      table.set(operation.key, { value: operation.value, lsn, expiresAtMs: operation.expiresAtMs ?? null });
+      table.set(operation.key, {
+        value: asText(operation.value),
+        lsn,
+        expiresAtMs: operation.expiresAtMs ?? null,
+      });
     }
   }
   return { lsn, table };

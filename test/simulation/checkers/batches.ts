@@ -26,6 +26,7 @@ import { describeRecord, violation } from './describe-record.ts';
 import type { Lineages } from './lineages.ts';
 import { isAnsweredRead, isMutation, isStored, mayBeStored } from './mutation.ts';
 import { unmet } from './reads-against-log.ts';
+import { asText } from '../../support/as-text.ts';
 
 /** In the order of its operations. */
 type SentBatch = readonly MutationRecord[];
@@ -239,7 +240,7 @@ function completeFiles({ truth }: Lineages): readonly SalvageFile[] {
 function indexesOf(file: SalvageFile): ReadonlyMap<string, number> {
   return new Map(
     file.operations.flatMap(({ operation }, index) =>
-      operation.kind === 'put' ? [[operation.value, index] as const] : [],
+      operation.kind === 'put' ? [[asText(operation.value), index] as const] : [],
     ),
   );
 }

@@ -6,6 +6,7 @@
 import { type Position, formatPosition } from '../../../lib/protocol/position.ts';
 import type { HistoryTruth, Violation } from '../history-record.ts';
 import { violation } from './describe-record.ts';
+import { asText } from '../../support/as-text.ts';
 
 export const COUNTER_PREFIX = 'count/';
 
@@ -26,7 +27,7 @@ export function checkCounts(
   const violations: Violation[] = [];
   for (const [key, own] of Map.groupBy(records, (record) => record.key)) {
     const puts = log.flatMap(({ lsn, operation }) =>
-      operation.kind === 'put' && operation.key === key ? [{ lsn, value: operation.value }] : [],
+      operation.kind === 'put' && operation.key === key ? [{ lsn, value: asText(operation.value) }] : [],
     );
     for (const [index, { lsn, value }] of puts.entries()) {
       if (value !== String(index + 1)) {

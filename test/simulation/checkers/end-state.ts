@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto';
 import type { CheckReport, HistoryRecord, LoggedOperation, NodeEnd, Violation } from '../history-record.ts';
 import { violation } from './describe-record.ts';
 import type { Lineages } from './lineages.ts';
+import { asText } from '../../support/as-text.ts';
 
 type Table = NodeEnd['table'];
 
@@ -57,7 +58,7 @@ function foldLog(lineages: Lineages): { readonly table: Table; readonly violatio
       );
     }
     epochId = ownEpochId;
-    if (operation.kind === 'put') table.set(operation.key, { value: operation.value, lsn });
+    if (operation.kind === 'put') table.set(operation.key, { value: asText(operation.value), lsn });
     if (operation.kind === 'delete' && !table.delete(operation.key)) {
       violations.push(violation('log-broken', `LSN ${lsn} deletes ${operation.key}, which was not there`));
     }

@@ -8,6 +8,7 @@ import { assert } from '../../../lib/base/errors.ts';
 import type { EpochBeginKind, Operation } from '../../../lib/protocol/operation.ts';
 import { type Position, epochTagOf } from '../../../lib/protocol/position.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
+import { asText } from '../../support/as-text.ts';
 import type {
   HistoryRecord,
   HistoryTruth,
@@ -171,7 +172,7 @@ class RegisterModel {
       ({ operation }) =>
         (operation.kind === 'put' || operation.kind === 'delete') && operation.key === draft.key,
     );
-    const value = last?.operation.kind === 'put' ? last.operation.value : null;
+    const value = last?.operation.kind === 'put' ? asText(last.operation.value) : null;
     if (draft.kind === 'read') {
       const min = draft.minPosition;
       if (min !== null && !this.#lineages().includes(shown, min)) {

@@ -21,6 +21,7 @@ import type {
   Violation,
 } from '../history-record.ts';
 import { digestOf } from './end-state.ts';
+import { asText } from '../../support/as-text.ts';
 
 /** Event numbers of beginning and end. */
 type Span = readonly [number, number | null];
@@ -162,7 +163,7 @@ export function truthOf({ log, epochs = {}, salvage = [], ruins = [] }: TruthSke
 export function nodeEndOf(nodeId: string, log: readonly LoggedOperation[]): NodeEnd {
   const table = new Map<string, { readonly value: string; readonly lsn: number }>();
   for (const { lsn, operation } of log) {
-    if (operation.kind === 'put') table.set(operation.key, { value: operation.value, lsn });
+    if (operation.kind === 'put') table.set(operation.key, { value: asText(operation.value), lsn });
     if (operation.kind === 'delete') table.delete(operation.key);
   }
   return {

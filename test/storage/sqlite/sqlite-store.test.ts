@@ -6,11 +6,12 @@ import { join } from 'node:path';
 import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { DiskFullError, ShiplogError, isShiplogError } from '../../../lib/base/errors.ts';
-import { KEYED_ROW_FIELDS, type KeyedRow } from '../../../lib/protocol/row.ts';
+import type { KeyedRow } from '../../../lib/protocol/row.ts';
 import { isAtLeast } from '../../../lib/storage/sqlite/sqlite-connection.ts';
 import { WAL_BYTES_MAX } from '../../../lib/storage/sqlite/sqlite-checkpointer.ts';
 import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { StoreThread } from '../../../lib/storage/sqlite/store-thread.ts';
+import { KEYED_ROW_FIELDS } from '../../../lib/storage/sqlite/row-columns.ts';
 import type { Store } from '../../../lib/storage/table/store.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { answer, del, LogWriter, put, row, storedOf } from '../../support/log-writer.ts';
@@ -391,12 +392,12 @@ describe('SqliteStore', () => {
   it('refuses a newer format and says what to do', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const database = new SqliteDatabase(path);
-    database.pragma('user_version = 4');
+    database.pragma('user_version = 6');
     database.close();
     const error = await refusal(path);
     expect(isShiplogError(error, 'data-directory-invalid')).to.equal(true);
     expect(error.message).to.match(
-      /has format 4, this version of Shiplog reads up to 3: run the newer Shiplog/,
+      /has format 6, this version of Shiplog reads up to 5: run the newer Shiplog/,
     );
   });
 

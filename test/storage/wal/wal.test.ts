@@ -14,6 +14,7 @@ import { rejectionOf } from '../../env/rejection.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { type DiskCall, MemoryDisk } from '../../support/memory-disk.ts';
 import { type DecodedLog, decodeFiles, decodeLog, foldLog } from '../../support/second-decoder.ts';
+import { asText } from '../../support/as-text.ts';
 import { WalStory, allBatches, expectSameBatches, tellStory } from './wal-story.ts';
 import {
   DIRECTORY,
@@ -84,7 +85,7 @@ for (const [name, makePlace] of PLACES) {
           frame([put('\0😀', String(group)), del(`key ${(group + 3) % 7}`)]),
         ];
         for (const operation of sources.flatMap((source) => source.operations)) {
-          if (operation.kind === 'put') table.set(operation.key, operation.value);
+          if (operation.kind === 'put') table.set(operation.key, asText(operation.value));
           if (operation.kind === 'delete') table.delete(operation.key);
         }
         const batches = await wal.append(sources);

@@ -1,0 +1,8 @@
+import { assert } from '../../lib/base/errors.ts';
+import type { Value } from '../../lib/protocol/value.ts';
+
+/** Narrows a value in a test that writes only text. An absent value stays absent. */
+export function asText<Found extends Value | null | undefined>(value: Found): Exclude<Found, Buffer> {
+  assert(!Buffer.isBuffer(value), 'a value that was written as text has become binary');
+  return value as Exclude<Found, Buffer>;
+}
