@@ -27,6 +27,7 @@ export const ERROR_KINDS = {
     retryable: false,
   },
   'scope-required': { status: 403, title: 'The access token does not allow this', retryable: false },
+  'prefix-required': { status: 403, title: 'The access token is limited to other keys', retryable: false },
   'certificate-required': {
     status: 403,
     title: 'The certificate of the client does not allow this',

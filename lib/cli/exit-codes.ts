@@ -71,6 +71,7 @@ const REASON_OF_ERROR: Partial<Record<ErrorCode, ExitReason>> = {
   'promotion-under-way': 'retryLater',
   'token-required': 'noPermission',
   'scope-required': 'noPermission',
+  'prefix-required': 'noPermission',
   'certificate-required': 'noPermission',
   'bad-config': 'badConfig',
   'bad-flag': 'usage',

@@ -3,8 +3,8 @@
  *
  * A request passes through these middleware, in order:
  * - `answers` turns errors into JSON error responses, and closes the connection if a body is left unread.
- * - `admission` checks the URL, the Host and Expect headers, the client certificate, the access token, and
- *   the origin of a write.
+ * - `admission` checks the URL, the Host and Expect headers, the client certificate, the access token and
+ *   its prefixes, and the origin of a write.
  * - The router runs the matching route. If there is none, `unrouted` responds with 404 or 405.
  */
 import { createRequire } from 'node:module';

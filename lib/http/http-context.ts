@@ -5,6 +5,7 @@ import type { NodeApi } from '../node/node-api.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import type { AccessGuard } from './access/access-guard.ts';
 import type { CertificateGuard } from './access/certificate-guard.ts';
+import type { Grant } from './access/grant.ts';
 import type { Lingering } from './connection/lingering-close.ts';
 import type { OpenStreams } from './connection/open-streams.ts';
 import type { DataCalls } from './data/data-calls.ts';
@@ -19,6 +20,8 @@ export interface HttpState {
    * request had to wait, its route checks the token again, because the token may have been revoked meanwhile.
    */
   access: () => AccessGuard;
+  /** What the request's token allowed when the admission middleware checked it. */
+  grant: Grant;
   /**
    * Set if the request head is malformed. The connection must close after the response, because a proxy and
    * this server may disagree about where the next request begins.

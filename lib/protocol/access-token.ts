@@ -7,7 +7,14 @@ export type Scope = (typeof SCOPES)[number];
 export interface AccessToken {
   readonly scope: Scope;
   readonly secret: string;
+  /** Says in the node's log who has made a request. Tokens that replace each other share their name. */
+  readonly name?: string;
+  /** Limits the token to the keys that begin with one of these. Neither the list nor a prefix is empty. */
+  readonly prefixes?: readonly string[];
 }
+
+/** The scopes whose tokens may be limited to prefixes. The others concern the whole cluster. */
+export const LIMITABLE_SCOPES: readonly Scope[] = ['client-write', 'client-read'];
 
 /** For each scope of an access token, the other scopes that it also grants. */
 const INCLUDED: Readonly<Record<Scope, readonly Scope[]>> = {

@@ -22,7 +22,10 @@ export interface ExportHeader {
   readonly clusterId: string;
   /** The log position at which the exported rows were read. */
   readonly position: string;
-  /** The number of keys in the whole table, even if `prefix` selects only some. */
+  /**
+   * The number of keys in the whole table, even if `prefix` selects only some. A token that is limited to
+   * prefixes gets the number of keys with `prefix` instead, counted just before the export.
+   */
   readonly keys: number;
   readonly prefix?: string;
 }

@@ -70,6 +70,14 @@ export interface NodeStatus {
   readonly counts: { readonly reads: number; readonly writes: number };
 }
 
+/**
+ * The status that a token with prefixes gets. It lacks the figures that cover the keys of other tokens, and its
+ * `tasks` and `salvage` are empty.
+ */
+export interface LimitedStatus extends Omit<NodeStatus, 'archive' | 'counts' | 'disk' | 'log'> {
+  readonly token: { readonly name: string | null; readonly prefixes: readonly string[] };
+}
+
 export interface DiskStatus {
   /** The disk space that the table and the log occupy. */
   readonly usedBytes: number;

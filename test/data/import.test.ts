@@ -15,6 +15,7 @@ async function positionsAfterImport(lineCount: number): Promise<{ visible: strin
     skip: 0,
     body: { next: () => Promise.resolve(chunks.shift()), stop: () => {} },
     budget: new BodyBudget(256 * MIB),
+    checkKey: () => {},
     onProgress: () => {},
   });
   expect(await cluster.clock.until(run.ended)).to.equal(undefined);

@@ -77,6 +77,7 @@ export class StampedCalls {
       skip: 0,
       body: { next: () => Promise.resolve(chunks.shift()), stop: () => {} },
       budget: new BodyBudget(256 * MIB),
+      checkKey: () => {},
       onProgress: () => noteDoubt(request, step),
     });
     const failure = await run.ended;
@@ -208,5 +209,13 @@ export class StampedCalls {
 
 function requestOf(method: string, route: string): WaitingRequest {
   const head = new RequestHead(method, { route }, '', {});
-  return { head, requester: CLIENT, isRead: method === 'GET', isVerified: false, earlierDoubt: undefined };
+  const grant = head.checkAccess(OPEN_ACCESS);
+  return {
+    head,
+    requester: CLIENT,
+    grant,
+    isRead: method === 'GET',
+    isVerified: false,
+    earlierDoubt: undefined,
+  };
 }

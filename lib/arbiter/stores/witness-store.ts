@@ -79,10 +79,9 @@ export class WitnessStore implements ConditionalStore<string> {
     const problem = validated(PROBLEM, jsonOf(response));
     if (problem === undefined) throw this.#notShiplog(response);
     if (problem.code === expectedCode) return null;
-    const advice =
-      problem.code === 'token-required' || problem.code === 'scope-required'
-        ? "; put one of the witness's client-write tokens into arbiterCredentialsFile"
-        : '';
+    const advice = ['token-required', 'scope-required', 'prefix-required'].includes(problem.code)
+      ? "; put one of the witness's client-write tokens into arbiterCredentialsFile"
+      : '';
     const words = quoteService(`${problem.code}: ${problem.detail}`, [token]);
     throw new Error(`the witness at ${origin} answered ${response.status} ${words}${advice}`);
   }

@@ -1,7 +1,15 @@
-import { Argument, type Command } from 'commander';
-import { SCOPES, type Scope } from '../../protocol/access-token.ts';
+import { Argument, type Command, InvalidArgumentError } from 'commander';
+import { ShiplogError } from '../../base/errors.ts';
+import { LIMITABLE_SCOPES, SCOPES, type Scope } from '../../protocol/access-token.ts';
 import { formatToken, newToken } from '../../server/config/token-file.ts';
+import { NAME_EXPECTED, PREFIX_EXPECTED, isPrefix, isTokenName } from '../../server/config/token-terms.ts';
+import { parseText } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
+
+interface TokenOptions {
+  readonly name?: string;
+  readonly prefix?: readonly string[];
+}
 
 export function addTokenCommand(program: Command, context: CommandContext): void {
   program
@@ -15,6 +23,8 @@ export function addTokenCommand(program: Command, context: CommandContext): void
         'or for those that are named.',
     )
     .addArgument(new Argument('[scopes...]', 'what they are for').choices(SCOPES))
+    .option('--name <name>', "who has the token; the node's log names it", parseName)
+    .option('--prefix <prefix>', 'limit the token to keys that begin with this; may be repeated', addPrefix)
     .addHelpText(
       'after',
       `
@@ -27,13 +37,28 @@ monitor       status and metrics, which hold no keys and no values
 Examples:
   $ shiplog token new | install -m 640 -g shiplog /dev/stdin /etc/shiplog/tokens
   $ shiplog token new client-read >> /etc/shiplog/tokens
+  $ shiplog token new client-write --name shop --prefix shop/ --prefix shared/
 
 A client's file holds one of these lines, or the token alone. A node takes up a change of its file by itself.`,
     )
-    .action((scopes: readonly Scope[]) => {
+    .action((named: readonly Scope[], { name, prefix: prefixes }: TokenOptions) => {
       const { terminal, environment } = context;
-      for (const scope of scopes.length === 0 ? SCOPES : scopes) {
-        terminal.write(`${formatToken(newToken(scope, environment.random))}\n`);
+      const scopes = named.length === 0 ? SCOPES : named;
+      if (prefixes !== undefined && !scopes.every((scope) => LIMITABLE_SCOPES.includes(scope))) {
+        throw new ShiplogError('bad-flag', `--prefix needs the scope ${LIMITABLE_SCOPES.join(' or ')}`);
       }
+      const terms = { ...(name !== undefined && { name }), ...(prefixes !== undefined && { prefixes }) };
+      for (const scope of scopes)
+        terminal.write(`${formatToken(newToken(scope, environment.random, terms))}\n`);
     });
+}
+
+function parseName(text: string): string {
+  if (!isTokenName(text)) throw new InvalidArgumentError(`Expected ${NAME_EXPECTED}.`);
+  return text;
+}
+
+function addPrefix(text: string, earlier: readonly string[] = []): readonly string[] {
+  if (!isPrefix(parseText(text))) throw new InvalidArgumentError(`Expected ${PREFIX_EXPECTED}.`);
+  return [...earlier, text];
 }

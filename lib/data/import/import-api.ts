@@ -17,6 +17,8 @@ export interface ImportOptions {
    */
   readonly body: { next(): Promise<Buffer | undefined>; stop(reason: Error): void };
   readonly budget: BodyBudget;
+  /** Throws if the client may not write this key. The import then ends as it does at an invalid line. */
+  readonly checkKey: (key: string) => void;
   /** The import calls this after each batch has become durable. */
   readonly onProgress: (running: RunningImport) => void;
 }

@@ -161,6 +161,7 @@ export class ImportRun implements RunningImport {
       if (this.#lines.line > this.#options.skip) this.#pending.throughLine = this.#lines.line;
       return undefined;
     }
+    this.#options.checkKey(operation.key);
     if (!this.#fits(line.length)) {
       return this.#untilSpace(line.length).then(() => this.#gather(operation, line.length));
     }

@@ -6,26 +6,36 @@ import type { IncomingMessage } from 'node:http';
 
 import { type AccessToken, type Scope, covers } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
+import { Grant } from './grant.ts';
 import { scopeOf } from './route-scopes.ts';
+
+interface KnownToken {
+  readonly scopes: readonly Scope[];
+  readonly grant: Grant;
+}
+
+/** The grant with which each request behind Koa began. It outlives the guard, which a reload replaces. */
+const admitted = new WeakMap<IncomingMessage, Grant>();
 
 export class AccessGuard {
   /**
    * The tokens, indexed by the digest of their secret. A look-up therefore takes the same time for any number
    * of tokens. An attacker who times look-ups can learn only about digests, which do not reveal a secret.
    */
-  readonly #tokens: ReadonlyMap<string, readonly AccessToken[]> | undefined;
+  readonly #tokens: ReadonlyMap<string, KnownToken> | undefined;
 
   /** @param tokens undefined if the node has no tokens; every request is then allowed. */
   constructor(tokens: readonly AccessToken[] | undefined) {
-    this.#tokens = tokens === undefined ? undefined : Map.groupBy(tokens, ({ secret }) => digestOf(secret));
+    this.#tokens = tokens && indexOf(tokens);
   }
 
   /**
    * Checks that the Authorization header has a known token that grants the scope `needed`.
+   * @returns the token's grant. The caller still has to apply it to the keys (see prefix-rules.ts).
    * @throws ShiplogError `token-required` or `scope-required`.
    */
-  check(authorization: string | undefined, needed: Scope | 'open'): void {
-    if (this.#tokens === undefined || needed === 'open') return;
+  check(authorization: string | undefined, needed: Scope | 'open'): Grant {
+    if (this.#tokens === undefined || needed === 'open') return Grant.ANONYMOUS;
     const secret = /^Bearer +([\x21-\x7e]+)$/i.exec(authorization ?? '')?.[1];
     if (secret === undefined) {
       throw new ShiplogError(
@@ -37,27 +47,44 @@ export class AccessGuard {
     if (held === undefined) {
       throw new ShiplogError('token-required', 'this node does not know the access token of the request');
     }
-    if (held.some(({ scope }) => covers(scope, needed))) return;
+    if (held.scopes.some((scope) => covers(scope, needed))) return held.grant;
     throw new ShiplogError(
       'scope-required',
-      `the access token is for ${held.map(({ scope }) => scope).join(' and ')}, expected one for ${needed}`,
+      `the access token is for ${held.scopes.join(' and ')}, expected one for ${needed}`,
     );
   }
 
+  /** Checks a request like `check`, and remembers its grant for `allowsStill`. */
+  admit(request: IncomingMessage, needed: Scope | 'open'): Grant {
+    const grant = this.check(request.headers.authorization, needed);
+    admitted.set(request, grant);
+    return grant;
+  }
+
   /**
-   * Returns whether the access token of a running request is still accepted.
+   * Returns whether the access token of a running request is still accepted, and has lost none of its keys.
    *
    * The request's `url` must be just its route, such as `/get/` without the key. The code in
    * middleware/admission.ts shortens `url` to that form before any route runs.
    */
-  allowsStill({ method, url, headers }: IncomingMessage): boolean {
+  allowsStill(request: IncomingMessage): boolean {
+    const { method, url, headers } = request;
     try {
-      this.check(headers.authorization, scopeOf(method!, url!) ?? 'open');
-      return true;
+      const grant = this.check(headers.authorization, scopeOf(method!, url!) ?? 'open');
+      return grant.includes(admitted.get(request) ?? grant);
     } catch {
       return false;
     }
   }
+}
+
+/** A secret may be listed for several scopes. The token file ensures that its name and prefixes agree. */
+function indexOf(tokens: readonly AccessToken[]): ReadonlyMap<string, KnownToken> {
+  const index = new Map<string, KnownToken>();
+  for (const [digest, lines] of Map.groupBy(tokens, ({ secret }) => digestOf(secret))) {
+    index.set(digest, { scopes: lines.map(({ scope }) => scope), grant: new Grant(lines[0]!) });
+  }
+  return index;
 }
 
 function digestOf(secret: string): string {

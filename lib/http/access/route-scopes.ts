@@ -56,8 +56,13 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
 
 /** Returns the scope that a route needs, or undefined if there is no such route. */
 export function scopeOf(method: string, route: string): Scope | 'open' | undefined {
-  const name = `${method === 'HEAD' ? 'GET' : method} ${route}`;
+  const name = routeNameOf(method, route);
   return Object.hasOwn(ROUTE_SCOPES, name) ? ROUTE_SCOPES[name] : undefined;
+}
+
+/** Returns the name under which the tables of scopes and of prefix rules list a route. */
+export function routeNameOf(method: string, route: string): string {
+  return `${method === 'HEAD' ? 'GET' : method} ${route}`;
 }
 
 /** Asserts that every route is in the table, so that a new route cannot be open by accident. */

@@ -2,10 +2,11 @@
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parseTtl } from '../../protocol/expiry.ts';
-import type { ByteRange, EncodedPuts } from '../../protocol/operation-codec.ts';
+import { type ByteRange, type EncodedPuts, OperationCursor } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import { EXPIRY_FIELDS, putIn, type RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { BatchResult, BatchWrite, WriteCondition } from '../../data/write-api.ts';
+import type { Grant } from '../access/grant.ts';
 import {
   type DataAnswer,
   UsualAnswer,
@@ -49,6 +50,7 @@ export function admitBatch({ head }: DataRequest): void {
 function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { request } = call;
   const writes = plainSetsIn(body!) ?? batchIn(body!);
+  if (request.grant.isLimited) checkKeys(request.grant, writes);
   return () => ({
     kind: 'batch',
     writes,
@@ -57,6 +59,16 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),
     onFailed: (error) => call.onFailed(error),
   });
+}
+
+/** @throws ShiplogError `prefix-required` unless the token covers all keys of the batch. */
+function checkKeys(grant: Grant, writes: readonly BatchWrite[] | EncodedPuts): void {
+  if ('payload' in writes) {
+    const put = new OperationCursor(writes.payload);
+    while (put.next()) grant.checkKey({ bytes: writes.payload, start: put.keyStart, end: put.valueStart });
+  } else {
+    for (const { operation } of writes) grant.checkKey(operation.key);
+  }
 }
 
 function answerTo(

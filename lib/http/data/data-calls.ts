@@ -129,12 +129,12 @@ export class DataCalls implements CallContext {
   /**
    * Returns whether this node expects to execute the request itself. Only then is the request's body worth
    * receiving. Returns false in two cases:
-   * - The request's URL or headers are invalid.
+   * - The request's URL or headers are invalid, or its token does not cover the key.
    * - The request is a write, and this node is not a primary that accepts writes right now.
    */
   takesBody(request: DataRequest): boolean {
     try {
-      request.call.admit?.(request);
+      admit(request);
     } catch {
       return false;
     }
@@ -148,7 +148,7 @@ export class DataCalls implements CallContext {
     request.beganMs = beganMs;
     let answering;
     try {
-      request.call.admit?.(request);
+      admit(request);
       answering = request.call.answer(request, this);
     } catch (error) {
       return this.fail(request, error);
@@ -195,4 +195,13 @@ export class DataCalls implements CallContext {
   #observe({ call, beganMs }: DataRequest, count: number): void {
     this.#seconds.get(call)?.observe((this.clock.monotonicMs() - beganMs) / 1_000, count);
   }
+}
+
+/**
+ * Checks everything in a request but its body.
+ * @throws ShiplogError
+ */
+function admit(request: DataRequest): void {
+  if (request.grant.isLimited) request.head.prefixRule(request.grant, request);
+  request.call.admit?.(request);
 }

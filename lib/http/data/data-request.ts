@@ -3,6 +3,7 @@ import { type ByteRange, copyBytes } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { PacedClock } from '../../env/time/paced-clock.ts';
 import type { NodeApi } from '../../node/node-api.ts';
+import type { Grant } from '../access/grant.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import type { StampedRequest } from '../answer/step-stamp.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
@@ -80,16 +81,19 @@ export interface CallContext {
 export interface WaitingRequest extends StampedRequest {
   readonly head: RequestHead;
   readonly requester: Client;
+  /** What the request's token allowed when the request arrived. */
+  readonly grant: Grant;
 }
 
 /**
- * A data request that has passed the access checks. It has one of three sources: the fast path, Koa, or a
- * replica that forwarded it.
+ * A data request whose token allows its route. It has one of three sources: the fast path, Koa, or a replica
+ * that forwarded it.
  */
 export class DataRequest implements WaitingRequest {
   readonly call: DataCall;
   readonly head: RequestHead;
   readonly requester: Requester;
+  readonly grant: Grant;
   /**
    * The offset in the input buffer at which this request ends and the next one begins. It lies beyond the
    * buffer if the body is still incomplete.
@@ -119,7 +123,10 @@ export class DataRequest implements WaitingRequest {
   #bodyStart: number;
   #key: ByteRange | undefined;
 
-  /** All offsets refer to `bytes`. The key is still percent-encoded, and is empty if the route takes none. */
+  /**
+   * All offsets refer to `bytes`. The key is still percent-encoded, and is empty if the route takes none.
+   * @throws ShiplogError `token-required` or `scope-required`.
+   */
   constructor(
     call: DataCall,
     head: RequestHead,
@@ -133,6 +140,7 @@ export class DataRequest implements WaitingRequest {
     this.call = call;
     this.head = head;
     this.requester = requester;
+    this.grant = head.checkAccess(requester.access());
     this.#bytes = bytes;
     this.#keyStart = keyStart;
     this.#keyEnd = keyEnd;
@@ -152,6 +160,10 @@ export class DataRequest implements WaitingRequest {
    */
   get key(): ByteRange {
     return (this.#key ??= decodeKey({ bytes: this.#bytes, start: this.#keyStart, end: this.#keyEnd }));
+  }
+
+  get search(): string {
+    return this.head.search;
   }
 
   /** Returns the path and the query, still percent-encoded, so that they can be forwarded. */

@@ -16,6 +16,7 @@ import { isReplicated, replicatedPosition, untilEverywhere, untilShown } from '.
 export async function mget(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
   request.keep();
   const keys = keysIn(await request.body(BOUNDS));
+  for (const key of keys) request.grant.checkKey(key);
   const prefetching = calls.node.reads.hotReads()?.prefetchFromDisk(keys);
   if (prefetching !== undefined) await prefetching;
   await untilShown(request, calls.node, request.head.reading);

@@ -44,7 +44,7 @@ export async function untilShown(
 }
 
 async function waitUntilFresh(
-  { head, requester }: WaitingRequest,
+  { head, requester, grant }: WaitingRequest,
   node: ReadingNode,
   freshness: Freshness,
 ): Promise<void> {
@@ -58,7 +58,8 @@ async function waitUntilFresh(
     removeListener();
   }
   disconnect.signal.throwIfAborted();
-  head.checkAccess(requester.access());
+  const current = head.checkAccess(requester.access());
+  if (!current.includes(grant)) throw current.refusal('it lost other keys while the request waited');
 }
 
 /**

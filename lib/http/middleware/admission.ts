@@ -4,6 +4,8 @@ import type { IncomingMessage } from 'node:http';
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import type { HttpMiddleware, RouteOptions } from '../http-context.ts';
 import { CONSOLE_ROUTE, type RequestTarget, parseRequestTarget } from '../request/request-target.ts';
+import { decodeKey } from '../request/key.ts';
+import { type KeysInUrl, prefixRuleOf } from '../access/prefix-rules.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 
@@ -30,9 +32,21 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
     const needed = scopeOf(ctx.method, target.route) ?? 'open';
     certificates?.check(req.socket, needed);
     ctx.state.access = access;
-    access().check(req.headers.authorization, needed);
+    const grant = access().admit(req, needed);
+    ctx.state.grant = grant;
     if (req.method !== 'GET' && req.method !== 'HEAD') writes.check(req.headers, target.authority);
+    if (grant.isLimited) prefixRuleOf(ctx.method, target.route)(grant, keysIn(target));
     return next();
+  };
+}
+
+function keysIn({ rawKey = '', search }: RequestTarget): KeysInUrl {
+  return {
+    get key() {
+      const bytes = Buffer.from(rawKey, 'latin1');
+      return decodeKey({ bytes, start: 0, end: bytes.length });
+    },
+    search,
   };
 }
 

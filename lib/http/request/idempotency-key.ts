@@ -49,8 +49,9 @@ export function idempotentRequestOf(
   head: FingerprintedHead,
   content: RequestContent,
   form: RequestIdForm,
+  namespace = '',
 ): AliasedRequest {
-  const { requestId, aliasIds } = requestIdsOf(idempotencyKey, form);
+  const { requestId, aliasIds } = requestIdsOf(idempotencyKey, form, namespace);
   const fingerprint = sha256Of(['["', head.method, '",', head.terms, ']', ...content]);
   return { requestId, aliasIds, fingerprint: fingerprint.slice(0, FINGERPRINT_LENGTH) };
 }

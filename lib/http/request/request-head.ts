@@ -3,6 +3,8 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { type Expiry, parseTtl } from '../../protocol/expiry.ts';
 import type { WriteCondition } from '../../data/write-api.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
+import type { Grant } from '../access/grant.ts';
+import { type PrefixRule, prefixRuleOf } from '../access/prefix-rules.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 import { forwardedHeadersOf } from './forwarded-headers.ts';
@@ -42,6 +44,7 @@ export class RequestHead {
   #bodyKind: BodyKind | undefined;
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
+  #prefixRule: PrefixRule | undefined;
   /**
    * These two fields let repeated requests skip the checks that this head has already passed:
    * - `#admittedBy` is the guard that accepted the access token.
@@ -51,6 +54,8 @@ export class RequestHead {
    */
   #admittedBy: AccessGuard | undefined;
   #allowedBy: WriteGuard | undefined;
+  /** The grant that `#admittedBy` has returned. */
+  #grant: Grant | undefined;
 
   constructor(
     method: string,
@@ -69,14 +74,15 @@ export class RequestHead {
   }
 
   /**
-   * Checks that the request's access token allows its route.
+   * Checks that the request's access token allows its route, and returns the token's grant.
    * @throws ShiplogError `token-required` or `scope-required`.
    */
-  checkAccess(guard: AccessGuard): void {
+  checkAccess(guard: AccessGuard): Grant {
     if (guard !== this.#admittedBy) {
-      guard.check(this.headers.authorization, scopeOf(this.method, this.route)!);
+      this.#grant = guard.check(this.headers.authorization, scopeOf(this.method, this.route)!);
     }
     this.#admittedBy = guard;
+    return this.#grant!;
   }
 
   /**
@@ -91,6 +97,10 @@ export class RequestHead {
       guard.check(this.headers, undefined);
     }
     this.#allowedBy = guard;
+  }
+
+  get prefixRule(): PrefixRule {
+    return (this.#prefixRule ??= prefixRuleOf(this.method, this.route));
   }
 
   get query(): Query {

@@ -31,20 +31,21 @@ const COUNT_LENGTH = 12;
 /** A number with at most this many decimal digits fits into the last 6 bytes of an ordered id. */
 const COUNT_DIGITS_MAX = 14;
 
-export function requestIdsOf(key: string, form: RequestIdForm): RequestIds {
+/** @param namespace is hashed before the key. It keeps the keys of different tokens apart. */
+export function requestIdsOf(key: string, form: RequestIdForm, namespace = ''): RequestIds {
   const isQuoted = QUOTED_KEY.test(key);
   // The header's quoting rules match JSON's for printable ASCII, so the JSON functions can do the work.
   const bare = isQuoted ? (JSON.parse(key) as string) : key;
-  const asSent = hashedIdOf(key);
+  const asSent = hashedIdOf(namespace + key);
   const aliasIds: string[] = [];
   // Add the id of the key's other spelling: "abc" for abc, and abc for "abc".
   //
   // A key that itself stands in quotes has only one spelling. For example, the header "\"abc\"" cannot be
   // shortened to "abc", because the header "abc" names a different key: abc.
-  if (!isQuoted) aliasIds.push(hashedIdOf(JSON.stringify(key)));
-  else if (!QUOTED_KEY.test(bare)) aliasIds.push(hashedIdOf(bare));
+  if (!isQuoted) aliasIds.push(hashedIdOf(namespace + JSON.stringify(key)));
+  else if (!QUOTED_KEY.test(bare)) aliasIds.push(hashedIdOf(namespace + bare));
 
-  const ordered = orderedIdOf(bare);
+  const ordered = orderedIdOf(namespace + bare);
   if (ordered === undefined) return { requestId: asSent, aliasIds };
   aliasIds.push(form === 'ordered' ? asSent : ordered);
   return { requestId: form === 'ordered' ? ordered : asSent, aliasIds };

@@ -33,6 +33,8 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
 
     const signal = streams.open(ctx.res);
     signal.throwIfAborted();
+    // A limited token must not learn the size of the whole table.
+    const ownKeys = request.grant.isLimited ? await node.reads.countKeys({ prefix }) : undefined;
     const table = await node.reads.exportTable();
     try {
       await untilEverywhere(request, node, table.position.lsn, '');
@@ -40,7 +42,7 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
       ctx.set(POSITION_HEADER, formatPosition(table.position));
       ctx.status = 200;
       ctx.respond = false;
-      await send(ctx, table, { ...options, prefix, signal });
+      await send(ctx, table, { ...options, prefix, keys: ownKeys?.count ?? table.rowCount, signal });
     } finally {
       await table.close();
     }
@@ -52,18 +54,19 @@ async function send(
   table: TableExport,
   {
     prefix,
+    keys,
     signal,
     clock,
     stallMs,
     logger,
-  }: RouteOptions & { readonly prefix: string; readonly signal: AbortSignal },
+  }: RouteOptions & { readonly prefix: string; readonly keys: number; readonly signal: AbortSignal },
 ): Promise<void> {
   const { res } = ctx;
   const writer = new ResponseWriter(res, { clock, stallMs });
   const header = {
     clusterId: table.clusterId,
     position: formatPosition(table.position),
-    keys: table.rowCount,
+    keys,
     ...(prefix !== '' && { prefix }),
   };
   try {

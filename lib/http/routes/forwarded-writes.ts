@@ -39,13 +39,12 @@ export class ForwardedWrites {
    * @param checkCertificate throws if the connection's certificate does not grant the permission `needed`.
    */
   from(checkCertificate: (needed: Scope) => void): ExecuteWrite {
-    const { access, calls, node } = this.options;
+    const { calls, node } = this.options;
     return (write, sender) => {
       let request;
       try {
         checkCertificate('client-write');
         request = this.#requestOf(write, new Replica(this, sender));
-        request.head.checkAccess(access());
         if (
           this.#inFlightCount >= LIMITS.waitingRequestsMax ||
           !calls.budgetOf(request.call).take(request.bodyBytes)
@@ -63,7 +62,7 @@ export class ForwardedWrites {
   /**
    * Converts a forwarded write into a data request.
    * @throws ShiplogError `no-such-route` if the request is not a write, or the errors of
-   * `parseRequestTarget`.
+   * `parseRequestTarget` and of the check of the client's token.
    */
   #requestOf(
     { method, target: { bytes, start, end }, headers, body }: ReceivedWrite,

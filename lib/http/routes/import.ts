@@ -9,6 +9,8 @@ import type { Router } from '@koa/router';
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
+import { callerOf } from '../access/caller.ts';
+import type { Grant } from '../access/grant.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import { drainAfter } from '../connection/lingering-close.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
@@ -30,8 +32,9 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
       writing: { durability },
       query,
     } = request.head;
+    const { grant } = request;
     const skip = Number(query.matching('skip', /^\d{1,15}$/, 'a number of lines') ?? 0);
-    const id = idIn(query);
+    const id = idIn(query, grant);
     refuseUnsynced(durability, 'an import');
     bodyKindOf(ctx.req.headers);
     if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) {
@@ -43,6 +46,8 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     if (await redirectsToPrimary(ctx, request, node)) return;
     if (id !== undefined) await node.imports.supersede(id);
 
+    const caller = callerOf(ctx);
+    if (announcesBody(ctx.req)) logger.info('an import begins', caller);
     const signal = streams.open(ctx.res);
     if (ctx.req.headers.expect !== undefined) ctx.res.writeContinue();
     const progress = new ProgressLines(ctx, { node, request, clock, stallMs: bodyIdleMs });
@@ -53,6 +58,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
       skip,
       body,
       budget: requestBodies,
+      checkKey: (key) => grant.checkKey(key),
       onProgress: ({ durableLines, position }) => progress.show({ lines: durableLines, position }),
     });
     signal.addEventListener('abort', () =>
@@ -68,6 +74,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
 
     const { durableLines: lines, position } = run;
     logger.info(failure === undefined ? 'an import is done' : 'an import broke off', {
+      ...caller,
       lines,
       position: formatPosition(position),
       ...(failure !== undefined && { reason: messageOf(failure.cause) }),
@@ -91,7 +98,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
   router.get('/import', (ctx: HttpContext): void => {
     ctx.set(DATA_HEADERS);
     const parameters = stampedRequestOf(ctx, node).head.query;
-    const id = idIn(parameters);
+    const id = idIn(parameters, ctx.state.grant);
     if (id === undefined || parameters.size !== 1) {
       throw new ShiplogError('bad-request', 'name the import: /import?id=ID');
     }
@@ -99,7 +106,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     if (account === undefined) {
       throw new ShiplogError(
         'not-found',
-        `there is no import ${JSON.stringify(id)}: this node has not seen it, or was started anew`,
+        `there is no import ${JSON.stringify(parameters.get('id'))}: this node has not seen it, or was started anew`,
       );
     }
     ctx.set(POSITION_HEADER, formatPosition(node.reads.visiblePosition()));
@@ -108,6 +115,8 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
   });
 }
 
-function idIn(query: Query): string | undefined {
-  return query.matching('id', /^[\w.-]{1,64}$/, '1 to 64 letters, digits, dots, dashes or underscores');
+/** Returns the id within the token's namespace, so that no client can stop or query another's import. */
+function idIn(query: Query, { namespace }: Grant): string | undefined {
+  const id = query.matching('id', /^[\w.-]{1,64}$/, '1 to 64 letters, digits, dots, dashes or underscores');
+  return id === undefined ? undefined : namespace + id;
 }

@@ -6,6 +6,7 @@ import type { Router } from '@koa/router';
 import { ShiplogError, messageOf, publicErrorOf } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { KeyRemoval } from '../../data/write-api.ts';
+import { callerOf } from '../access/caller.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
@@ -29,6 +30,11 @@ export function addKeysRoute(
     refuseUnsynced(durability, 'a range delete');
     if (await redirectsToPrimary(ctx, request, node)) return;
 
+    const logFields = { ...callerOf(ctx), ...range };
+    logger.info('a deletion of many keys begins', {
+      ...logFields,
+      positionBefore: formatPosition(node.reads.visiblePosition()),
+    });
     const signal = streams.open(ctx.res, { hasWrites: true });
     const progress = new ProgressLines(ctx, { node, request, clock, stallMs });
     let removal: KeyRemoval = { deleted: 0, position: null };
@@ -42,12 +48,13 @@ export function addKeysRoute(
         progress.show(document());
       }
     } catch (error) {
-      if (ctx.res.destroyed) throw new ClientGoneError();
-      const known = publicErrorOf(error);
       logger.info('a deletion of many keys broke off', {
+        ...logFields,
         deleted: removal.deleted,
         reason: messageOf(error),
       });
+      if (ctx.res.destroyed) throw new ClientGoneError();
+      const known = publicErrorOf(error);
       const extra = {
         ...known.extra,
         deleted: removal.deleted,
@@ -69,6 +76,7 @@ export function addKeysRoute(
       });
       return;
     }
+    logger.info('a deletion of many keys is done', { ...logFields, deleted: removal.deleted });
     await progress.end({ type: 'done', ...document() });
   });
 }

@@ -14,7 +14,7 @@ import { RequestHead } from '../request/request-head.ts';
  * @param parameters lists the query parameters that this route takes in addition to the common ones.
  */
 export function requestOf(
-  { method, req, res, state: { target, access } }: HttpContext,
+  { method, req, res, state: { target, access, grant } }: HttpContext,
   parameters: readonly string[] = [],
 ): WaitingRequest {
   const requester: Client = {
@@ -29,7 +29,7 @@ export function requestOf(
   };
   const head = new RequestHead(method, { route: target.route, parameters }, target.search, req.headers);
   const isRead = method === 'GET' || method === 'HEAD';
-  return { head, requester, isRead, isVerified: false, earlierDoubt: undefined };
+  return { head, requester, grant, isRead, isVerified: false, earlierDoubt: undefined };
 }
 
 /**

@@ -4,6 +4,7 @@ import type { Router } from '@koa/router';
 import { ShiplogError } from '../../base/errors.ts';
 import type { NodeRole } from '../../protocol/status-document.ts';
 import type { Verdict } from '../../node/node-api.ts';
+import { limitedStatusOf } from '../access/limited-status.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { Query } from '../request/query.ts';
 import { welcomePage } from '../answer/welcome-page.ts';
@@ -12,7 +13,9 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
   router.get('/', (ctx: HttpContext) => showText(ctx, 200, welcomePage(report.status())));
 
   router.get('/status', async (ctx: HttpContext) => {
-    const status = await report.freshStatus();
+    const { grant } = ctx.state;
+    const whole = await report.freshStatus();
+    const status = grant.isLimited ? limitedStatusOf(whole, grant) : whole;
     ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
     ctx.body = `${JSON.stringify(status, null, 2)}\n`;
   });

@@ -10,6 +10,7 @@ import { formatPosition } from '../../protocol/position.ts';
 import type { UndoReport } from '../../protocol/undo-document.ts';
 import type { LogFields } from '../../env/observe/logger.ts';
 import type { RunningUndo, UndoRequest } from '../../data/past/past-api.ts';
+import { callerOf } from '../access/caller.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
@@ -36,7 +37,8 @@ export function addUndoRoute(
     const progress = new ProgressLines(ctx, { node, request, clock, stallMs });
     let undo: RunningUndo | undefined;
     const report = (): Progress => reportOf(undo!, asked.isDryRun);
-    const logFields = (): LogFields => logFieldsOf(undo!, asked.range);
+    const caller = callerOf(ctx);
+    const logFields = (): LogFields => ({ ...caller, ...logFieldsOf(undo!, asked.range) });
     try {
       await node.past.undo({ ...asked, signal }, async (begun) => {
         undo = begun;

@@ -1,28 +1,35 @@
 /**
- * Parses the file of access tokens. Each token is one line with a scope (what the token allows) and a secret:
+ * Parses the file of access tokens. Each token is one line: a scope (what the token allows), optionally a name
+ * and prefixes, and the secret.
  *
  *   # for the backup
  *   client-read 6LqX…
+ *   client-write name=shop prefix=shop/ prefix=shared/ pW0c…
+ *
+ * The secret is the last word, where clients look for it. Releases before 0.17 expect it in the second word, so
+ * they refuse a line with prefixes instead of ignoring them.
  *
  * A scope may have several valid tokens at once, so that tokens can be rotated. Error messages name a line
  * but never quote it.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { type AccessToken, SCOPES, type Scope, isScope } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { Random } from '../../env/random.ts';
 import { readConfigFile } from './config-file.ts';
+import { type TokenTerms, formatTerms, parseTerms } from './token-terms.ts';
 
 /** A secret must be valid in a Bearer header (RFC 6750), and too long to guess. */
 const SECRET = /^(?=.{32,256}$)[\w.~+/-]+=*$/;
 const NEW_SECRET_BYTES = 32;
 
-export function newToken(scope: Scope, random: Random): AccessToken {
-  return { scope, secret: random.bytes(NEW_SECRET_BYTES).toString('base64url') };
+export function newToken(scope: Scope, random: Random, terms: TokenTerms = {}): AccessToken {
+  return { scope, ...terms, secret: random.bytes(NEW_SECRET_BYTES).toString('base64url') };
 }
 
-export function formatToken({ scope, secret }: AccessToken): string {
-  return `${scope} ${secret}`;
+export function formatToken(token: AccessToken): string {
+  return [token.scope, ...formatTerms(token), token.secret].join(' ');
 }
 
 /**
@@ -39,22 +46,18 @@ export async function readTokens(disk: Disk, file: string): Promise<readonly Acc
  * @throws ShiplogError `bad-config` if it is invalid or has no token.
  */
 export function parseTokens(file: string, text: string): readonly AccessToken[] {
-  const tokens = linesOf(text).map(({ number, words }): AccessToken => {
-    const [scope, secret = '', ...rest] = words;
-    if (!isScope(scope)) {
-      throw new ShiplogError(
-        'bad-config',
-        `${file}: line ${number} does not begin with a scope, expected one of ${SCOPES.join(', ')}, ` +
-          'a space and the token',
-      );
+  const earlier = new Map<string, AccessToken>();
+  const tokens = linesOf(text).map(({ number, words }) => {
+    const fail = (fault: string): never => {
+      throw new ShiplogError('bad-config', `${file}: line ${number} ${fault}`);
+    };
+    const token = tokenOf(words, fail);
+    // If one line of a secret had prefixes and another had none, the limit would silently be void.
+    if (!isDeepStrictEqual(formatTerms(earlier.get(token.secret) ?? token), formatTerms(token))) {
+      fail('repeats a token with another name or other prefixes, expected the same or another token');
     }
-    if (!SECRET.test(secret) || rest.length > 0) {
-      throw new ShiplogError(
-        'bad-config',
-        `${file}: line ${number} has no token after the scope, expected ${EXPECTED}`,
-      );
-    }
-    return { scope, secret };
+    earlier.set(token.secret, token);
+    return token;
   });
   if (tokens.length === 0) {
     throw new ShiplogError('bad-config', `${file} has no token; \`shiplog token new\` makes some`);
@@ -89,6 +92,15 @@ export function describeScopes(tokens: readonly AccessToken[]): string {
 }
 
 const EXPECTED = '32 to 256 letters, digits or -._~+/';
+
+function tokenOf([scope, ...words]: readonly string[], fail: (fault: string) => never): AccessToken {
+  if (!isScope(scope)) {
+    fail(`does not begin with a scope, expected one of ${SCOPES.join(', ')}, a space and the token`);
+  }
+  const secret = words.pop() ?? '';
+  if (!SECRET.test(secret)) fail(`has no token after the scope, expected ${EXPECTED} as the last word`);
+  return { scope, ...parseTerms(scope, words, fail), secret };
+}
 
 function linesOf(text: string): readonly { readonly number: number; readonly words: readonly string[] }[] {
   return text

@@ -506,6 +506,19 @@ describe('shiplog', () => {
       expect((await shiplog(['token', 'new', 'admin'])).stdout).to.match(/^admin [\w-]{43}\n$/);
       expect((await shiplog(['token', 'new', 'root'])).code).to.equal(2);
     });
+
+    it('gives a token a name and prefixes, and refuses those that no node would take', async () => {
+      const make = (...args: string[]): ReturnType<typeof shiplog> => shiplog(['token', 'new', ...args]);
+      const { stdout } = await make('client-write', '--name', 'shop', '--prefix', 'a/', '--prefix', 'b c');
+      expect(stdout).to.match(/^client-write name=shop prefix=a\/ prefix=b%20c [\w-]{43}\n$/);
+      for (const args of [
+        ['--prefix', 'a/'],
+        ['client-read', '--prefix', ''],
+        ['--name', 'a b'],
+      ]) {
+        expect(await make(...args), args.join(' ')).to.include({ code: 2, stdout: '' });
+      }
+    });
   });
 
   describe('access tokens', () => {

@@ -41,6 +41,17 @@ describe('the file of access tokens', () => {
     for (const { secret } of made) expect(secret).to.match(/^[\w-]{43}$/);
   });
 
+  it('keeps a name and any prefixes in words that no client takes for a comment or for the token', () => {
+    const prefixes = ['shop/', 'a b\n#100%=é\u00a0'];
+    const token = newToken('client-write', new RealRandom(), { name: 'shop', prefixes });
+    const line = formatToken(token);
+    expect(line).to.equal(
+      `client-write name=shop prefix=shop/ prefix=a%20b%0A%23100%25=é%C2%A0 ${token.secret}`,
+    );
+    expect(parseTokens('t', line)).to.deep.equal([token]);
+    expect(parseClientToken('t', line)).to.equal(token.secret);
+  });
+
   const wrong: readonly (readonly [title: string, text: string, message: RegExp])[] = [
     ['nothing', '# nothing\n\n', /^t has no token/],
     [
@@ -54,6 +65,18 @@ describe('the file of access tokens', () => {
     ['a long token', `admin ${'l'.repeat(257)}`, /^t: line 1/],
     ['a token that no header can carry', `admin ${ONE}é`, /^t: line 1/],
     ['more than a token', `admin ${ONE} ${TWO}`, /^t: line 1/],
+    ['an unknown word', `client-read prefixes=root/ ${ONE}`, /^t: line 1 has an unknown word/],
+    ['a prefix after the token', `client-read ${ONE} prefix=root/`, /^t: line 1 .* as the last word/],
+    ['an empty prefix', `client-read prefix= ${ONE}`, /^t: line 1 has an invalid prefix/],
+    ['a broken escape in a prefix', `client-read prefix=root%/ ${ONE}`, /^t: line 1 has an invalid prefix/],
+    ['a prefix for the whole cluster', `admin prefix=root/ ${ONE}`, /^t: line 1 has a prefix, which only/],
+    ['an invalid name', `admin name=root! ${ONE}`, /^t: line 1 has an invalid name/],
+    ['two names', `admin name=root name=b ${ONE}`, /^t: line 1 has several names/],
+    [
+      'a limited token that another line would widen',
+      `client-read prefix=root/ ${ONE}\nclient-read ${ONE}`,
+      /^t: line 2 repeats a token/,
+    ],
   ];
   for (const [title, text, message] of wrong) {
     it(`refuses ${title}, and repeats none of it`, () => {

@@ -1,0 +1,35 @@
+import type { LimitedStatus, NodeStatus } from '../../protocol/status-document.ts';
+import type { Grant } from './grant.ts';
+
+/**
+ * Returns what a limited token may see of a node's status. The fields are copied one by one, so that a new
+ * field stays hidden until it is added here.
+ */
+export function limitedStatusOf(status: NodeStatus, { name, prefixes = [] }: Grant): LimitedStatus {
+  return {
+    name: status.name,
+    nodeId: status.nodeId,
+    version: status.version,
+    role: status.role,
+    state: status.state,
+    url: status.url,
+    dataDirectory: status.dataDirectory,
+    clusterId: status.clusterId,
+    epoch: status.epoch,
+    history: status.history,
+    positions: status.positions,
+    inStep: status.inStep,
+    doubt: status.doubt,
+    uptimeMs: status.uptimeMs,
+    upstream: status.upstream,
+    members: status.members,
+    followers: status.followers,
+    promise: status.promise,
+    fence: status.fence,
+    failover: status.failover,
+    table: status.table,
+    tasks: [],
+    salvage: [],
+    token: { name: name ?? null, prefixes },
+  };
+}

@@ -1,0 +1,62 @@
+/** Formats and parses the words between a token's scope and its secret: `name=shop prefix=shop/`. */
+import { type AccessToken, LIMITABLE_SCOPES, type Scope } from '../../protocol/access-token.ts';
+import { LIMITS } from '../../base/limits.ts';
+
+export type TokenTerms = Pick<AccessToken, 'name' | 'prefixes'>;
+
+export const NAME_EXPECTED = '1 to 64 letters, digits or -._@';
+export const PREFIX_EXPECTED = `1 to ${LIMITS.keyBytesMax} bytes`;
+
+/** A prefix has these characters percent-encoded. Clients take a # for the start of a comment. */
+const ESCAPED = /[\s\p{C}%#]/gu;
+
+export function isTokenName(text: string): boolean {
+  return /^[\w.@-]{1,64}$/.test(text);
+}
+
+/** An empty prefix is refused: it would cover all keys, and probably comes from an unset variable. */
+export function isPrefix(text: string): boolean {
+  return text !== '' && Buffer.byteLength(text) <= LIMITS.keyBytesMax;
+}
+
+export function formatTerms({ name, prefixes = [] }: TokenTerms): readonly string[] {
+  return [
+    ...(name === undefined ? [] : [`name=${name}`]),
+    ...prefixes.map((prefix) => `prefix=${prefix.replaceAll(ESCAPED, (each) => encodeURIComponent(each))}`),
+  ];
+}
+
+/** @param fail throws an error that says what is wrong with the line. */
+export function parseTerms(
+  scope: Scope,
+  words: readonly string[],
+  fail: (fault: string) => never,
+): TokenTerms {
+  const valuesOf = (start: string): readonly string[] =>
+    words.filter((word) => word.startsWith(start)).map((word) => word.slice(start.length));
+  const names = valuesOf('name=');
+  const prefixes = valuesOf('prefix=').map(
+    (text) =>
+      decodePrefix(text) ??
+      fail(`has an invalid prefix, expected ${PREFIX_EXPECTED}, with %20 for a space and %25 for %`),
+  );
+  if (names.length + prefixes.length < words.length) {
+    fail('has an unknown word, expected only name=NAME and prefix=PREFIX between the scope and the token');
+  }
+  if (names.length > 1) fail('has several names, expected at most one');
+  if (!names.every(isTokenName)) fail(`has an invalid name, expected ${NAME_EXPECTED}`);
+  if (prefixes.length > 0 && !LIMITABLE_SCOPES.includes(scope)) {
+    fail(`has a prefix, which only ${LIMITABLE_SCOPES.join(' and ')} may have`);
+  }
+  const [name] = names;
+  return { ...(name !== undefined && { name }), ...(prefixes.length > 0 && { prefixes }) };
+}
+
+function decodePrefix(text: string): string | undefined {
+  try {
+    const prefix = decodeURIComponent(text);
+    return isPrefix(prefix) ? prefix : undefined;
+  } catch {
+    return undefined;
+  }
+}
