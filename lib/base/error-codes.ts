@@ -38,6 +38,7 @@ export const ERROR_KINDS = {
   'not-found': { status: 404, title: 'There is nothing by this name', retryable: false },
   'no-such-route': { status: 404, title: 'There is nothing at this path', retryable: false },
   'method-not-allowed': { status: 405, title: 'This path does not take this method', retryable: false },
+  'binary-value': { status: 406, title: 'The value is not UTF-8 text', retryable: false },
   'head-timeout': { status: 408, title: 'The request head did not arrive in time', retryable: true },
   'body-timeout': { status: 408, title: 'The body did not arrive in time', retryable: true },
   'history-diverged': {

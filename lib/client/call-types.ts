@@ -1,8 +1,8 @@
 /** Options and results of the data calls. Positions are opaque strings; durations are written like `30m`. */
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 
-export interface ReadValue {
-  readonly value: string;
+export interface ReadValue<Value = string> {
+  readonly value: Value;
   /** The position of the key's last write. */
   readonly position: string;
   /** When the key expires, in ISO 8601. Absent if the key never expires. */
@@ -29,6 +29,8 @@ export interface KeysOptions extends KeysRange {
   /** Keys that contain this delimiter after the prefix are grouped into `prefixes`, like folders. */
   readonly delimiter?: string | undefined;
   readonly values?: boolean;
+  /** With `base64`, a value that is not UTF-8 comes in the field `base64`. By default it is an error. */
+  readonly bytes?: 'base64' | undefined;
   readonly min?: string | undefined;
 }
 
@@ -40,6 +42,8 @@ export interface KeysDocument {
     readonly position: string;
     readonly expires?: string;
     readonly value?: string;
+    /** With the option `bytes`, this field replaces `value` if the value is not UTF-8. */
+    readonly base64?: string;
   }[];
   readonly prefixes?: readonly string[];
   /** Pass this as `after` to get the next page. It is undefined on the last page. */
@@ -93,10 +97,10 @@ export interface Written {
   readonly ack: ReachedAck;
 }
 
-export type BatchOperation = (
+export type BatchOperation<Value = string> = (
   | {
       readonly set: string;
-      readonly value: string;
+      readonly value: Value;
       readonly ttl?: string | undefined;
       readonly expires?: string | undefined;
     }
@@ -144,4 +148,5 @@ export interface CallOptions {
 }
 
 /** Options for listing keys. `limit` is the total over all pages, and `timeout` applies to each page. */
-export interface ListOptions extends Omit<KeysOptions, 'delimiter' | 'values' | 'min'>, CallOptions {}
+export interface ListOptions
+  extends Omit<KeysOptions, 'delimiter' | 'values' | 'bytes' | 'min'>, CallOptions {}

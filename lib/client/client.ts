@@ -24,17 +24,20 @@ import type {
   Written,
 } from './call-types.ts';
 import { checkKey, checkWriteOptions } from './calls/arguments.ts';
+import { askingForBytes, bytesIn } from './calls/bytes.ts';
 import * as calls from './calls/calls.ts';
 import { KeyCalls } from './calls/key-calls.ts';
-import { updateInTurn } from './calls/update.ts';
+import { type Update, type UpdateClient, updateInTurn } from './calls/update.ts';
 import { outcomeUnknown } from './errors.ts';
 import { JsonView } from './json-view.ts';
 import { type Lock, type LockOptions, takeLock } from './lock.ts';
 import { Nodes, type NodesOptions } from './nodes.ts';
 import { Session } from './session.ts';
-import { type WatchOptions, watch } from './watch.ts';
+import { type WatchOptions, watch, watchBytes } from './watch.ts';
 
 export type ConnectOptions = NodesOptions;
+
+type UpdateOptions = Pick<SetOptions, 'ttl' | 'ack'> & CallOptions;
 
 const PAGE_KEYS = 1_000;
 
@@ -64,6 +67,7 @@ export class Client {
     return client;
   }
 
+  /** @throws ShiplogError `binary-value` if the value is not UTF-8, as do all calls that return text. */
   get(key: string, options?: CallOptions): Promise<string | undefined> {
     // A subclass, such as the embedded replica, may read entries in its own way.
     if (this.entry !== Client.prototype.entry) return this.entry(key, options).then((found) => found?.value);
@@ -83,8 +87,18 @@ export class Client {
     }
   }
 
+  /** Works like `get`, and returns any value as bytes. */
+  async getBytes(key: string, options?: CallOptions): Promise<Uint8Array | undefined> {
+    return (await this.entryBytes(key, options))?.value;
+  }
+
+  /** Works like `entry`, and returns any value as bytes. */
+  async entryBytes(key: string, options?: CallOptions): Promise<ReadValue<Uint8Array> | undefined> {
+    return this.#keyCalls.entryBytes(key, options);
+  }
+
   /** @throws PreconditionFailed if `ifPosition` or `ifAbsent` does not hold. */
-  set(key: string, value: string, options?: SetOptions & CallOptions): Promise<Written> {
+  set(key: string, value: string | Uint8Array, options?: SetOptions & CallOptions): Promise<Written> {
     try {
       return this.#keyCalls.set(key, value, options);
     } catch (error) {
@@ -119,7 +133,7 @@ export class Client {
    * @throws PreconditionFailed if the condition of any operation fails.
    */
   async batch(
-    operations: readonly BatchOperation[],
+    operations: readonly BatchOperation<string | Uint8Array>[],
     options: Pick<WriteOptions, 'ack'> & CallOptions = {},
   ): Promise<BatchWritten> {
     return this.session.run(calls.batch(operations.map(withoutBigints), options), options);
@@ -133,28 +147,44 @@ export class Client {
   async update(
     key: string,
     change: (value: string | undefined) => string | Promise<string>,
-    options: Pick<SetOptions, 'ttl' | 'ack'> & CallOptions = {},
+    options: UpdateOptions = {},
   ): Promise<string> {
-    checkKey(key);
-    checkWriteOptions(options);
-    const update = { key, change, ttl: options.ttl, ack: options.ack };
-    return this.session.within(options, (deadline) =>
-      updateInTurn(this, this.session.nodes.updateQueue, update, deadline),
-    );
+    return this.#update<string>(this, key, change, options);
+  }
+
+  /** Works like `update`, on the bytes of any value. */
+  async updateBytes(
+    key: string,
+    change: (value: Uint8Array | undefined) => Uint8Array | Promise<Uint8Array>,
+    options: UpdateOptions = {},
+  ): Promise<Uint8Array> {
+    const db = { entry: this.entryBytes.bind(this), set: this.set.bind(this) };
+    return this.#update<Uint8Array>(db, key, change, options);
   }
 
   /** Yields keys with their values, in the byte order of the keys. */
   list(options: ListOptions = {}): AsyncGenerator<Entry, void> {
-    return this.#pages(options, true) as AsyncGenerator<Entry, void>;
+    return this.#pages({ ...options, values: true }) as AsyncGenerator<Entry, void>;
+  }
+
+  /** Works like `list`, and yields any value as bytes. */
+  async *listBytes(options: ListOptions = {}): AsyncGenerator<Entry<Uint8Array>, void> {
+    const listed = this.#pages({ ...options, values: true, bytes: 'base64' });
+    for await (const { value, base64, ...others } of listed) {
+      yield { ...others, value: bytesIn({ value, base64 })! };
+    }
   }
 
   async *keys(options: ListOptions = {}): AsyncGenerator<string, void> {
-    for await (const { key } of this.#pages(options, false)) yield key;
+    for await (const { key } of this.#pages({ ...options, values: false })) yield key;
   }
 
   /** Returns one page of `GET /keys`. */
   async page(options: Omit<KeysOptions, 'min'> & CallOptions = {}): Promise<KeysDocument> {
-    return this.session.run(calls.keys(options), options);
+    if (options.bytes !== 'base64') return this.session.run(calls.keys(options), options);
+    return this.session.within(options, (deadline) =>
+      askingForBytes((bytes) => this.session.send(calls.keys({ ...options, bytes }), deadline)),
+    );
   }
 
   async count(options: KeysRange & CallOptions = {}): Promise<number> {
@@ -200,6 +230,11 @@ export class Client {
     return watch(this.session, options);
   }
 
+  /** Works like `watch`, and yields any value as bytes. */
+  watchBytes(options: WatchOptions = {}): AsyncGenerator<Change<Uint8Array>, void> {
+    return watchBytes(this.session, options);
+  }
+
   /**
    * Waits to acquire the key `lock/NAME`, and renews the lock until it is released.
    * @throws ShiplogError `timeout`, whose message says why the lock was not acquired.
@@ -213,13 +248,28 @@ export class Client {
     return new JsonView(this, prefix);
   }
 
-  async *#pages(options: ListOptions, values: boolean): AsyncGenerator<KeysDocument['keys'][number], void> {
+  #update<Value>(
+    db: UpdateClient<Value>,
+    key: string,
+    change: Update<Value>['change'],
+    options: UpdateOptions,
+  ): Promise<Value> {
+    checkKey(key);
+    checkWriteOptions(options);
+    const update = { key, change, ttl: options.ttl, ack: options.ack };
+    return this.session.within(options, (deadline) =>
+      updateInTurn(db, this.session.nodes.updateQueue, update, deadline),
+    );
+  }
+
+  async *#pages(
+    options: ListOptions & Pick<KeysOptions, 'values' | 'bytes'>,
+  ): AsyncGenerator<KeysDocument['keys'][number], void> {
     let { after, limit = Infinity } = options;
     while (limit > 0) {
       const { keys, next } = await this.page({
         ...options,
         after,
-        values,
         limit: Math.min(limit, PAGE_KEYS),
       });
       yield* keys;
@@ -231,7 +281,7 @@ export class Client {
 }
 
 /** Returns the operation with each bigint as a string, because JSON has no bigint. */
-function withoutBigints(operation: BatchOperation): BatchOperation {
+function withoutBigints<Value>(operation: BatchOperation<Value>): BatchOperation<Value> {
   const { by, max } = (operation ?? {}) as IncrementOptions;
   if (typeof by !== 'bigint' && typeof max !== 'bigint') return operation;
   return { ...operation, by: by?.toString(), max: max?.toString() };

@@ -51,6 +51,8 @@ export function refusalOf(
     const message = `the peer answered HTTP ${status}${meaning}, not as Shiplog does: ${quote}`;
     return new CodedError('peer-protocol', message, { status: 502, extra: { status } });
   }
+  // The node's own message gives advice for HTTP, not for this client.
+  if (code === 'binary-value' && typeof extra['key'] === 'string') return binaryValue(extra['key']);
   const ErrorClass = CLASSES.get(code) ?? CodedError;
   const retryAfterS = Number(retryAfter) || undefined;
   return new ErrorClass(code as ErrorCode, detail, { status, extra, retryAfterS });
@@ -63,6 +65,14 @@ export function httpStatusOf({ code, status, extra }: CodedError): number {
 
 export function outcomeUnknown(message: string, cause?: unknown): OutcomeUnknown {
   return new OutcomeUnknown('outcome-unknown', withoutSecrets(message), { status: 504, cause });
+}
+
+/** Returns the error for a call that promises text, and has met a value that is not UTF-8. */
+export function binaryValue(key: string): CodedError {
+  const message =
+    `the value of ${JSON.stringify(key)} is not UTF-8 text: ` +
+    'read it with a call for bytes, such as getBytes, listBytes or watchBytes';
+  return new CodedError('binary-value', message, { status: 406, extra: { key } });
 }
 
 /** Returns the error for a response with status 200 that does not have a node's format. */

@@ -1,6 +1,7 @@
 /** Follows `GET /watch`, and resumes at another node when the stream ends. */
 import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions, Change } from './call-types.ts';
+import { askingForBytes, bytesIn } from './calls/bytes.ts';
 import { queryOf } from './calls/calls.ts';
 import { refusalOf } from './errors.ts';
 import type { ResponseHeaders } from './request/channel.ts';
@@ -32,8 +33,15 @@ export interface WatchOptions extends CallOptions {
   readonly onPosition?: ((position: string) => unknown) | undefined;
 }
 
+/** A change as a node sends it. If the value is not UTF-8, `base64` replaces `value`. */
+type SentChange = Change & { readonly base64?: string };
+
 /** A line of the stream: a change, a bare position, or the error that ends the stream. */
-type Line = Partial<Change> & { readonly step?: string; readonly status?: number };
+type Line = Partial<SentChange> & {
+  readonly step?: string;
+  readonly status?: number;
+  readonly code?: string;
+};
 
 /**
  * The watch switches to another node if the current one sends nothing for this long, which is two missed
@@ -54,7 +62,27 @@ const RETRY_MS = 100;
  */
 const FAILURES_MAX = 16;
 
-export async function* watch(session: Session, options: WatchOptions): AsyncGenerator<Change, void> {
+/** Yields changes with their values as text. A value that is not UTF-8 gives the error `binary-value`. */
+export function watch(session: Session, options: WatchOptions): AsyncGenerator<Change, void> {
+  return sentChanges(session, options, 'text');
+}
+
+/** Yields changes with their values as bytes. */
+export async function* watchBytes(
+  session: Session,
+  options: WatchOptions,
+): AsyncGenerator<Change<Uint8Array>, void> {
+  for await (const { key, value, base64, ...others } of sentChanges(session, options, 'bytes')) {
+    const bytes = bytesIn({ value, base64 });
+    yield bytes === undefined ? { key, ...others } : { key, value: bytes, ...others };
+  }
+}
+
+async function* sentChanges(
+  session: Session,
+  options: WatchOptions,
+  accepted: 'text' | 'bytes',
+): AsyncGenerator<SentChange, void> {
   const { prefix, key, signal } = options;
   if ((prefix ?? key) && !queryOf({ prefix, key })) throw new CodedError('bad-request', 'no key to watch');
   let { after } = options;
@@ -63,18 +91,23 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
     // Buffer the changes of a batch until its last line, which is the one with a position. If the stream
     // breaks in mid-batch, the next node resends the whole batch. Without the buffer, the caller would get
     // some changes twice.
-    const changes: Change[] = [];
+    const changes: SentChange[] = [];
     let isFirst = true;
     let behindMs = 0;
-    const stream = await openStream(session, options, () => after);
+    const open = (bytes?: 'base64'): Promise<LineStream<Line>> =>
+      openStream(session, options, bytes, () => after);
+    const stream = await (accepted === 'bytes' ? askingForBytes(open) : open());
     for await (const line of untilBroken(stream.lines)) {
       const { step, ...change } = line;
       const { position, status } = line;
-      if (status === 500) failures += 1;
-      if (status !== undefined && (status < 500 || failures > FAILURES_MAX)) {
+      // After an older node has refused `bytes`, a newer one may have got the request without it. Ask again.
+      const mayResume = status === 500 || (accepted === 'bytes' && line.code === 'binary-value');
+      if (mayResume) failures += 1;
+      if (status !== undefined && ((status < 500 && !mayResume) || failures > FAILURES_MAX)) {
         throw refusalOf(status, JSON.stringify(line));
       }
-      if (line.key !== undefined) changes.push(change as Change);
+      if (status !== undefined) break;
+      if (line.key !== undefined) changes.push(change as SentChange);
       if (position === undefined) continue;
       if (position !== after) failures = 0;
       after = position;
@@ -103,12 +136,13 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
 function openStream(
   session: Session,
   options: WatchOptions,
+  bytes: 'base64' | undefined,
   reached: () => string | undefined,
 ): Promise<LineStream<Line>> {
   const { prefix, key, values } = options;
   const after = reached();
   const initial = after === undefined ? options.initial : undefined;
-  const target = `/watch${queryOf({ prefix, key, values, after, initial })}`;
+  const target = `/watch${queryOf({ prefix, key, values, bytes, after, initial })}`;
   const silentMs = (headers: ResponseHeaders): number => {
     const heartbeatMs = heartbeatMsOf(headers);
     // Before the first position, the node may be listing keys, and may pause for longer than a heartbeat.

@@ -1,3 +1,4 @@
+import { isBytes } from '../calls/bytes.ts';
 import type { ConnectOptions } from '../client.ts';
 import type { Transport } from '../../env/network/transport.ts';
 
@@ -13,6 +14,7 @@ export function fetchOver(transport: Transport): NonNullable<ConnectOptions['fet
       target: pathname + search,
       headers: headers as Record<string, string>,
       ...(typeof body === 'string' && { body: Buffer.from(body) }),
+      ...(isBytes(body) && { body }),
       ...(signal && { signal }),
     };
     const response = await transport.request(origin, request);

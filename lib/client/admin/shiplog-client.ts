@@ -21,6 +21,7 @@ import type {
 import type { Clock } from '../../env/time/clock.ts';
 import type { Transport } from '../../env/network/transport.ts';
 import { checkWriteOptions } from '../calls/arguments.ts';
+import { askingForBytes, sendable } from '../calls/bytes.ts';
 import * as calls from '../calls/calls.ts';
 import { outcomeUnknown, protocolError } from '../errors.ts';
 import type { Channel } from '../request/channel.ts';
@@ -93,10 +94,16 @@ export class ShiplogClient {
 
   /**
    * Returns the key's value, or undefined if the key does not exist.
-   * @throws the node's ShiplogError, such as `position-lost`; TransportError if the node does not respond.
+   * @throws the node's ShiplogError, such as `position-lost`; `binary-value` if the value is not UTF-8;
+   * TransportError if the node does not respond.
    */
   async get(key: string, { min }: ReadOptions = {}): Promise<ReadValue | undefined> {
     return this.#run(calls.get(key, { min }));
+  }
+
+  /** Works like `get`, and returns any value as bytes. */
+  async getBytes(key: string, { min }: ReadOptions = {}): Promise<ReadValue<Uint8Array> | undefined> {
+    return this.#run(calls.getBytes(key, { min }));
   }
 
   /**
@@ -104,9 +111,9 @@ export class ShiplogClient {
    * @throws the node's ShiplogError, such as `precondition-failed`; `outcome-unknown` if the connection broke
    * after the request was sent.
    */
-  async set(key: string, value: string, options: SetOptions = {}): Promise<Written> {
+  async set(key: string, value: string | Uint8Array, options: SetOptions = {}): Promise<Written> {
     checkWriteOptions(options);
-    return this.#run(calls.set(key, value, options));
+    return this.#run(calls.set(key, sendable(value), options));
   }
 
   /**
@@ -122,7 +129,8 @@ export class ShiplogClient {
    * @throws the same errors as `get`.
    */
   async keys(options: KeysOptions): Promise<KeysDocument> {
-    return this.#run(calls.keys(options), KEYS_TIMEOUT_MS);
+    if (options.bytes !== 'base64') return this.#run(calls.keys(options), KEYS_TIMEOUT_MS);
+    return askingForBytes((bytes) => this.#run(calls.keys({ ...options, bytes }), KEYS_TIMEOUT_MS));
   }
 
   /**

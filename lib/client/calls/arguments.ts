@@ -4,6 +4,7 @@
  */
 import { CodedError } from '../../base/coded-error.ts';
 import type { WriteOptions } from '../call-types.ts';
+import { isBytes } from './bytes.ts';
 
 /**
  * Maps option names of other stores' clients to the option to use here. Ignoring such an option would
@@ -49,7 +50,8 @@ export function keyOrNumber(key: string | number | bigint): string {
 /** @throws ShiplogError `bad-request` or `bad-utf8`. */
 export function checkValue(value: unknown): void {
   if (typeof value !== 'string') {
-    throw new CodedError('bad-request', `the value is ${kindOf(value)}, expected a string`);
+    if (isBytes(value)) return;
+    throw new CodedError('bad-request', `the value is ${kindOf(value)}, expected a string or a Uint8Array`);
   }
   if (!value.isWellFormed()) {
     throw new CodedError('bad-utf8', 'the value holds a lone surrogate, which no UTF-8 text can hold');

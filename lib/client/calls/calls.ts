@@ -7,7 +7,6 @@ import type {
   BatchOperation,
   BatchWritten,
   Counted,
-  Entry,
   KeysDocument,
   KeysOptions,
   KeysRange,
@@ -17,10 +16,11 @@ import type {
   WriteOptions,
   Written,
 } from '../call-types.ts';
-import { parseJson, unexpected } from '../errors.ts';
+import { binaryValue, parseJson, unexpected } from '../errors.ts';
 import type { HttpRequest, ResponseHeaders } from '../request/channel.ts';
 import type { Exchange } from '../request/exchange.ts';
 import { expectedPositionOf } from './arguments.ts';
+import { type ValueFields, base64Of, bytesIn, bytesOf, isBytes, sendable, textOf } from './bytes.ts';
 
 /**
  * The client limits its requests in flight for each lane separately. So writes that wait for a primary do not
@@ -29,7 +29,7 @@ import { expectedPositionOf } from './arguments.ts';
 export type RequestLane = 'read' | 'write' | 'lock';
 
 export interface CallRequest extends HttpRequest {
-  readonly body?: string;
+  readonly body?: string | Uint8Array;
   readonly isWrite?: true;
   /** If set, a missing key gives the result undefined instead of an error. */
   readonly mayBeAbsent?: true;
@@ -44,38 +44,55 @@ export interface Call<Result> extends CallRequest {
    * Parses a response with status 200.
    * @throws ShiplogError `peer-protocol` if the response does not have a node's format.
    */
-  read(text: string, headers: ResponseHeaders): Result;
+  read(body: Uint8Array, headers: ResponseHeaders): Result;
 }
 
 /** The amount, the limit and the lifetime of an increment. */
 type Counting = Pick<Extract<BatchOperation, { readonly incr: string }>, 'by' | 'max' | 'ttl' | 'window'>;
 
+/** One key in the response of `POST /mget`. For a missing key, `value` is null. */
+type Fetched = ValueFields & Omit<ReadValue, 'value'>;
+
 const SENDS_JSON = { 'content-type': 'application/json' };
+const UTF8 = new TextDecoder();
 
-export function get(key: string, { min }: ReadOptions = {}): Call<ReadValue | undefined> {
-  const read = (value: string, headers: ResponseHeaders): ReadValue =>
-    valueOf({ value, position: positionIn(headers), expires: headers.get('shiplog-expires') });
-  return { method: 'GET', target: targetOf('get', key, { min }), mayBeAbsent: true, read };
+/** Reads a value as text. A value that is not UTF-8 gives the error `binary-value`. */
+export function get(key: string, options: ReadOptions = {}): Call<ReadValue | undefined> {
+  return getAs(key, options, (body) => {
+    const text = textOf(body);
+    if (text === undefined) throw binaryValue(key);
+    return text;
+  });
 }
 
+export function getBytes(key: string, options: ReadOptions = {}): Call<ReadValue<Uint8Array> | undefined> {
+  return getAs(key, options, bytesOf);
+}
+
+/** Reads values as text. The node refuses the call with `binary-value` if a value is not UTF-8. */
 export function getMany(keys: readonly string[]): Call<readonly (ReadValue | undefined)[]> {
-  const read = (text: string): readonly (ReadValue | undefined)[] =>
-    documentWithList<{ values: (Entry | { value: null })[] }>(text, 'values', keys.length).values.map(
-      (found) => (found.value === null ? undefined : valueOf(found)),
-    );
-  return { method: 'POST', target: '/mget', headers: SENDS_JSON, body: JSON.stringify({ keys }), read };
+  return getManyAs(keys, undefined, ({ value }) => value ?? undefined);
 }
 
-export function set(key: string, value: string, options: SetOptions): Call<Written> {
+/** @param bytes the parameter from `askingForBytes`. */
+export function getManyBytes(
+  keys: readonly string[],
+  bytes: 'base64' | undefined,
+): Call<readonly (ReadValue<Uint8Array> | undefined)[]> {
+  return getManyAs(keys, bytes, bytesIn);
+}
+
+export function set(key: string, value: string | Uint8Array, options: SetOptions): Call<Written> {
   const { ttl, expires, ack } = options;
   // Send a set with `expires` as a batch of one, because only `/batch` accepts an absolute expiry time.
   if (expires !== undefined) {
     return { ...batch([{ set: key, value, expires, ...batchCondition(options) }], options), read: writtenIn };
   }
+  const type = isBytes(value) ? 'application/octet-stream' : 'text/plain; charset=utf-8';
   return {
     method: 'POST',
     target: targetOf('set', key, { ack, ttl }),
-    headers: { 'content-type': 'text/plain; charset=utf-8', ...conditionOf(options) },
+    headers: { 'content-type': type, ...conditionOf(options) },
     body: value,
     isWrite: true,
     read: writtenIn,
@@ -99,22 +116,25 @@ export function touch(key: string, ttl: string, options: WriteOptions): Call<Wri
 
 export function incr(key: string, options: WriteOptions & Counting): Call<Counted> {
   const { ack, by, max, ttl, window } = options;
-  const read = (text: string, headers: ResponseHeaders): Counted => ({
-    value: countIn(text),
-    ...writtenIn(text, headers),
+  const read = (body: Uint8Array, headers: ResponseHeaders): Counted => ({
+    value: countIn(UTF8.decode(body)),
+    ...writtenIn(body, headers),
   });
   const target = targetOf('incr', key, { ack, by, max, ttl, window });
   return { method: 'POST', target, headers: conditionOf(options), isWrite: true, read };
 }
 
-export function batch(operations: readonly BatchOperation[], { ack }: WriteOptions): Call<BatchWritten> {
+export function batch(
+  operations: readonly BatchOperation<string | Uint8Array>[],
+  { ack }: WriteOptions,
+): Call<BatchWritten> {
   return {
     method: 'POST',
     target: `/batch${queryOf({ ack })}`,
     headers: SENDS_JSON,
-    body: JSON.stringify({ operations }),
+    body: JSON.stringify({ operations: operations.map(withoutBytes) }),
     isWrite: true,
-    read: (text) => documentWithList<BatchWritten>(text, 'results', operations.length),
+    read: (body) => documentWithList<BatchWritten>(body, 'results', operations.length),
   };
 }
 
@@ -127,15 +147,17 @@ export function keys({
   reverse,
   delimiter,
   values,
+  bytes,
   min,
 }: KeysOptions): Call<KeysDocument> {
-  return document(`/keys${queryOf({ prefix, from, before, reverse, delimiter, values, min, after, limit })}`);
+  const query = queryOf({ prefix, from, before, reverse, delimiter, values, bytes, min, after, limit });
+  return document(`/keys${query}`);
 }
 
 export function count({ prefix, from, before, min }: KeysRange & ReadOptions): Call<number> {
   return {
     ...document(`/keys${queryOf({ prefix, from, before, min, count: true })}`),
-    read: (text) => (parseJson(text) as { count: number }).count,
+    read: (body) => (parseJson(UTF8.decode(body)) as { count: number }).count,
   };
 }
 
@@ -144,7 +166,7 @@ export function document<Document>(target: string): Call<Document> {
     method: 'GET',
     target,
     headers: { accept: 'application/json' },
-    read: (text) => parseJson(text) as Document,
+    read: (body) => parseJson(UTF8.decode(body)) as Document,
   };
 }
 
@@ -153,7 +175,7 @@ export function document<Document>(target: string): Call<Document> {
  * @throws the node's error, except for `not-found` if the call allows a missing key.
  */
 export async function resultOf<Result>(call: Call<Result>, exchange: Exchange): Promise<Result> {
-  if (exchange.status === 200) return call.read(await exchange.text(), exchange.headers);
+  if (exchange.status === 200) return call.read(await exchange.bytes(), exchange.headers);
   const refusal = await exchange.refusal();
   if (call.mayBeAbsent === true && refusal.code === 'not-found') return undefined as Result;
   throw refusal;
@@ -203,15 +225,48 @@ function conditionOf(options: WriteOptions): Readonly<Record<string, string>> {
   return { 'if-match': `"${position}"` };
 }
 
-function valueOf({
-  value,
-  position,
-  expires,
-}: Omit<ReadValue, 'expires'> & { readonly expires?: string | null | undefined }): ReadValue {
+/** Returns the operation in its JSON form, in which a value that is not UTF-8 is base64. */
+function withoutBytes(operation: BatchOperation<string | Uint8Array>): object {
+  if (!isBytes((operation as { readonly value?: unknown } | null)?.value)) return operation;
+  const { value: given, ...others } = operation as { readonly value: Uint8Array };
+  const value = sendable(given);
+  return typeof value === 'string' ? { ...others, value } : { ...others, base64: base64Of(value) };
+}
+
+function getAs<Value>(
+  key: string,
+  { min }: ReadOptions,
+  valueIn: (body: Uint8Array) => Value,
+): Call<ReadValue<Value> | undefined> {
+  const read = (body: Uint8Array, headers: ResponseHeaders): ReadValue<Value> =>
+    readValueOf(valueIn(body), positionIn(headers), headers.get('shiplog-expires'));
+  return { method: 'GET', target: targetOf('get', key, { min }), mayBeAbsent: true, read };
+}
+
+/** @param valueIn returns undefined for a missing key. */
+function getManyAs<Value>(
+  keys: readonly string[],
+  bytes: 'base64' | undefined,
+  valueIn: (fetched: Fetched) => Value | undefined,
+): Call<readonly (ReadValue<Value> | undefined)[]> {
+  const read = (body: Uint8Array): readonly (ReadValue<Value> | undefined)[] =>
+    documentWithList<{ values: Fetched[] }>(body, 'values', keys.length).values.map((fetched) => {
+      const value = valueIn(fetched);
+      return value === undefined ? undefined : readValueOf(value, fetched.position, fetched.expires);
+    });
+  const target = `/mget${queryOf({ bytes })}`;
+  return { method: 'POST', target, headers: SENDS_JSON, body: JSON.stringify({ keys }), read };
+}
+
+function readValueOf<Value>(
+  value: Value,
+  position: string,
+  expires: string | null | undefined,
+): ReadValue<Value> {
   return expires == null ? { value, position } : { value, position, expires };
 }
 
-function writtenIn(_text: string, headers: ResponseHeaders): Written {
+function writtenIn(_body: Uint8Array, headers: ResponseHeaders): Written {
   const level = headers.get('shiplog-ack') ?? 'local';
   // At `ack=memory` the node responds before the write has a log position, so return null. The position in
   // the headers is only the node's current one.
@@ -236,7 +291,12 @@ function positionIn(headers: ResponseHeaders): string {
 }
 
 /** Parses a JSON response that must have a list of `length` items in the field `name`. */
-function documentWithList<Document>(text: string, name: keyof Document & string, length: number): Document {
+function documentWithList<Document>(
+  body: Uint8Array,
+  name: keyof Document & string,
+  length: number,
+): Document {
+  const text = UTF8.decode(body);
   const parsed = parseJson(text) as Document | null;
   const list = parsed?.[name];
   return Array.isArray(list) && list.length === length ? parsed! : unexpected(text, `${length} ${name}`);

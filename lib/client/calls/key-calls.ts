@@ -23,8 +23,10 @@ import {
   expectedPositionOf,
   keyOrNumber,
 } from './arguments.ts';
+import { askingForBytes, sendable } from './bytes.ts';
 import * as calls from './calls.ts';
 
+type Write = BatchOperation<string | Uint8Array>;
 type Increment = Extract<BatchOperation, { readonly incr: string }>;
 type Touch = Extract<BatchOperation, { readonly touch: string }>;
 
@@ -37,7 +39,10 @@ const SINGLE_TOUCHES_MS = 60_000;
 export class KeyCalls {
   readonly #session: Session;
   readonly #reads: Gatherer<string, ReadValue | undefined>;
-  readonly #writes: Gatherer<BatchOperation, Written | undefined>;
+  readonly #byteReads: Gatherer<string, ReadValue<Uint8Array> | undefined>;
+  readonly #writes: Gatherer<Write, Written | undefined>;
+  /** Binary values have their own requests, because they wait while a member runs an earlier release. */
+  readonly #binaryWrites: Gatherer<Write, Written | undefined>;
   /** Increments have their own requests, so that a counter at its limit does not delay other writes. */
   readonly #increments: Gatherer<Increment, bigint>;
   /** Touches have their own requests, because a node of an earlier release refuses a batch with a touch. */
@@ -49,7 +54,13 @@ export class KeyCalls {
   constructor(session: Session) {
     this.#session = session;
     this.#reads = this.#gatherer('read', { send: (keys, _ack, deadline) => this.#read(keys, deadline) });
+    this.#byteReads = this.#gatherer('read', {
+      send: (keys, _ack, deadline) => this.#readBytes(keys, deadline),
+    });
     this.#writes = this.#gatherer('write', {
+      send: (writes, ack, deadline) => this.#write(writes, { ack }, deadline),
+    });
+    this.#binaryWrites = this.#gatherer('write', {
       send: (writes, ack, deadline) => this.#write(writes, { ack }, deadline),
     });
     this.#increments = this.#gatherer('write', {
@@ -71,22 +82,33 @@ export class KeyCalls {
     return this.#reads.add(key, key.length, options);
   }
 
-  set(key: string, value: string, options: (SetOptions & CallOptions) | undefined): Promise<Written> {
+  entryBytes(key: string, options: CallOptions | undefined): Promise<ReadValue<Uint8Array> | undefined> {
     checkKey(key);
-    checkValue(value);
+    return this.#byteReads.add(key, key.length, options);
+  }
+
+  set(
+    key: string,
+    given: string | Uint8Array,
+    options: (SetOptions & CallOptions) | undefined,
+  ): Promise<Written> {
+    checkKey(key);
+    checkValue(given);
     checkWriteOptions(options);
+    const value = sendable(given);
+    const gatherer = typeof value === 'string' ? this.#writes : this.#binaryWrites;
     const operation =
       options === undefined
         ? { set: key, value }
         : { set: key, value, ttl: options.ttl, expires: options.expires };
-    return this.#change(operation, key.length + value.length, options) as Promise<Written>;
+    return this.#change(gatherer, operation, key.length + value.length, options) as Promise<Written>;
   }
 
   /** Resolves to undefined if the key did not exist. */
   del(key: string, options: (WriteOptions & CallOptions) | undefined): Promise<Written | undefined> {
     checkKey(key);
     checkOptionNames(options);
-    return this.#change({ del: key }, key.length, options);
+    return this.#change(this.#writes, { del: key }, key.length, options);
   }
 
   incr(givenKey: string, options: IncrementOptions & CallOptions): Promise<bigint> {
@@ -133,11 +155,12 @@ export class KeyCalls {
   }
 
   #change(
-    operation: BatchOperation,
+    gatherer: Gatherer<Write, Written | undefined>,
+    operation: Write,
     length: number,
     options: (WriteOptions & CallOptions) | undefined,
   ): Promise<Written | undefined> {
-    if (isUnconditional(options)) return this.#writes.add(operation, length, options);
+    if (isUnconditional(options)) return gatherer.add(operation, length, options);
     return this.#session
       .within(options!, (deadline) => this.#write([operation], options!, deadline))
       .then(([written]) => written);
@@ -149,9 +172,18 @@ export class KeyCalls {
       : this.#session.send(calls.getMany(keys), deadline);
   }
 
+  async #readBytes(
+    keys: readonly string[],
+    deadline: Deadline,
+  ): Promise<readonly (ReadValue<Uint8Array> | undefined)[]> {
+    return keys.length === 1 && fitsUrl(keys[0]!)
+      ? [await this.#session.send(calls.getBytes(keys[0]!), deadline)]
+      : askingForBytes((bytes) => this.#session.send(calls.getManyBytes(keys, bytes), deadline));
+  }
+
   /** @returns one result for each operation: undefined for a delete of a missing key. */
   async #write(
-    operations: readonly BatchOperation[],
+    operations: readonly Write[],
     options: WriteOptions,
     deadline: Deadline,
   ): Promise<readonly (Written | undefined)[]> {
@@ -205,10 +237,7 @@ function isUnconditional(options: WriteOptions | undefined): boolean {
 }
 
 /** Returns the batch of the operations. If `options` holds a condition, there is only one operation. */
-function batchOf(
-  operations: readonly BatchOperation[],
-  options: WriteOptions,
-): ReturnType<typeof calls.batch> {
+function batchOf(operations: readonly Write[], options: WriteOptions): ReturnType<typeof calls.batch> {
   if (isUnconditional(options)) return calls.batch(operations, options);
   return calls.batch([{ ...operations[0]!, ...calls.batchCondition(options) }], options);
 }

@@ -5,26 +5,26 @@ import type { KeyQueue } from '../queues/key-queue.ts';
 import { type Deadline, sleep } from '../time/deadline.ts';
 
 /** The methods of `Client` that an update needs. */
-interface UpdateClient {
-  entry(key: string, options: CallOptions): Promise<ReadValue | undefined>;
-  set(key: string, value: string, options: SetOptions & CallOptions): Promise<Written>;
+export interface UpdateClient<Value> {
+  entry(key: string, options: CallOptions): Promise<ReadValue<Value> | undefined>;
+  set(key: string, value: Value, options: SetOptions & CallOptions): Promise<Written>;
 }
 
-export interface Update extends Pick<SetOptions, 'ttl' | 'ack'> {
+export interface Update<Value> extends Pick<SetOptions, 'ttl' | 'ack'> {
   readonly key: string;
-  readonly change: (value: string | undefined) => string | Promise<string>;
+  readonly change: (value: Value | undefined) => Value | Promise<Value>;
 }
 
 const FIRST_PAUSE_MS = 2;
 const PAUSE_MS_MAX = 100;
 
 /** Waits for the program's earlier updates of the key, and then runs this update. Returns the new value. */
-export async function updateInTurn(
-  db: UpdateClient,
+export async function updateInTurn<Value>(
+  db: UpdateClient<Value>,
   queue: KeyQueue,
-  update: Update,
+  update: Update<Value>,
   deadline: Deadline,
-): Promise<string> {
+): Promise<Value> {
   const leaveQueue = await queue.enter(update.key, deadline);
   if (leaveQueue === undefined) {
     throw deadline.errorOf('nothing was written: earlier updates of the key in this program took too long');
@@ -38,11 +38,11 @@ export async function updateInTurn(
   }
 }
 
-async function runUpdate(
-  db: UpdateClient,
-  { key, change, ttl = 'keep', ack }: Update,
+async function runUpdate<Value>(
+  db: UpdateClient<Value>,
+  { key, change, ttl = 'keep', ack }: Update<Value>,
   deadline: Deadline,
-): Promise<string> {
+): Promise<Value> {
   const { signal } = deadline;
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
     const found = await db.entry(key, { signal, timeout: deadline.leftDuration });

@@ -8,7 +8,7 @@ export interface HttpRequest {
   /** The request's headers, with names in lower case. */
   readonly headers?: Readonly<Record<string, string>>;
   /** The request's body. Only the channel in `admin/` can send a stream. */
-  readonly body?: string | AsyncIterable<Uint8Array>;
+  readonly body?: string | Uint8Array | AsyncIterable<Uint8Array>;
 }
 
 export interface ResponseHeaders {

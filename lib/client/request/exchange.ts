@@ -26,16 +26,15 @@ export interface ExchangeOptions {
 }
 
 /**
- * `text` reads at most this many bytes. That is enough for a page of keys with the largest values, even after
- * JSON escaping.
+ * A body that is read whole has at most this many bytes. That is enough for a page of keys with the largest
+ * values, even after JSON escaping.
  */
-const TEXT_BYTES_MAX = 128 * 1024 * 1024;
-/** This decoder keeps a leading byte order mark, which may be part of a stored value. */
-const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
+const BODY_BYTES_MAX = 128 * 1024 * 1024;
+const UTF8 = new TextDecoder();
 
 /**
  * One request and its response. After `send` has resolved, the caller must either read the body (with `text`,
- * `chunks` or `refusal`) or call `abort`.
+ * `bytes`, `chunks` or `refusal`) or call `abort`.
  */
 export class Exchange {
   readonly #channel: Channel;
@@ -87,7 +86,7 @@ export class Exchange {
         const target = this.#redirectTarget();
         if (target === undefined) return;
         // Read the redirect's body to its end, so that the connection can be used again.
-        await this.#readText();
+        await this.#readBody();
         if (redirects === REDIRECTS_MAX) throw this.#circleError();
         this.#url = target;
       }
@@ -105,10 +104,15 @@ export class Exchange {
 
   /** Reads the whole body as UTF-8. */
   async text(): Promise<string> {
+    return UTF8.decode(await this.bytes());
+  }
+
+  /** Reads the whole body. The result may be a view of a larger buffer. */
+  async bytes(): Promise<Uint8Array> {
     try {
-      const text = await this.#readText();
+      const body = await this.#readBody();
       this.#end();
-      return text;
+      return body;
     } catch (error) {
       this.abort(error);
       throw this.#redacted(error);
@@ -191,7 +195,7 @@ export class Exchange {
     return new CodedError('peer-protocol', message, { status: 502, extra: { status: REDIRECT_STATUS } });
   }
 
-  async #readText(): Promise<string> {
+  async #readBody(): Promise<Uint8Array> {
     const chunks: Uint8Array[] = [];
     let sizeBytes = 0;
     this.#tolerateSilence(this.#options.idleMs);
@@ -199,11 +203,11 @@ export class Exchange {
       this.noteProgress();
       chunks.push(chunk);
       sizeBytes += chunk.length;
-      if (sizeBytes > TEXT_BYTES_MAX) {
-        throw new TransportError(`the body is larger than ${TEXT_BYTES_MAX} bytes`, { mayHaveArrived: true });
+      if (sizeBytes > BODY_BYTES_MAX) {
+        throw new TransportError(`the body is larger than ${BODY_BYTES_MAX} bytes`, { mayHaveArrived: true });
       }
     }
-    return UTF8.decode(chunks.length === 1 ? chunks[0] : joined(chunks, sizeBytes));
+    return chunks.length === 1 ? chunks[0]! : joined(chunks, sizeBytes);
   }
 
   /**

@@ -14,7 +14,7 @@ export function fetchChannel(ownFetch: Fetch | undefined): Channel {
         const response = await chosenFetch(url + target, {
           method,
           headers,
-          body: (body as string | undefined) ?? null,
+          body: (body as RequestInit['body']) ?? null,
           signal,
           redirect: 'manual',
         });

@@ -1,8 +1,10 @@
 import { formatPosition, parsePosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
-import { requireText } from '../../protocol/value.ts';
+import { type Value, isBinary } from '../../protocol/value.ts';
 import type { CallOptions, ReadValue } from '../../client/call-types.ts';
+import { bytesOf } from '../../client/calls/bytes.ts';
 import { Client } from '../../client/client.ts';
+import { binaryValue } from '../../client/errors.ts';
 import type { Nodes } from '../../client/nodes.ts';
 import { isShown } from '../../http/data/until-shown.ts';
 import type { NodeApi } from '../../node/node-api.ts';
@@ -43,27 +45,46 @@ export class Replica extends Client implements AsyncDisposable {
     return replica;
   }
 
-  override async entry(key: string, options?: CallOptions): Promise<ReadValue | undefined> {
+  override entry(key: string, options?: CallOptions): Promise<ReadValue | undefined> {
+    return this.#read(key, options, textIn, super.entry);
+  }
+
+  override entryBytes(key: string, options?: CallOptions): Promise<ReadValue<Uint8Array> | undefined> {
+    return this.#read(key, options, bytesOf, super.entryBytes);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** Reads a key from the embedded replica, or else with `overHttp`, a method of `Client`. */
+  async #read<Converted>(
+    key: string,
+    options: CallOptions | undefined,
+    convert: (value: Value, key: string) => Converted,
+    overHttp: (key: string, options?: CallOptions) => Promise<ReadValue<Converted> | undefined>,
+  ): Promise<ReadValue<Converted> | undefined> {
     const { node } = this.#own;
     options?.signal?.throwIfAborted();
     const visible = node.reads.visiblePosition();
     const shown = formatPosition(visible);
     const { position: min = shown } = this;
-    // An invalid key is passed to `super.entry`, which throws the proper error.
+    // An invalid key is passed to `overHttp`, which throws the proper error.
     const isValidKey = typeof key === 'string' && key.isWellFormed();
     if (!isValidKey || !isShown(node, min === shown ? visible : parsePosition(min)!)) {
-      return super.entry(key, options);
+      return overHttp.call(this, key, options);
     }
     const row = node.reads.read(key);
     const waiting = node.step.untilEverywhere(row?.position.lsn, key);
     if (waiting !== undefined) await waiting;
     this.session.note(shown);
     if (row === undefined) return undefined;
-    const found = { value: requireText(key, row.value), position: formatPosition(row.position) };
+    const found = { value: convert(row.value, key), position: formatPosition(row.position) };
     return row.expiresAtMs == null ? found : { ...found, expires: formatDeadline(row.expiresAtMs) };
   }
+}
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
-  }
+function textIn(value: Value, key: string): string {
+  if (isBinary(value)) throw binaryValue(key);
+  return value;
 }
