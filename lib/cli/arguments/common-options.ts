@@ -27,7 +27,9 @@ export function parseUrl(text: string): string {
  */
 export function parseText(text: string): string {
   if (text.includes('\uFFFD')) {
-    throw new InvalidArgumentError('Expected UTF-8 text; encode other content first, e.g. with base64.');
+    throw new InvalidArgumentError(
+      'Expected UTF-8 text; `shiplog set KEY -` reads other values from standard input.',
+    );
   }
   return text;
 }

@@ -6,11 +6,13 @@ import { extname, join } from 'node:path';
 import type { Command } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import { isBinary, valueOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import { ACK_OPTION, CA_OPTION, TOKEN_OPTION, URL_OPTION, parseText } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
 import { clientOf } from '../connection/node-client.ts';
-import { decodeValue } from '../arguments/decode-value.ts';
+import { readValue } from '../connection/read-value.ts';
+import { commandLine } from '../terminal/command-line.ts';
 
 const DEFAULT_EDITOR = 'vi';
 
@@ -39,15 +41,16 @@ Exit code 1: the key was changed meanwhile, or the editor failed. Nothing is wri
     )
     .action(async (key: string, { url, ack }: { url?: string; ack?: AckLevel }) => {
       const client = clientOf(context, url);
-      const found = await client.get(key);
+      const found = await readValue(client, key);
       const before = found?.value ?? '';
+      if (isBinary(before)) throw notEditable(key);
       const directory = await mkdtemp(join(tmpdir(), 'shiplog-edit-'));
       const file = join(directory, `value${extensionOf(key)}`);
       await writeFile(file, before, { mode: 0o600 });
       let isDone = false;
       try {
         await openEditor(context, file);
-        const saved = decodeValue(await readFile(file), file);
+        const saved = await readText(file);
         const value = before.endsWith('\n') ? saved : saved.replace(/\r?\n$/, '');
         if (value === before) {
           context.terminal.note('The text is as it was: nothing was written');
@@ -72,6 +75,25 @@ Exit code 1: the key was changed meanwhile, or the editor failed. Nothing is wri
         else context.terminal.note(`Your text is in ${file}`);
       }
     });
+}
+
+/** Returns the error for a binary value, which a text editor would damage. */
+function notEditable(key: string): ShiplogError {
+  const get = commandLine(['shiplog', 'get', key], {});
+  const set = commandLine(['shiplog', 'set', key, '-'], {});
+  return new ShiplogError(
+    'binary-value',
+    `the value of ${JSON.stringify(key)} is not UTF-8 text: save it with \`${get} > FILE\`, ` +
+      `and write it back with \`${set} < FILE\``,
+  );
+}
+
+/** Reads the edited file. If it is not UTF-8, the editor has most likely saved it in another encoding. */
+async function readText(file: string): Promise<string> {
+  const saved = valueOf(await readFile(file));
+  if (isBinary(saved))
+    throw new ShiplogError('bad-utf8', `${file} is not UTF-8 text, so nothing was written`);
+  return saved;
 }
 
 /** Returns a file extension for the key, so that the editor can choose its syntax highlighting. */

@@ -46,8 +46,8 @@ export function addExportCommand(program: Command, context: CommandContext, resu
       'after',
       `
 The first line is a header with the position, the last one a footer with the count; between them stands one line
-for each key, in the order of the keys: {"key":"…","value":"…"}. \`shiplog import\` takes it. A file has its name only
-when it is complete; until then it is called FILE.PID.part.
+for each key, in the order of the keys: {"key":"…","value":"…"}, with "base64" in place of "value" if that is not UTF-8.
+\`shiplog import\` takes it. A file has its name only when it is complete; until then it is called FILE.PID.part.
 
 Examples:
   $ shiplog export all.ndjson --url http://127.0.0.1:4466

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { printable } from '../../env/observe/printable.ts';
+import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import {
   CA_OPTION,
@@ -11,6 +12,9 @@ import {
   parseText,
 } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
+import { readValue } from '../connection/read-value.ts';
+import { describeValue } from '../terminal/describe-value.ts';
+import type { Terminal } from '../terminal/terminal.ts';
 
 export function addGetCommand(program: Command, context: CommandContext): void {
   program
@@ -32,8 +36,10 @@ Examples:
   $ shiplog get greeting --url http://127.0.0.1:4466 --json
   $ shiplog get order --min 1.c04d-42
   $ shiplog get session/42 --meta
+  $ shiplog get logo > logo.png
   $ shiplog get report > report.txt || echo "exit code $?: 3 means that there is no such key"
 
+A terminal shows only the size and the first bytes of a value that is not UTF-8. --json has it as "base64".
 With --min, exit code 75: the node did not get there in time. 8: the position is in no surviving history.`,
     )
     .action(
@@ -42,19 +48,23 @@ With --min, exit code 75: the node did not get there in time. 8: the position is
         { url, min, meta, json }: { url?: string; min?: string; meta?: boolean; json?: boolean },
       ) => {
         const { terminal } = context;
-        const found = await clientOf(context, url).get(key, { ...(min !== undefined && { min }) });
+        const found = await readValue(clientOf(context, url), key, { min });
         if (found === undefined) {
           throw new ShiplogError('not-found', `there is no key ${JSON.stringify(key)}`);
         }
         const { value, ...about } = found;
-        if (json === true) terminal.json({ key, ...(meta !== true && { value }), ...about });
+        if (json === true) terminal.json({ key, ...(meta !== true && valueDocumentOf(value)), ...about });
         else if (meta === true) {
           terminal.write(`position  ${about.position}\nexpires   ${about.expires ?? 'never'}\n`);
-        } else {
-          terminal.write(terminal.isInteractive ? `${escapeControls(value)}\n` : value);
-        }
+        } else if (terminal.isInteractive) showValue(terminal, value);
+        else terminal.write(value);
       },
     );
+}
+
+function showValue(terminal: Terminal, value: Value): void {
+  terminal.write(`${escapeControls(describeValue(value))}\n`);
+  if (isBinary(value)) terminal.note('To get all bytes, redirect the output to a file or a pipe.');
 }
 
 /** Escapes control characters, so that a value can't control the terminal. Newlines and tabs stay. */

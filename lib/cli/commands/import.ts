@@ -69,7 +69,12 @@ export function addImportCommand(program: Command, context: CommandContext): voi
       'for keys with an etcd lease or a Consul session: skip, a time to live such as 30s, or never',
       (text) => (text === 'skip' || text === 'never' ? text : parseLifetime(text)),
     )
-    .addOption(new Option('--binary <action>', 'for values that are not text').choices(BINARY_CHOICES))
+    .addOption(
+      new Option(
+        '--binary <action>',
+        'for values of Consul or etcd that are not text (default: store their bytes)',
+      ).choices(BINARY_CHOICES),
+    )
     .addOption(new Option('--flags <action>', 'for Consul keys that have flags').choices(['drop']))
     .addOption(new Option('--quotes <style>', 'what quotation marks mean in a table').choices(QUOTE_CHOICES))
     .option(...JSON_OPTION)
@@ -79,7 +84,7 @@ export function addImportCommand(program: Command, context: CommandContext): voi
 Lines are {"key":"…","value":"…"} or {"del":"…"}. An array holds the same objects; one object alone is {"KEY":"VALUE",…}. A table is
 CSV, or has tabs or semicolons; its first line names the columns key and value. Exports of Consul (\`consul kv export\`) and etcd
 (\`etcdctl get --prefix "" -w json\`) and dotenv files need --format.
-The import stops at a lease, a binary value or flags until --leased, --binary or --flags says what to do.
+The import stops at a lease or flags until --leased or --flags says what to do. A record has "base64" in place of "value" for any bytes.
 
 If the import breaks off, the message says how many lines are in the cluster, always the first ones, and names the command that
 continues. Importing a line again does no harm, unless another client has written the key since.

@@ -54,7 +54,7 @@ export function addKeysCommand(program: Command, context: CommandContext, result
     )
     .option('--reverse', 'the last key first')
     .option('--limit <count>', 'at most so many lines', integerIn(1, Number.MAX_SAFE_INTEGER))
-    .option('--values', 'with --json: values, too')
+    .option('--values', 'with --json: values, too; as "base64" if they are not UTF-8')
     .option('--min <position>', 'wait until the node shows this position, as a write printed it', parseMin)
     .option('--count', 'print only the number of keys; not with --delete')
     .option('--delete', 'delete them, after a question; keys that are written meanwhile stay')
@@ -138,6 +138,7 @@ async function* linesOf(
       reverse,
       delimiter,
       values,
+      bytes: values ? 'base64' : undefined,
       min,
       after,
       limit: Math.min(left, LIMITS.listedKeys),

@@ -6,7 +6,7 @@
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { SYNCED_ACK_EXPECTED, type SyncedAck } from '../../protocol/ack-level.ts';
-import { requireText, valueInDocument } from '../../protocol/value.ts';
+import { type Value, isBinary, valueInDocument } from '../../protocol/value.ts';
 import { counted } from '../../base/counted.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { markSalvageDone } from '../../cluster/salvage/salvage-directory.ts';
@@ -23,6 +23,7 @@ import {
 import { exitCodeOf } from '../exit-codes.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
+import { describeValue } from '../terminal/describe-value.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import {
   type ApplyAccount,
@@ -244,15 +245,16 @@ function showRow({ class: operationClass, write }: ClassifiedWrite): readonly st
     CLASS_WORDS[operationClass],
     write.kind,
     write.key,
-    write.kind === 'put' ? shortened(requireText(write.key, valueInDocument(write))) : '-',
+    write.kind === 'put' ? shortened(valueInDocument(write)) : '-',
     write.position,
   ];
 }
 
 const VALUE_LENGTH_MAX = 60;
 
-/** Truncates a value and quotes it, so that an empty value or a leading space is visible. */
-function shortened(value: string): string {
+/** Truncates a text and quotes it, so that an empty value or a leading space is visible. */
+function shortened(value: Value): string {
+  if (isBinary(value)) return describeValue(value);
   const start = JSON.stringify(value.slice(0, VALUE_LENGTH_MAX).toWellFormed());
   return value.length > VALUE_LENGTH_MAX ? `${start}…` : start;
 }

@@ -15,7 +15,6 @@ import {
 } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
 import { clientOf } from '../connection/node-client.ts';
-import { decodeValue } from '../arguments/decode-value.ts';
 
 export function addSetCommand(program: Command, context: CommandContext): void {
   program
@@ -26,7 +25,7 @@ export function addSetCommand(program: Command, context: CommandContext): void {
         'or as durable as --ack says.',
     )
     .argument('<key>', 'the key, as it is (not percent-encoded)', parseText)
-    .argument('<value>', 'the value, or - for what standard input says', parseText)
+    .argument('<value>', 'the value, or - for standard input, which may be any bytes', parseText)
     .option(
       '--ttl <duration>',
       'how long the key lives: 30s, 30m, 7d; keep = as long as before (default: for ever)',
@@ -43,6 +42,7 @@ export function addSetCommand(program: Command, context: CommandContext): void {
 Examples:
   $ shiplog set greeting "hello, world"
   $ shiplog set report - < report.txt
+  $ shiplog set logo - < logo.png
   $ shiplog set order paid --ack 1
   $ shiplog set session/42 ann --ttl 30m
   $ shiplog set -- -5 minus-five
@@ -55,7 +55,7 @@ Exit code 6: it is stored by the primary but was not confirmed in time, or it is
         value: string,
         { url, ttl, ack, json }: { url?: string; ttl?: string; ack?: AckLevel; json?: boolean },
       ) => {
-        const content = value === '-' ? await readText(context) : value;
+        const content = value === '-' ? await readInput(context) : value;
         const written = await clientOf(context, url).set(key, content, {
           ...(ttl !== undefined && { ttl }),
           ...(ack !== undefined && { ack }),
@@ -66,8 +66,8 @@ Exit code 6: it is stored by the primary but was not confirmed in time, or it is
     );
 }
 
-async function readText({ stdin }: CommandContext): Promise<string> {
-  const content = await readBody(stdin, LIMITS.valueBytesMax).catch((error: unknown) => {
+function readInput({ stdin }: CommandContext): Promise<Buffer> {
+  return readBody(stdin, LIMITS.valueBytesMax).catch((error: unknown) => {
     if (!(error instanceof TransportError)) throw error;
     throw new ShiplogError(
       'value-too-large',
@@ -75,5 +75,4 @@ async function readText({ stdin }: CommandContext): Promise<string> {
       { cause: error },
     );
   });
-  return decodeValue(content, 'standard input');
 }

@@ -6,6 +6,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { fetchOver } from '../../client/admin/fetch-over.ts';
 import { type Change, connect } from '../../client/index.ts';
 import { printable } from '../../env/observe/printable.ts';
+import { valueDocumentOf, valueOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import {
   CA_OPTION,
@@ -16,6 +17,7 @@ import {
   parseText,
 } from '../arguments/common-options.ts';
 import { clientOf, nodeTransport } from '../connection/node-client.ts';
+import { describeValue } from '../terminal/describe-value.ts';
 import { writeResults } from '../terminal/write-results.ts';
 
 interface WatchFlags {
@@ -60,20 +62,13 @@ the watch ends. Exit code 8: the log does not have the position any more.`,
       await node.isHealthy();
       const end = new AbortController();
       void Promise.race([context.takeSignals().stop, context.terminal.outputClosed]).then(() => end.abort());
-      const changes = connect(node.url, { fetch: fetchOver(nodeTransport(context)), timeout: '1min' }).watch({
-        prefix,
-        after,
-        initial,
-        signal: end.signal,
-      });
+      const db = connect(node.url, { fetch: fetchOver(nodeTransport(context)), timeout: '1min' });
+      const changes = db.watchBytes({ prefix, after, initial, signal: end.signal });
       try {
         if (exec === undefined) {
           await writeResults(
             results,
-            linesOf(
-              changes,
-              json === true ? JSON.stringify : (change) => context.terminal.fitted(lineOf(change)),
-            ),
+            linesOf(changes, json === true ? jsonOf : (change) => context.terminal.fitted(lineOf(change))),
           );
         } else {
           for await (const change of changes) await runFor(change, exec, context);
@@ -85,19 +80,23 @@ the watch ends. Exit code 8: the log does not have the position any more.`,
 }
 
 async function* linesOf(
-  changes: AsyncIterable<Change>,
-  format: (change: Change) => string,
+  changes: AsyncIterable<Change<Uint8Array>>,
+  format: (change: Change<Uint8Array>) => string,
 ): AsyncGenerator<string> {
   for await (const change of changes) yield `${format(change)}\n`;
 }
 
-function lineOf(change: Change): string {
-  return printable(
-    `${verbOf(change).padEnd(8)}${change.key}${change.value === undefined ? '' : `  ${change.value}`}`,
-  );
+function jsonOf({ key, value, ...others }: Change<Uint8Array>): string {
+  return JSON.stringify({ key, ...(value && valueDocumentOf(valueOf(Buffer.from(value)))), ...others });
 }
 
-function verbOf({ deleted }: Change): string {
+function lineOf(change: Change<Uint8Array>): string {
+  const { key, value } = change;
+  const shown = value === undefined ? '' : `  ${describeValue(valueOf(Buffer.from(value)))}`;
+  return printable(`${verbOf(change).padEnd(8)}${key}${shown}`);
+}
+
+function verbOf({ deleted }: Change<Uint8Array>): string {
   return deleted === undefined ? 'set' : deleted === 'expired' ? 'expired' : 'deleted';
 }
 
@@ -105,7 +104,11 @@ function verbOf({ deleted }: Change): string {
  * Runs the `--exec` command for one change. The key is passed in an environment variable, and the value on
  * standard input. Neither is part of the command line, so neither can inject shell code.
  */
-async function runFor(change: Change, command: string, { variables }: CommandContext): Promise<void> {
+async function runFor(
+  change: Change<Uint8Array>,
+  command: string,
+  { variables }: CommandContext,
+): Promise<void> {
   const { key, value = '', position = '' } = change;
   if (key.includes('\0')) {
     throw new ShiplogError(

@@ -17,6 +17,11 @@ export interface ImportChoices {
    * - a duration: import them with that time to live
    */
   readonly leased?: string;
+  /**
+   * What to do with values that are not UTF-8, in place of storing their bytes:
+   * - `skip`: leave them out, and also keys that are not UTF-8
+   * - `base64`: store their base64 as text
+   */
   readonly binary?: (typeof BINARY_CHOICES)[number];
   readonly flags?: 'drop';
   readonly quotes?: QuoteStyle;

@@ -1,9 +1,10 @@
 /**
- * Reads the exports of Consul and etcd. These stores have binary values, leases and per-key flags, which
+ * Reads the exports of Consul and etcd. These stores have binary keys, leases and per-key flags, which
  * Shiplog does not support.
  */
 import { isUtf8 } from 'node:buffer';
 import { ShiplogError } from '../../base/errors.ts';
+import { type ValueDocument, isBase64, valueDocumentOf, valueOf } from '../../protocol/value.ts';
 import { ChoiceNeededError, type ReadContext } from './import-choices.ts';
 import { HEAD_BYTES_MAX } from './import-format.ts';
 import { jsonPieces } from './import-json.ts';
@@ -16,15 +17,10 @@ export interface ForeignEntry {
   readonly hasFlags: boolean;
 }
 
-interface ImportRecord {
-  readonly key: string;
-  readonly value: string;
-  readonly ttl?: string;
-}
+type ImportRecord = { readonly key: string; readonly ttl?: string } & ValueDocument;
 
 type Fields = Readonly<Record<string, unknown>>;
 
-const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 const ETCD_EXPORT_COMMAND = 'etcdctl get --prefix "" -w json';
 
 /** Parses an entry of `consul kv export`, or of Consul's HTTP API, which capitalizes the field names. */
@@ -85,13 +81,6 @@ export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext)
       { leased: 'skip' },
     );
   }
-  if (!isValueText && binary === undefined) {
-    throw new ChoiceNeededError(
-      `the value of ${name} is not UTF-8 text, and Shiplog stores text only: ` +
-        '--binary skip leaves such keys out, --binary base64 stores their values in base64',
-      { binary: 'skip' },
-    );
-  }
   if (hasFlags && flags === undefined) {
     throw new ChoiceNeededError(
       `the key ${name} has flags, which Shiplog can't store: --flags drop imports such keys without them`,
@@ -100,11 +89,13 @@ export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext)
   }
 
   if (hasFlags) notices.add('stored without their flags', name);
-  if (!isValueText) notices.add('stored in base64', name);
-  const value = entry.value.toString(isValueText ? 'utf8' : 'base64');
-  if (heldBy === undefined || leased === undefined) return { key, value };
+  const isEncoded = !isValueText && binary === 'base64';
+  if (isEncoded) notices.add('stored in base64', name);
+  const value = isEncoded ? entry.value.toString('base64') : valueOf(entry.value);
+  const record = { key, ...valueDocumentOf(value) };
+  if (heldBy === undefined || leased === undefined) return record;
   notices.add(`stored with ttl=${leased} in place of a ${heldBy}`, name);
-  return leased === 'never' ? { key, value } : { key, value, ttl: leased };
+  return leased === 'never' ? record : { ...record, ttl: leased };
 }
 
 /**
@@ -158,7 +149,7 @@ function checkWhole(envelope: string): void {
 }
 
 function decodeBase64(encoded: unknown): Buffer {
-  if (typeof encoded !== 'string' || encoded.length % 4 !== 0 || !BASE64.test(encoded)) {
+  if (typeof encoded !== 'string' || !isBase64(encoded)) {
     const message = 'its key or value is not base64: is it an export of another program?';
     throw new ShiplogError('bad-request', message);
   }

@@ -137,7 +137,7 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
   if (end === undefined) {
     if (isFirstLineWhole) return LINES;
     if (!isAll) return undefined;
-    if (!/^\{\s*"(?:key|value|del|type)"\s*:/.test(text)) return OBJECT;
+    if (!/^\{\s*"(?:key|value|base64|del|type)"\s*:/.test(text)) return OBJECT;
     return text.includes('\n') ? DOCUMENTS : LINES;
   }
   const rest = text.slice(end);

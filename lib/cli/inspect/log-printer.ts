@@ -3,12 +3,13 @@ import { unreachable } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import type { Operation } from '../../protocol/operation.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
-import { requireText, valueDocumentOf } from '../../protocol/value.ts';
+import { valueDocumentOf } from '../../protocol/value.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { ControlFrame } from '../../cluster/replication/stream-protocol.ts';
 import { type FrameHeader, lastLsnOf } from '../../storage/wal/frame.ts';
 import type { Mark } from '../../storage/wal/mark.ts';
 import type { Segment } from '../../storage/wal/segment.ts';
+import { describeValue } from '../terminal/describe-value.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
 export interface LogPrinterOptions {
@@ -118,7 +119,7 @@ export class LogPrinter {
             'put',
             operation.key,
             String(valueBytes),
-            ...(this.#options.withValues ? [requireText(operation.key, value)] : []),
+            ...(this.#options.withValues ? [describeValue(value)] : []),
           ],
         );
         break;

@@ -8,7 +8,7 @@
  * If the command is interrupted, it can be run again, and skips the keys that it has already written.
  */
 import type { SyncedAck } from '../../protocol/ack-level.ts';
-import { requireText, valueInDocument } from '../../protocol/value.ts';
+import { valueInDocument } from '../../protocol/value.ts';
 import { isShiplogError, messageOf } from '../../base/errors.ts';
 import { mayHaveExecuted } from '../../client/request/outcome.ts';
 import type { SalvagedWrite } from '../../cluster/salvage/salvage-file.ts';
@@ -208,7 +208,7 @@ async function writeBack(
   const options = { ifPosition: expectedPosition, ...(ack !== undefined && { ack }) };
   try {
     if (write.kind === 'put') {
-      await client.set(write.key, requireText(write.key, valueInDocument(write)), {
+      await client.set(write.key, valueInDocument(write), {
         ...options,
         ...(write.expires !== undefined && { expires: write.expires }),
       });

@@ -10,10 +10,12 @@
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { parsePosition } from '../../protocol/position.ts';
+import { type Value, isSameValue, valueInDocument } from '../../protocol/value.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { ReadValue } from '../../client/call-types.ts';
 import type { SalvagedOperation, SalvagedWrite } from '../../cluster/salvage/salvage-file.ts';
 import type { SalvageReader } from '../../cluster/salvage/salvage-reader.ts';
+import { readValue } from '../connection/read-value.ts';
 
 export const OPERATION_CLASSES = ['still-newest', 'superseded', 'absent', 'in-place'] as const;
 export type OperationClass = (typeof OPERATION_CLASSES)[number];
@@ -42,11 +44,15 @@ export interface AbandonedHistory {
  */
 export function classifyWrite(
   write: SalvagedWrite,
-  current: ReadValue | undefined,
+  current: ReadValue<Value> | undefined,
   abandoned: AbandonedHistory,
 ): OperationClass {
   if (current === undefined) return write.kind === 'delete' ? 'in-place' : 'absent';
-  if (write.kind === 'put' && current.value === write.value && current.expires === write.expires) {
+  if (
+    write.kind === 'put' &&
+    isSameValue(current.value, valueInDocument(write)) &&
+    current.expires === write.expires
+  ) {
     return 'in-place';
   }
   return isBeforeFork(current.position, abandoned) ? 'still-newest' : 'superseded';
@@ -126,7 +132,7 @@ const BATCH_LENGTH_MAX = 4 * 1024 * 1024;
 
 /**
  * Reads the current value of each key in the batch from the cluster, and classifies the key's saved write.
- * @throws the errors of `ShiplogClient.get`.
+ * @throws the errors of `ShiplogClient.getBytes`.
  */
 export function classifyBatch(
   batch: readonly SalvagedWrite[],
@@ -135,7 +141,7 @@ export function classifyBatch(
 ): Promise<readonly ClassifiedWrite[]> {
   return Promise.all(
     batch.map(async (write) => {
-      const current = await client.get(write.key);
+      const current = await readValue(client, write.key);
       return { write, class: classifyWrite(write, current, abandoned), current: current?.position ?? null };
     }),
   );

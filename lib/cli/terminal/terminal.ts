@@ -49,9 +49,9 @@ export class Terminal {
     this.#resultColors = pc.createColors(wantsColors && this.isInteractive);
   }
 
-  /** Writes text to standard output unchanged. */
-  write(text: string): void {
-    this.#options.stdout.write(text);
+  /** Writes text or bytes to standard output unchanged. */
+  write(content: string | Uint8Array): void {
+    this.#options.stdout.write(content);
   }
 
   /** Prints a result that is running text, such as help. On a terminal it wraps between words. */
