@@ -56,6 +56,21 @@ export function spanOf({ spans, gaps, history }: Catalog, moment?: Moment): Span
   return spans.find(({ fromLsn, throughLsn }) => fromLsn <= position.lsn && position.lsn <= throughLsn);
 }
 
+/**
+ * Says that a time is ambiguous, if it is. A restore stops at the first frame that is later than its time. But
+ * after a clock was set back, earlier times follow that frame again.
+ */
+export function ambiguityOf({ log, history }: Catalog, { throughMs }: RestorePlan): string | undefined {
+  if (throughMs === undefined) return undefined;
+  const stop = log.find(({ wallMs, lastLsn, throughLsn }) => wallMs > throughMs && lastLsn === throughLsn);
+  const last = log.findLast(({ wallMs }) => wallMs <= throughMs);
+  if (stop === undefined || last === undefined || last.firstLsn <= stop.lastLsn) return undefined;
+  return (
+    `a clock was set back, so some later writes are dated before ${isoTime(throughMs)} too, and are left ` +
+    `out; to include them, use --at ${formatPosition(history.positionOf(last.throughLsn))}`
+  );
+}
+
 /** Returns whether a snapshot is from the moment or before it. */
 export function serves(snapshot: Snapshot, moment: Moment | undefined): boolean {
   if (moment === undefined) return true;

@@ -7,7 +7,7 @@ import { ArchiveReader } from '../archive-reader.ts';
 import { buildCatalog, type Catalog } from '../catalog.ts';
 import { snapshotFolder } from '../format/object-names.ts';
 import type { ObjectStore } from '../object-store.ts';
-import { planRestore, type RestorePlan, spanOf } from '../restore-plan.ts';
+import { ambiguityOf, planRestore, type RestorePlan, spanOf } from '../restore-plan.ts';
 import { byteProgress, type ProgressListener } from './byte-progress.ts';
 import { applyLog, openSnapshotTable } from './restored-table.ts';
 
@@ -31,7 +31,7 @@ export interface RestoredArchive {
   readonly wallMs: number;
   /** The number of rows, including those whose deadline has passed. */
   readonly rowCount: number;
-  /** What is wrong with the snapshots that the restore had to pass over. */
+  /** Sentences for the operator, about a damaged snapshot that was passed over or an ambiguous time. */
   readonly warnings: readonly string[];
 }
 
@@ -48,7 +48,9 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoredA
   for (let { catalog } = options; ;) {
     const plan = planRestore(catalog, moment);
     try {
-      return { ...(await restorePlan(plan, options)), warnings };
+      const restored = await restorePlan(plan, options);
+      const ambiguity = ambiguityOf(catalog, plan);
+      return { ...restored, warnings: ambiguity === undefined ? warnings : [...warnings, ambiguity] };
     } catch (error) {
       if (!isShiplogError(error, 'archive-damaged')) throw error;
       const folder = snapshotFolder(catalog.clusterId, plan.snapshot);
@@ -58,7 +60,7 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoredA
         manifests: new Map(catalog.manifests).set(plan.snapshot.name, error),
       });
       if (spanOf(catalog, moment) === undefined) throw error;
-      warnings.push(error.message);
+      warnings.push(`an earlier snapshot was used instead of a bad one: ${error.message}`);
     }
   }
 }

@@ -115,9 +115,7 @@ async function restore({ terminal, environment }: CommandContext, job: RestoreJo
       onProgress: (done, total) => bar.show(done, total),
     }),
   ).finally(() => bar.stop());
-  for (const warning of warnings) {
-    terminal.warn(`an earlier snapshot was used instead of a bad one: ${warning}`);
-  }
+  for (const warning of warnings) terminal.warn(warning);
   const source = sourceOf(job, plan, { position: formatPosition(position), wallMs });
   if (job.asJson) return terminal.json({ isDryRun: false, ...source, clusterId, keys: rowCount });
   terminal.success(

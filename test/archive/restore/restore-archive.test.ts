@@ -90,6 +90,16 @@ describe('an archive with two epochs and two snapshots', () => {
       await expectRestored(32);
     });
 
+    it('warns if a clock was set back, and later writes are dated before the time too', async () => {
+      log.write([put('clock', 'ahead')], 90_000);
+      log.write([put('clock', 'corrected')], 34_000);
+      log.putLog(33, 33);
+      log.putLog(34, 34);
+      const { warnings } = await restore({ moment: time(35_000) });
+      expect(warnings.join()).to.match(/a clock was set back.*--at 2\.\w+-34/);
+      await expectRestored(32);
+    });
+
     it('names the damaged part if no other snapshot leads to the moment', async () => {
       log.damage(snapshots[0]![1]!);
       expect(await failureOf(restore({ moment: time(15_000) }))).to.contain(`${snapshots[0]![1]} is damaged`);
