@@ -1,25 +1,30 @@
 import { expect } from 'chai';
 import type { Node } from '../../lib/node/node.ts';
 import type { TransportHandler } from '../../lib/env/network/transport.ts';
+import { rangeOf } from '../../lib/http/answer/json-value.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
 import { executeBatch } from '../../lib/data/write-api.ts';
 import { executeSingle } from '../support/execute.ts';
+import { BINARY } from '../support/binary-values.ts';
 
 /**
  * Followers whose names are in `older` ask for the log as commit 2aab2ed does: they don't say what they know.
+ * With `headers`, they state the write level of a later release.
  */
-function clusterWith(older: Set<string>): MemoryCluster {
+function clusterWith(older: Set<string>, headers: Readonly<Record<string, string>> = {}): MemoryCluster {
   return new MemoryCluster(1, (node: Node): TransportHandler => {
     const handler = handlerOf(node);
     return (request) => {
       const name = new URLSearchParams(request.target.split('?')[1]).get('name');
-      return handler(name !== null && older.has(name) ? { ...request, headers: {} } : request);
+      return handler(name !== null && older.has(name) ? { ...request, headers } : request);
     };
   });
 }
 
 const EXPIRING = { kind: 'put', key: 'session', value: 'ann', expiresAtMs: 4e12 } as const;
+const BINARY_PUT = { kind: 'put', key: 'image', value: BINARY } as const;
+const RELEASE_0_16 = { 'shiplog-write-level': '4' };
 
 describe('a cluster with members of earlier releases', () => {
   it('takes no write that expires until they are upgraded, and says which one is missing', async () => {
@@ -50,6 +55,58 @@ describe('a cluster with members of earlier releases', () => {
     );
     await cluster.clock.until(executeSingle(a.node.writes, EXPIRING, {}));
     await cluster.clock.untilTrue(() => b.get('session') === 'ann');
+    await cluster.stopAll();
+  });
+
+  it('takes no binary value until they are upgraded, on any path', async () => {
+    const cluster = clusterWith(new Set(['b']), RELEASE_0_16);
+    const a = cluster.machine('a');
+    await a.start();
+    await cluster.machine('b', { follow: a.url }).start();
+    await cluster.clock.untilTrue(() => a.node.report.status().members.length === 2);
+    const { writes } = a.node;
+    const plainSet = (): Promise<unknown> =>
+      new Promise((resolve, onFailed) =>
+        writes.execute({
+          kind: 'plain-set',
+          key: rangeOf('image'),
+          value: { ...rangeOf(BINARY), isBinary: true },
+          ttlMs: undefined,
+          durability: {},
+          listener: { onSynced: resolve, onResult: resolve, onFailed },
+        }),
+      );
+    for (const write of [
+      plainSet,
+      () => executeSingle(writes, BINARY_PUT, {}),
+      () => executeSingle(writes, { ...BINARY_PUT, kind: 'timed-put', expiry: 'keep' }, {}),
+      () => executeBatch(writes, [{ operation: BINARY_PUT, condition: {} }]),
+    ]) {
+      expect(await rejectionOf(cluster.clock.until<unknown>(write()))).to.include({
+        code: 'outdated-member',
+        message: 'the member b runs an earlier release, which does not know binary values: upgrade it first',
+      });
+    }
+    expect(a.get('image')).to.equal(undefined);
+    await cluster.stopAll();
+  });
+
+  it('sends an older node away from a replica that has a binary value', async () => {
+    const cluster = clusterWith(new Set(['old']), RELEASE_0_16);
+    const a = cluster.machine('a');
+    await a.start();
+    const b = cluster.machine('b', { follow: a.url });
+    await b.start();
+    await cluster.clock.untilTrue(() => a.node.report.status().members.length === 2);
+    const old = cluster.machine('old', { follow: b.url });
+    await old.start();
+    await cluster.clock.until(a.put('plain', '1'));
+    await cluster.clock.untilTrue(() => old.get('plain') === '1');
+    await cluster.clock.until(executeSingle(a.node.writes, BINARY_PUT, {}));
+    await cluster.clock.untilTrue(
+      () => old.node.report.status().upstream?.lastError?.includes('this log has binary values') === true,
+    );
+    expect(old.get('image')).to.equal(undefined);
     await cluster.stopAll();
   });
 

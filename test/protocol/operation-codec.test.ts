@@ -1,15 +1,19 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { LIMITS } from '../../lib/base/limits.ts';
+import { rangeOf } from '../../lib/http/answer/json-value.ts';
 import type { Operation } from '../../lib/protocol/operation.ts';
 import {
   OPERATION_HEADER_BYTES,
   OperationFormatError,
   decodeOperations,
   encodeOperation,
+  encodePut,
+  encodedPutSize,
   encodedSize,
 } from '../../lib/protocol/operation-codec.ts';
 import { frameOperations } from './operation-samples.ts';
+import { BINARY } from '../support/binary-values.ts';
 
 const PUT: Operation = { kind: 'put', key: 'k', value: 'v' };
 const EPOCH = { number: 2, id: 'ab'.repeat(16) };
@@ -149,6 +153,22 @@ describe('the codec of operations', () => {
     const surrogate = encode([{ ...PUT, value: '€' }]);
     Buffer.from([0xed, 0xa0, 0x80]).copy(surrogate, surrogate.length - 3);
     expect(() => decodeOperations(surrogate, 1)).to.throw(OperationFormatError, 'UTF-8');
+  });
+
+  it('flags a value as binary exactly if it is not UTF-8, and refuses a wrong flag', () => {
+    const payloads = ['v', Buffer.from('v'), BINARY].map((value) => encode([{ ...PUT, value }]));
+    expect(payloads.map((payload) => payload[1])).to.deep.equal([0, 0, 4]);
+    for (const payload of payloads) {
+      payload[1]! ^= 4;
+      expect(() => decodeOperations(payload, 1)).to.throw(OperationFormatError, 'UTF-8');
+    }
+  });
+
+  it('encodes a put from ranges as it does from an operation', () => {
+    const value = { ...rangeOf(BINARY), isBinary: true };
+    const payload = Buffer.alloc(encodedPutSize(rangeOf('k'), value, 7));
+    encodePut(rangeOf('k'), value, 7, payload, 0);
+    expect(payload).to.deep.equal(encode([{ ...PUT, value: BINARY, expiresAtMs: 7 }]));
   });
 
   it('refuses an epoch-begin record that is not alone', () => {

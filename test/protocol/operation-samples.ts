@@ -1,4 +1,4 @@
-/** Operations as fast-check draws them: every kind, every optional field, awkward texts. */
+/** Operations as fast-check draws them: every kind, every optional field, awkward texts and bytes. */
 import * as fc from 'fast-check';
 import type {
   IdempotencyOperation,
@@ -8,6 +8,7 @@ import type {
   Operation,
 } from '../../lib/protocol/operation.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
+import { binaryValue } from '../support/binary-values.ts';
 
 const id = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => Buffer.from(bytes).toString('hex'));
 const number = fc.maxSafeNat();
@@ -32,6 +33,7 @@ const key = fc
   .filter((text) => text.length > 0 && Buffer.byteLength(text) <= LIMITS.keyBytesMax);
 const value = fc.oneof(
   { weight: 9, arbitrary: text },
+  { weight: 2, arbitrary: binaryValue },
   { weight: 1, arbitrary: fc.nat(100_000).map((length) => 'v'.repeat(length)) },
 );
 

@@ -5,8 +5,10 @@ import { decodeLogObject, encodeLogObject } from '../../../lib/archive/format/lo
 import { decodeManifest } from '../../../lib/archive/format/manifest.ts';
 import { parseObject } from '../../../lib/archive/format/object-names.ts';
 import { decodePart, PartEncoder } from '../../../lib/archive/format/snapshot-part.ts';
+import { storedRowOf } from '../../../lib/data/past/archived-past.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import { testEpoch } from '../../support/log-writer.ts';
+import { EVERY_BYTE } from '../../support/binary-values.ts';
 import { ArchivedLog, put } from '../archived-log.ts';
 
 describe("the codecs of the archive's objects", () => {
@@ -96,6 +98,7 @@ describe("the codecs of the archive's objects", () => {
 
   it('keeps every kind of row in a part', () => {
     const rows = [
+      { key: 'binary', value: EVERY_BYTE, lsn: 2, expiresAtMs: 5 },
       { key: 'empty', value: '', lsn: 1, expiresAtMs: 0 },
       { key: 'largest', value: 'x'.repeat(LIMITS.valueBytesMax), lsn: 2 ** 40, expiresAtMs: 2 ** 45 },
       { key: 'nul \0 🚢', value: 'ü'.repeat(100), lsn: 3, expiresAtMs: null },
@@ -103,9 +106,9 @@ describe("the codecs of the archive's objects", () => {
     const encoder = new PartEncoder();
     for (const row of rows) encoder.add(row);
     const { body, entry } = encoder.take();
-    expect(entry).to.include({ firstKey: 'empty', lastKey: 'nul \0 🚢', rowCount: 3 });
+    expect(entry).to.include({ firstKey: 'binary', lastKey: 'nul \0 🚢', rowCount: 4 });
     const decoded = decodePart('part', body, entry);
-    expect(decoded.map((row) => ({ ...row, key: String(row.key), value: String(row.value) }))).to.eql(rows);
+    expect(decoded.map((row) => ({ key: String(row.key), ...storedRowOf(row) }))).to.eql(rows);
   });
 });
 

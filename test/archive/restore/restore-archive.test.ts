@@ -9,8 +9,10 @@ import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 import { KEYED_ROW_FIELDS } from '../../../lib/storage/sqlite/row-columns.ts';
 import { DataDirectory, readCurrent } from '../../../lib/storage/directory/data-directory.ts';
 import { openReader } from '../../../lib/storage/sqlite/sqlite-connection.ts';
+import { formatOf } from '../../../lib/storage/sqlite/schema.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { ArchivedLog, failureOf, put, signal, time } from '../archived-log.ts';
+import { EVERY_BYTE } from '../../support/binary-values.ts';
 
 describe('an archive with two epochs and two snapshots', () => {
   let environment: ReturnType<typeof createRealEnvironment>;
@@ -82,6 +84,20 @@ describe('an archive with two epochs and two snapshots', () => {
       await restore();
       await expectRestored(log.lsn);
     });
+
+    for (const source of ['a snapshot', 'the log']) {
+      it(`restores a binary value from ${source}, in a format that earlier releases refuse`, async () => {
+        log.write([put('binary', EVERY_BYTE)]);
+        if (source === 'a snapshot') await log.putSnapshot(log.lsn);
+        else log.putLog(log.lsn, log.lsn);
+        await restore();
+        await expectRestored(log.lsn);
+        const database = openReader((await readCurrent(environment.disk, path))!.generation.databasePath);
+        const format = formatOf(database);
+        database.close();
+        expect(format).to.equal(5);
+      });
+    }
 
     it('falls back to an earlier snapshot if a part is damaged', async () => {
       log.damage(snapshots[1]![1]!);

@@ -7,6 +7,7 @@ import { readSalvage } from '../../scenarios/journal.ts';
 import { type Machine, clientTransport, handlerOf } from '../../support/memory-cluster.ts';
 import type { DiskCall, DiskFault } from '../../support/memory-disk.ts';
 import { asText } from '../../support/as-text.ts';
+import { BINARY, EVERY_BYTE } from '../../support/binary-values.ts';
 import { FaultyFile, promote, stateOf, untilEqual } from '../failover/three-nodes.ts';
 import {
   ForkedPair,
@@ -94,6 +95,23 @@ describe('an old primary that rewinds', () => {
     await untilEqual(cluster, a, c);
     expect(valuesOf(c)).to.deep.equal(NEW_STATE);
     expect(generationsOf(c), 'no second snapshot').to.deep.equal(['/data/node/gen-000001']);
+    await cluster.stopAll();
+  });
+
+  it('fetches binary values, and saves those of its tail as base64', async () => {
+    const pair = new ForkedPair();
+    const { cluster, a, b } = pair;
+    await pair.writeShared();
+    await pair.write(a, { kind: 'put', key: 'binary', value: EVERY_BYTE });
+    await untilEqual(cluster, a, b);
+    await pair.writeTail();
+    await pair.write(a, { kind: 'put', key: 'binary', value: BINARY });
+    await pair.failOver();
+    cluster.network.heal();
+    await pair.expectEqual();
+    expect(a.node.reads.read('binary')?.value).to.deep.equal(EVERY_BYTE);
+    expect(pair.asked).not.to.include('/snapshot');
+    expect((await readSalvage(a))[0]!.writes.at(-1)).to.include({ key: 'binary', base64: '/wCA' });
     await cluster.stopAll();
   });
 

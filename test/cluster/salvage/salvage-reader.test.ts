@@ -127,6 +127,8 @@ describe('a salvage file', () => {
       '[]',
       '{"kind":"put","position":"1.1e1e-3","key":"a"}',
       '{"kind":"put","position":"1.1e1e-3","key":"a","value":"","expires":"soon"}',
+      '{"kind":"put","position":"1.1e1e-3","key":"a","base64":"not base64"}',
+      '{"kind":"put","position":"1.1e1e-3","key":"a","value":"","base64":"/w=="}',
       '{"kind":"expire","position":"1.1e1e-3"}',
       '{"kind":"delete","position":"3","key":"a"}',
       'null',

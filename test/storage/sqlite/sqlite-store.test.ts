@@ -9,7 +9,11 @@ import { DiskFullError, ShiplogError, isShiplogError } from '../../../lib/base/e
 import type { KeyedRow } from '../../../lib/protocol/row.ts';
 import { isAtLeast } from '../../../lib/storage/sqlite/sqlite-connection.ts';
 import { WAL_BYTES_MAX } from '../../../lib/storage/sqlite/sqlite-checkpointer.ts';
-import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
+import {
+  createSqliteDatabase,
+  rewindSqliteDatabase,
+  SqliteStore,
+} from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { StoreThread } from '../../../lib/storage/sqlite/store-thread.ts';
 import { KEYED_ROW_FIELDS } from '../../../lib/storage/sqlite/row-columns.ts';
 import type { Store } from '../../../lib/storage/table/store.ts';
@@ -18,6 +22,7 @@ import { answer, del, LogWriter, put, row, storedOf } from '../../support/log-wr
 import { digestOf, rollingDigestOf } from '../../support/memory-store.ts';
 import { requires } from '../../support/requires.ts';
 import { withoutDescriptors } from '../../support/without-descriptors.ts';
+import { BINARY } from '../../support/binary-values.ts';
 import { checked, range, storeSuite, TEST_CLUSTER_ID } from './store-suite.ts';
 import type { Batch } from '../../../lib/protocol/operation.ts';
 import { encodeOperations, operationsOf } from '../../../lib/protocol/operation-codec.ts';
@@ -401,12 +406,20 @@ describe('SqliteStore', () => {
     );
   });
 
-  it('has a format that earlier releases refuse from its first deadline or answer on, and not before', async () => {
+  it('has a format that earlier releases refuse from its first deadline, answer or binary value on, and not before', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const log = new LogWriter();
     const copy = join(directory, 'copy.sqlite');
     const formats: unknown[] = [];
-    for (const operation of [put('a', '1'), put('a', '1', 5), del('a'), answer('a'), put('a', '1', 5)]) {
+    for (const operation of [
+      put('a', '1'),
+      put('a', '1', 5),
+      del('a'),
+      answer('a'),
+      put('a', '1', 5),
+      put('a', BINARY),
+      answer('b'),
+    ]) {
       const store = await SqliteStore.open({ path });
       await store.apply(log.lsn === 0 ? [log.beginEpoch(1), log.write(operation)] : [log.write(operation)]);
       await (
@@ -420,7 +433,28 @@ describe('SqliteStore', () => {
       }
       rmSync(copy);
     }
-    expect(formats).to.deep.equal([1, 1, 2, 2, 2, 2, 3, 3, 3, 3]);
+    expect(formats).to.deep.equal([1, 1, 2, 2, 2, 2, 3, 3, 3, 3, 5, 5, 5, 5]);
+  });
+
+  it('takes binary values in a rewind', async () => {
+    createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
+    const log = new LogWriter();
+    let store = await SqliteStore.open({ path });
+    await store.apply([log.beginEpoch(1)]);
+    const { lsn, chain, history } = store.applied;
+    await store.apply([log.write(put('a', 'of the tail'))]);
+    await store.close();
+    const shared = { value: BINARY, lsn, expiresAtMs: null };
+    await rewindSqliteDatabase(path, {
+      point: { lsn, chain },
+      history,
+      keys: ['a'],
+      rows: [{ key: 'a', ...shared }],
+    });
+    store = await SqliteStore.open({ path });
+    const found = [store.get('a'), store.writeLevel];
+    await store.close();
+    expect(found).to.deep.equal([shared, 5]);
   });
 
   it('forgets answers that are too old or too many, the oldest first and a few at a time', async () => {

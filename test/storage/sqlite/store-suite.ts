@@ -1,12 +1,15 @@
 /** What every store must do. Run on the real one and on its fake. */
+import { deepStrictEqual } from 'node:assert';
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { isShiplogError } from '../../../lib/base/errors.ts';
 import { type KeyDetail, boundsOf, foldedKey } from '../../../lib/protocol/key-range.ts';
 import type { KeyedRow, StoredRow } from '../../../lib/protocol/row.ts';
+import { WRITE_KINDS } from '../../../lib/protocol/write-level.ts';
 import type { KeyPage, RowsCheck, Store, TableCopy } from '../../../lib/storage/table/store.ts';
 import { answer, del, LogWriter, put, row, storedOf, testEpoch } from '../../support/log-writer.ts';
 import { digestOf, rollingDigestOf } from '../../support/memory-store.ts';
+import { BINARY, EVERY_BYTE } from '../../support/binary-values.ts';
 
 export const TEST_CLUSTER_ID = 'c'.repeat(32);
 
@@ -76,6 +79,51 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       await store.apply([log.write(put('a', '1'), put('b', '2', 5))]);
       expect(['a', 'b'].map((key) => store.get(key))).to.deep.equal([row('1', 5), row('2', 6, 5)]);
       expect(copy.get('a')).to.deep.equal(row('1', 2, 1_800_000_000_000));
+      await copy.close();
+    });
+
+    it('returns binary values as Buffers on every path, and text that replaces them as text', async () => {
+      const bytes = range(128).map((index) => put(`byte ${index}`, Buffer.from([0x80 + index])));
+      await store.apply([log.beginEpoch(1), log.write(put('now text', BINARY), put('now binary', 'a'))]);
+      await checked(store);
+      await store.apply([
+        log.write(...bytes, put('long', EVERY_BYTE, 7), put('now text', 'a'), put('now binary', BINARY)),
+      ]);
+      expect(await checked(store)).to.include({ isSound: true, digest: rollingDigestOf(log.fold()) });
+      await store.close();
+      store = await fixture.open();
+      expect(store.writeLevel).to.equal(WRITE_KINDS.binary.level);
+
+      const expected = log.fold();
+      const path = fixture.newPath();
+      await (
+        await store.exportSnapshot(path)
+      ).sha256;
+      const snapshot = await fixture.openSnapshot(path);
+      const copy = await store.copyTable(fixture.newPath());
+      const { entries } = await store.keyPage({
+        bounds: boundsOf({}),
+        nowMs: undefined,
+        isReverse: false,
+        limit: 1_000,
+        detail: 'value',
+        bytesMax: 10_000,
+        prefix: '',
+        delimiter: undefined,
+      });
+      const found = [
+        ...[store, snapshot].map((each) => [...expected.keys()].map((key) => ({ key, ...each.get(key)! }))),
+        entries as KeyedRow[],
+        store.rowsAfter(0),
+        copy.rows(''),
+      ];
+      for (const rows of found) {
+        const table = new Map<string, StoredRow>();
+        for await (const each of rows) table.set(each.key, storedOf(each));
+        // Unlike chai, this assertion tells a Buffer from a Uint8Array.
+        deepStrictEqual(table, expected);
+      }
+      await snapshot.close();
       await copy.close();
     });
 

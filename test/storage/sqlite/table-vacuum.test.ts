@@ -13,10 +13,12 @@ import { join } from 'node:path';
 import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import type { StoredRow } from '../../../lib/protocol/row.ts';
+import type { Value } from '../../../lib/protocol/value.ts';
 import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { answer, del, LogWriter, put, row } from '../../support/log-writer.ts';
 import { digestOf } from '../../support/memory-store.ts';
+import { BINARY } from '../../support/binary-values.ts';
 import { checked, range, TEST_CLUSTER_ID } from './store-suite.ts';
 
 const KEYS = 12_000;
@@ -55,7 +57,7 @@ describe('a table that an earlier release made', () => {
     await rm(directory, { recursive: true });
   });
 
-  async function write(indexes: readonly number[], value: string): Promise<void> {
+  async function write(indexes: readonly number[], value: Value): Promise<void> {
     const before = log.lsn;
     await store.apply([log.write(...indexes.map((index) => put(`key ${index}`, value, deadlineOf(index))))]);
     for (const [place, index] of indexes.entries()) {
@@ -108,6 +110,18 @@ describe('a table that an earlier release made', () => {
     store = await SqliteStore.open({ path });
     expect([store.givesSpaceBack, store.applied.lsn]).to.deep.equal([true, log.lsn]);
     await expectAllRows();
+  });
+
+  it('takes binary values along, and the format that they need', async () => {
+    await write([1], BINARY);
+    while (await store.vacuum());
+    await store.close();
+    store = await SqliteStore.open({ path });
+    expect([store.givesSpaceBack, store.writeLevel, store.get('key 1')]).to.deep.equal([
+      true,
+      5,
+      rows.get('key 1'),
+    ]);
   });
 
   it('takes the answers to requests along', async () => {

@@ -2,10 +2,12 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import type { DataOperation } from '../../../lib/protocol/operation.ts';
 import { operationsOf } from '../../../lib/protocol/operation-codec.ts';
+import { valueOf } from '../../../lib/protocol/value.ts';
 import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
 import { PendingRows } from '../../../lib/storage/table/pending-rows.ts';
 import { dataOperations } from '../../protocol/operation-samples.ts';
 import { LogWriter, answer, del, put, row } from '../../support/log-writer.ts';
+import { BINARY } from '../../support/binary-values.ts';
 
 const ignore = (): void => {};
 
@@ -28,6 +30,16 @@ describe('PendingRows', () => {
     expect(find(rows, 'a')).to.deep.equal(row('žluť 🐎', 4, 7));
     expect(find(rows, 'b')).to.equal(null);
     expect(find(rows, 'c')).to.equal(undefined);
+  });
+
+  it('returns a binary value that does not change when the buffer is reused', () => {
+    const log = new LogWriter();
+    const rows = new PendingRows();
+    rows.add(log.write(put('a', BINARY)), ignore);
+    const found = find(rows, 'a');
+    rows.clear();
+    rows.add(log.write(put('a', 'text')), ignore);
+    expect(found).to.deep.equal(row(BINARY, 1));
   });
 
   it('has the answers to requests apart from keys of the same bytes', () => {
@@ -61,9 +73,7 @@ describe('PendingRows', () => {
           rows.add(log.write(...operations), (bytes, { isPut, keyStart, valueStart, end }) => {
             const key = bytes.toString('utf8', keyStart, valueStart);
             heard.push(
-              isPut
-                ? { kind: 'put', key, value: bytes.toString('utf8', valueStart, end) }
-                : { kind: 'delete', key },
+              isPut ? { kind: 'put', key, value: valueOf(bytes, valueStart, end) } : { kind: 'delete', key },
             );
           });
         }

@@ -3,10 +3,12 @@ import * as fc from 'fast-check';
 import type { DataOperation } from '../../../lib/protocol/operation.ts';
 import { OperationCursor, encodeOperations } from '../../../lib/protocol/operation-codec.ts';
 import type { StoredRow } from '../../../lib/protocol/row.ts';
+import { type Value, copyValue, isSameValue } from '../../../lib/protocol/value.ts';
 import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
 import { RowCache } from '../../../lib/storage/table/row-cache.ts';
+import { BINARY, binaryValue } from '../../support/binary-values.ts';
 
-const row = (value: string, lsn = 1, expiresAtMs: number | null = null): StoredRow => ({
+const row = (value: Value, lsn = 1, expiresAtMs: number | null = null): StoredRow => ({
   value,
   lsn,
   expiresAtMs,
@@ -39,7 +41,12 @@ class TextCache {
     return place === undefined
       ? undefined
       : {
-          value: cache.bytes.toString('utf8', cache.valueStartAt(place), cache.valueEndAt(place)),
+          value: copyValue(
+            cache.bytes,
+            cache.valueStartAt(place),
+            cache.valueEndAt(place),
+            cache.isBinaryAt(place),
+          ),
           lsn: cache.lsnAt(place),
           expiresAtMs: cache.expiresAtMsAt(place),
         };
@@ -70,6 +77,21 @@ describe('RowCache', () => {
     cache.update('a', row('', 7));
     cache.update('b', row('1', 8));
     expect([cache.get('a'), cache.get('b')]).to.deep.equal([row('', 7), row('1', 8)]);
+  });
+
+  it('tells binary values from texts of the same size, and changes no value that it has returned', () => {
+    const cache = new TextCache(10_000_000);
+    for (const binary of [BINARY, Buffer.alloc(2 ** 20 - 32, 0xff)]) {
+      const text = 'x'.repeat(binary.length);
+      cache.keep('a', row(binary));
+      const returned = [cache.get('a')];
+      for (const value of [text, binary, text]) {
+        cache.update('a', row(value));
+        returned.push(cache.get('a'));
+      }
+      const expected = [binary, text, binary, text];
+      expect(returned.every((each, index) => isSameValue(each?.value, expected[index]))).to.equal(true);
+    }
   });
 
   it('has what was kept, until it is dropped', () => {
@@ -107,7 +129,11 @@ describe('RowCache', () => {
     const step = fc.record({
       key,
       does: fc.constantFrom('keep', 'keep', 'keep', 'update', 'update', 'drop', 'get', 'find'),
-      value: fc.oneof(fc.string({ unit: 'grapheme', maxLength: 40 }), fc.constant('x'.repeat(900))),
+      value: fc.oneof(
+        fc.string({ unit: 'grapheme', maxLength: 40 }),
+        fc.constant('x'.repeat(900)),
+        binaryValue,
+      ),
       lsn: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
       expiresAtMs: fc.option(fc.maxSafeNat()),
     });

@@ -6,6 +6,7 @@ import { frameOf } from '../../../lib/storage/wal/wal.ts';
 import type { DirectoryVerification } from '../../../lib/storage/verify/directory-verification.ts';
 import { put, del, nextEpoch } from '../wal/wal-under-test.ts';
 import { NodeUnderTest, contentsOf, makeRoom, tamper, verify } from './data-directory-under-test.ts';
+import { BINARY } from '../../support/binary-values.ts';
 
 describe('verifyDirectory', () => {
   let stopped: Awaited<ReturnType<typeof makeRoom>>;
@@ -66,6 +67,20 @@ describe('verifyDirectory', () => {
       finding.about === 'row' ? `${finding.key}: ${finding.message}` : finding.message,
     );
   }
+
+  it('compares binary values by their bytes', async () => {
+    node = await NodeUnderTest.found(path);
+    await node.write(put('sound', BINARY), put('changed', BINARY), put('unmarked', BINARY));
+    await node.stop();
+    await tamper(path, (database) => {
+      database.exec("UPDATE kv SET value = CAST(x'fe0080' AS TEXT) WHERE key = 'changed'");
+      database.exec("UPDATE kv SET digest = NULL WHERE key = 'unmarked'");
+    });
+    expect(messages(await verify(path))).to.have.members([
+      'changed: its row has another value than the log wrote at LSN 3',
+      'unmarked: its row has another value than the log wrote at LSN 4',
+    ]);
+  });
 
   it('finds a directory sound whose node was stopped, and counts what it compared', async () => {
     await takeStopped();

@@ -1,6 +1,7 @@
 /** A log to test: opened with small segments, chance and time from a seed, and sources to append. */
 import { EpochHistory, type EpochRef, type LogPoint } from '../../../lib/protocol/epoch-history.ts';
 import type { DataOperation, Operation } from '../../../lib/protocol/operation.ts';
+import type { Value } from '../../../lib/protocol/value.ts';
 import type { Clock, Timer } from '../../../lib/env/time/clock.ts';
 import type { Disk } from '../../../lib/env/disk/disk.ts';
 import type { Random } from '../../../lib/env/random.ts';
@@ -67,7 +68,7 @@ export function frame(operations: readonly Operation[], epoch = EPOCH, wallMs = 
   return { ...frameOf(operations, { epoch, wallMs }), operations };
 }
 
-export function put(key: string, value: string): DataOperation {
+export function put(key: string, value: Value): DataOperation {
   return { kind: 'put', key, value };
 }
 
