@@ -40,7 +40,7 @@ const JSON_TYPE = { 'Content-Type': 'application/json' };
 const VALUE = 'v'.repeat(32);
 const TEN = Array.from({ length: 10 }, (_, index) => `bench:0000000${index}`);
 
-const GET: Call = { name: 'GET', method: 'GET', path: '/get/{}' };
+export const GET: Call = { name: 'GET', method: 'GET', path: '/get/{}' };
 export const SET: Call = { name: 'SET', method: 'POST', path: '/set/{}', headers: TEXT, body: VALUE };
 
 /** Each stands near the call that it is compared with. */
@@ -183,7 +183,7 @@ export async function measureCalls(rig: Rig): Promise<readonly CallsRound[]> {
 }
 
 /** wrk counts answers, whatever they say. */
-async function checkStatus(
+export async function checkStatus(
   url: string,
   { name, method, path, body, headers = {}, status = 200 }: Call,
 ): Promise<void> {

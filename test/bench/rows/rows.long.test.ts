@@ -24,6 +24,7 @@ import { measureHugeTable, renderHugeTable } from './get-10m.ts';
 import { UNCACHED_SERVERS, measureUncached, renderUncached } from './get-uncached.ts';
 import { measureImport, renderImport } from './import.ts';
 import { measureGuarded, renderGuarded } from './guarded.ts';
+import { measureLimitedToken, renderLimitedToken } from './limited-token.ts';
 import { measureInStep, renderInStep } from './in-step.ts';
 import { measureKeyRanges, renderKeyRanges } from './key-ranges.ts';
 import { measureLargeTable, renderLargeTable } from './large-table.ts';
@@ -398,6 +399,15 @@ describe('npm run bench -- --rows', () => {
       expectReport(renderGuarded([round!], options), 'GET with a token', 'SET over TLS', '× bare node:tls');
     });
 
+    it('limited-token: beside a plain token', async function () {
+      requires(this, 'wrk');
+      const [round] = await withRig({}, measureLimitedToken);
+      for (const requests of [...Object.values(round!.GET), ...Object.values(round!.SET)]) {
+        expect(requests).to.be.above(0);
+      }
+      expectReport(renderLimitedToken([round!], options), 'GET with a limited token', '× a plain token');
+    });
+
     it('get-uncached: reads from both nodes and both bare servers', async () => {
       const rounds = await withRig({}, measureUncached);
       expect(rounds).to.have.length(1);
@@ -568,7 +578,7 @@ describe('npm run bench -- --rows', () => {
     expect(stderr).to.equal(
       "npm run bench: there is no row 'disk', " +
         'expected some of ' +
-        'calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines,endurance,undo,restore,archive-cost\n',
+        'calls,value-sizes,guarded,limited-token,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines,endurance,undo,restore,archive-cost\n',
     );
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);

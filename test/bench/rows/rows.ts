@@ -16,6 +16,7 @@ import { importRow } from './import.ts';
 import { inStep } from './in-step.ts';
 import { keyRanges } from './key-ranges.ts';
 import { largeTable } from './large-table.ts';
+import { limitedToken } from './limited-token.ts';
 import { massExpiry } from './mass-expiry.ts';
 import { memory } from './memory.ts';
 import { replicaGet } from './replica-get.ts';
@@ -37,6 +38,7 @@ export const ROWS: readonly Row[] = [
   calls,
   valueSizes,
   guarded,
+  limitedToken,
   getUncached,
   replicaGet,
   replicatedSet,
