@@ -5,16 +5,16 @@
  *   {"type":"set","position":"1.c04d-42","time":"2027-01-05T09:12:40.007Z","value":"paid"}
  *   {"type":"done","count":2,"since":"2026-12-29T09:00:00.000Z","next":null}
  */
+import type { ValueDocument } from './value.ts';
 
-export interface HistorySet {
+export type HistorySet = ValueDocument & {
   readonly type: 'set';
   readonly position: string;
   /** The time of the write (ISO 8601), or null if the log no longer has it and only the value is known. */
   readonly time: string | null;
-  readonly value: string;
   /** The key's deadline, ISO 8601. */
   readonly expires?: string;
-}
+};
 
 /** A client has deleted the key (`delete`), or the primary has removed it after its deadline (`expire`). */
 export interface HistoryRemoval {

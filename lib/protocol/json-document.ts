@@ -2,6 +2,7 @@
 import { ShiplogError } from '../base/errors.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import { decodeUtf8 } from '../base/utf8.ts';
+import { type Value, isBase64, valueInDocument } from './value.ts';
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
@@ -70,11 +71,43 @@ export function checkFields(object: JsonObject, known: readonly string[], what: 
   }
 }
 
+/** The JSON fields that can hold a value. An object has exactly one of them. */
+export const VALUE_FIELDS = ['value', 'base64'] as const;
+
+/**
+ * Validates the field `value` or `base64` of a JSON object, and returns the value.
+ * @param where goes in front of field names in error messages. It is empty or ends with a dot.
+ * @throws ShiplogError `bad-request`, `bad-utf8`, `value-too-large`.
+ */
+export function valueIn({ value, base64 }: JsonObject, where = ''): Value {
+  if (base64 === undefined) return checkValue(value, `${where}value`);
+  if (value !== undefined) {
+    throw new ShiplogError(
+      'bad-request',
+      `${where}value and ${where}base64 are both there, expected one of them`,
+    );
+  }
+  if (typeof base64 !== 'string') {
+    throw new ShiplogError('bad-request', `${where}base64 is ${kindOf(base64)}, expected a string`);
+  }
+  // Check the size first. It needs no scan of the text.
+  const bytes = Buffer.byteLength(base64, 'base64');
+  if (bytes > LIMITS.valueBytesMax) throw valueTooLarge(`${bytes} bytes in ${where}base64`);
+  if (!isBase64(base64)) {
+    throw new ShiplogError(
+      'bad-request',
+      `${where}base64 is malformed, expected the standard alphabet (with + and /), ` +
+        'padding with =, and no line breaks',
+    );
+  }
+  return valueInDocument({ base64 });
+}
+
 /**
  * Validates a value from a JSON body, and returns it as a string.
  * @throws ShiplogError `bad-request`, `bad-utf8`, `value-too-large`.
  */
-export function checkValue(value: unknown, where: string): string {
+function checkValue(value: unknown, where: string): string {
   if (typeof value !== 'string') {
     throw new ShiplogError('bad-request', `${where} is ${kindOf(value)}, expected a string`);
   }

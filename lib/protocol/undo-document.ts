@@ -4,6 +4,7 @@
  *   {"type":"progress","phase":"reading", …}    at once, before anything is written; then one line a second
  *   {"type":"done", …}                          or {"type":"failed","code":"…","message":"…", …}
  */
+import type { ValueDocument } from './value.ts';
 
 /**
  * What an undo does with a key that was written between `to` and `until`:
@@ -21,14 +22,12 @@ export type UndoOutcome = (typeof UNDO_OUTCOMES)[number];
 
 export type UndoCounts = Readonly<Record<UndoOutcome, number>>;
 
-/** A value in a sample. */
-export interface SampledValue {
-  /** The value, or its beginning if `isTruncated` is set. */
-  readonly value: string;
+/** A value in a sample, or its beginning if `isTruncated` is set. */
+export type SampledValue = ValueDocument & {
   readonly isTruncated?: true;
   /** The key's deadline, ISO 8601. */
   readonly expires?: string;
-}
+};
 
 export interface UndoSample {
   readonly key: string;

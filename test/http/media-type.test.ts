@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 
-import { type ValueFormat, negotiateFormat } from '../../lib/http/request/media-type.ts';
+import { type ValueFormat, acceptsOnlyText, negotiateFormat } from '../../lib/http/request/media-type.ts';
 
 describe('negotiateFormat', () => {
   const cases: readonly (readonly [accept: string | undefined, format: ValueFormat])[] = [
@@ -31,6 +31,25 @@ describe('negotiateFormat', () => {
   for (const [accept, format] of cases) {
     it(`answers ${JSON.stringify(accept)} with ${format}`, () => {
       expect(negotiateFormat(accept)).to.equal(format);
+    });
+  }
+});
+
+describe('acceptsOnlyText', () => {
+  const cases: readonly (readonly [accept: string | undefined, isOnlyText: boolean])[] = [
+    [undefined, false],
+    ['', false],
+    ['image/png', false],
+    ['application/*', false],
+    ['application/json, application/octet-stream;q=0.1', false],
+    ['application/json, text/plain, */*', false],
+    ['application/json', true],
+    ['text/*', true],
+    ['*/*, application/octet-stream;q=0', true],
+  ];
+  for (const [accept, isOnlyText] of cases) {
+    it(`is ${isOnlyText} for ${JSON.stringify(accept)}`, () => {
+      expect(acceptsOnlyText(accept)).to.equal(isOnlyText);
     });
   }
 });

@@ -6,7 +6,7 @@ import * as fc from 'fast-check';
 import { type ErrorCode, isShiplogError } from '../../lib/base/errors.ts';
 import { MIB } from '../../lib/base/limits.ts';
 import { decodeUtf8 } from '../../lib/base/utf8.ts';
-import { type BodyKind, bodyKindOf, decodeValue } from '../../lib/http/request/value.ts';
+import { type BodyKind, type TextKind, bodyKindOf, decodeValue } from '../../lib/http/request/value.ts';
 
 describe('the value in a body', () => {
   describe('kinds', () => {
@@ -15,9 +15,12 @@ describe('the value in a body', () => {
       expect(kind('Application/JSON; charset=UTF-8')).to.equal('json');
       expect(kind('application/x-www-form-urlencoded')).to.equal('form');
       expect(kind('text/plain')).to.equal('text');
-      expect(kind('application/octet-stream')).to.equal('text');
-      expect(kind('nonsense')).to.equal('text');
-      expect(bodyKindOf({})).to.equal('text');
+      expect(kind('text/csv')).to.equal('text');
+      expect(kind('application/ld+json')).to.equal('text');
+      expect(kind('application/xml; charset=utf-8')).to.equal('text');
+      expect(kind('application/octet-stream')).to.equal('bytes');
+      expect(kind('nonsense')).to.equal('bytes');
+      expect(bodyKindOf({})).to.equal('bytes');
     });
 
     it('refuse multipart, compression and other charsets', () => {
@@ -34,8 +37,8 @@ describe('the value in a body', () => {
       expect(
         failure('unsupported-media-type', () => bodyKindOf(refused[0]!)),
         'curl -F value=@FILE',
-      ).to.match(/-T FILE or --data-binary @FILE/);
-      expect(bodyKindOf({ 'content-encoding': 'identity' })).to.equal('text');
+      ).to.match(/-T FILE for a file/);
+      expect(bodyKindOf({ 'content-encoding': 'identity' })).to.equal('bytes');
     });
   });
 
@@ -224,7 +227,7 @@ function kind(contentType: string): BodyKind {
   return bodyKindOf({ 'content-type': contentType });
 }
 
-function decode(kind: BodyKind, body: string): string {
+function decode(kind: TextKind, body: string): string {
   return decodeValue(kind, Buffer.from(body));
 }
 

@@ -111,7 +111,7 @@ function rowOf(entry: HistoryEntry): readonly string[] {
   if (entry.type !== 'set') {
     return [time, entry.position, entry.type === 'delete' ? 'deleted' : 'expired', ''];
   }
-  const { position, value, expires } = entry;
+  const { position, value = '(binary)', expires } = entry;
   const shown =
     value.length > VALUE_LENGTH_MAX ? `${value.slice(0, VALUE_LENGTH_MAX).toWellFormed()}…` : value;
   return [time, position, 'set', expires === undefined ? shown : `${shown} (expires ${localTime(expires)})`];

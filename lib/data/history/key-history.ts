@@ -9,7 +9,7 @@ import type { HistoryDone, HistoryRemoval, HistorySet } from '../../protocol/his
 import { boundsOfKey } from '../../protocol/key-range.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { type StoredRow, formatDeadline } from '../../protocol/row.ts';
-import { requireText } from '../../protocol/value.ts';
+import { valueDocumentOf } from '../../protocol/value.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import { storedRowOf } from '../past/archived-past.ts';
 import { type LogSpan, spanWith } from '../past/log-spans.ts';
@@ -143,13 +143,7 @@ export class KeyHistory {
 
   #setOf({ lsn, value, expiresAtMs }: StoredRow, time: string | null): HistorySet {
     const expires = expiresAtMs !== null && { expires: formatDeadline(expiresAtMs) };
-    return {
-      type: 'set',
-      position: this.#positionOf(lsn),
-      time,
-      value: requireText('the key', value),
-      ...expires,
-    };
+    return { type: 'set', position: this.#positionOf(lsn), time, ...valueDocumentOf(value), ...expires };
   }
 
   #positionOf(lsn: number): string {

@@ -9,10 +9,11 @@ import { KIB } from '../../base/limits.ts';
 import {
   type DocumentShape,
   type JsonObject,
+  VALUE_FIELDS,
   checkFields,
   checkKey,
-  checkValue,
   parseJsonObject,
+  valueIn,
 } from '../../protocol/json-document.ts';
 import { EXPIRY_FIELDS, type RequestedOperation, putIn } from '../../protocol/requested-operation.ts';
 
@@ -185,10 +186,10 @@ function operationOf(fields: JsonObject): RequestedOperation {
     );
   }
   if ('key' in fields) {
-    checkFields(fields, ['key', 'value', ...EXPIRY_FIELDS], 'the line');
+    checkFields(fields, ['key', ...VALUE_FIELDS, ...EXPIRY_FIELDS], 'the line');
     return putIn(fields, {
       key: checkKey(fields['key'], 'key'),
-      value: checkValue(fields['value'], 'value'),
+      value: valueIn(fields),
     });
   }
   checkFields(fields, ['del'], 'the line');

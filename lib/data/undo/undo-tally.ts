@@ -7,11 +7,13 @@ import {
   type UndoOutcome,
   type UndoSample,
 } from '../../protocol/undo-document.ts';
-import { requireText } from '../../protocol/value.ts';
+import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
 import type { KeyFacts } from './undo-decision.ts';
 
 const SAMPLES_PER_OUTCOME = 5;
 const SAMPLE_CHARACTERS_MAX = 200;
+/** So many bytes take 200 characters as base64. */
+const SAMPLE_BYTES_MAX = 150;
 
 export class UndoTally {
   readonly #counts = { restored: 0, reverted: 0, deleted: 0, unchanged: 0, expired: 0, kept: 0 };
@@ -28,24 +30,23 @@ export class UndoTally {
   count(outcome: UndoOutcome, { key, current, old }: KeyFacts): void {
     this.#counts[outcome] += 1;
     if (outcome === 'unchanged' || this.#counts[outcome] > SAMPLES_PER_OUTCOME) return;
-    this.#samples.push({
-      key,
-      outcome,
-      current: current && sampled(key, current),
-      old: old && sampled(key, old),
-    });
+    this.#samples.push({ key, outcome, current: current && sampled(current), old: old && sampled(old) });
   }
 }
 
-function sampled(key: string, { value: stored, expiresAtMs }: StoredRow): SampledValue {
-  const value = requireText(key, stored);
-  // Cut between characters, of which some take two code units.
-  const beginning = Array.from(value.slice(0, 2 * SAMPLE_CHARACTERS_MAX))
-    .slice(0, SAMPLE_CHARACTERS_MAX)
-    .join('');
+function sampled({ value, expiresAtMs }: StoredRow): SampledValue {
+  const beginning = beginningOf(value);
   return {
-    value: beginning,
+    ...valueDocumentOf(beginning),
     ...(beginning.length < value.length && { isTruncated: true }),
     ...(expiresAtMs !== null && { expires: formatDeadline(expiresAtMs) }),
   };
+}
+
+function beginningOf(value: Value): Value {
+  if (isBinary(value)) return value.subarray(0, SAMPLE_BYTES_MAX);
+  // Cut between characters, of which some take two code units.
+  return Array.from(value.slice(0, 2 * SAMPLE_CHARACTERS_MAX))
+    .slice(0, SAMPLE_CHARACTERS_MAX)
+    .join('');
 }

@@ -23,8 +23,10 @@ import type { KeySelection } from './key-selection.ts';
 /** An event reports either a change of a key, or only a position. */
 export interface WatchEvent {
   readonly key?: string;
-  /** The key's value. A value that was read from the log is a UTF-8 buffer, which all watchers share. */
+  /** The key's value. A value from the log is a buffer that all watchers share, even if it is text. */
   readonly value?: string | Buffer | undefined;
+  /** True if `value` is there, and is not UTF-8. */
+  readonly isBinary?: boolean;
   readonly expiresAtMs?: number | null | undefined;
   readonly deleted?: 'request' | 'expired';
   /**
@@ -149,7 +151,9 @@ export class Watcher implements FeedMember {
   async #list(events: WatchEvent[]): Promise<void> {
     const range = this.#ranges[0]!;
     const { entries, isLast, lsn } = await this.#options.readPage!(range, this.#afterLsn);
-    for (const { key, value, expiresAtMs } of entries) events.push({ key, value, expiresAtMs });
+    for (const { key, value, expiresAtMs } of entries) {
+      events.push({ key, value, isBinary: Buffer.isBuffer(value), expiresAtMs });
+    }
     if (isLast) this.#ranges.shift();
     else range.after = entries.at(-1)!.key;
     this.#firstLsn = lsn;
@@ -193,6 +197,7 @@ export class Watcher implements FeedMember {
         last = {
           key,
           value: hasValues ? payload.subarray(operation.valueStart, operation.end) : undefined,
+          isBinary: hasValues && operation.isBinary,
           expiresAtMs: operation.expiresAtMs,
           position: undefined,
         };

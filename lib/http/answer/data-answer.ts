@@ -9,7 +9,7 @@ import { type Position, formatPosition, parsePosition } from '../../protocol/pos
 import { formatDeadline } from '../../protocol/row.ts';
 import type { ReachedAck } from '../../protocol/ack-level.ts';
 import { formatETag } from '../request/conditions.ts';
-import type { ValueFormat } from '../request/media-type.ts';
+import { BINARY_TYPE, type ValueFormat } from '../request/media-type.ts';
 import { needsEscape, rangeOf } from './json-value.ts';
 import { reserveIfLarge } from './large-answer.ts';
 import { headOf, problemOf } from './problem.ts';
@@ -69,6 +69,8 @@ export interface AnswerKind {
 export const FOUND = {
   text: kindOf(200, 'text', CONTENT_TYPES.text),
   json: kindOf(200, 'json', CONTENT_TYPES.json),
+  /** A binary value is sent as it is, so its ETag has the same form as that of plain text. */
+  binary: kindOf(200, 'text', BINARY_TYPE),
 } as const;
 export const NOT_MODIFIED = { text: kindOf(304, 'text'), json: kindOf(304, 'json') } as const;
 /**

@@ -52,13 +52,15 @@ export function problemAsEvent(problem: Problem, accept: string | undefined): Pr
  */
 export function watchLine(
   format: WatchFormat,
-  { key, value, expiresAtMs, deleted, position }: WatchEvent,
+  { key, value, isBinary, expiresAtMs, deleted, position }: WatchEvent,
   doubt: StepDoubt | undefined,
 ): string {
   const shown = position && formatPosition(position);
   const expires = expiresAtMs == null ? undefined : formatDeadline(expiresAtMs);
+  const text = isBinary ? undefined : value?.toString();
+  const base64 = isBinary ? value?.toString('base64') : undefined;
   return format.event(
-    JSON.stringify({ key, value: value?.toString(), expires, deleted, position: shown, step: doubt }),
+    JSON.stringify({ key, value: text, base64, expires, deleted, position: shown, step: doubt }),
     shown,
   );
 }

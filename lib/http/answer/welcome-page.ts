@@ -10,7 +10,7 @@ Try:
   curl ${url}/get/greeting
 
 Calls:
-  POST   /set/<key>   stores the body: text, one JSON string, or the form field "value" (PUT does the same)
+  POST   /set/<key>   stores the body: any bytes, one JSON string, or the form field "value" (PUT does the same)
   GET    /get/<key>   answers the value; as a JSON string with "Accept: application/json"
   DELETE /del/<key>   removes the key            POST   /incr/<key>   adds 1 to a number, or ?by=
          ?ack=1       on a write: answered when a replica has it too (memory, local, a number, all)

@@ -19,10 +19,11 @@ import { ByteWriter } from '../answer/byte-writer.ts';
 import {
   type DocumentShape,
   type JsonObject,
+  VALUE_FIELDS,
   checkFields,
   checkKey,
-  checkValue,
   kindOf,
+  valueIn,
 } from '../../protocol/json-document.ts';
 import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
@@ -192,9 +193,8 @@ const CONDITION_FIELDS = ['ifMatch', 'ifAbsent'];
  */
 const KINDS = {
   set: {
-    fields: ['set', 'value', ...EXPIRY_FIELDS, ...CONDITION_FIELDS],
-    read: (key, fields, where) =>
-      putIn(fields, { key, value: checkValue(fields['value'], `${where}.value`) }, `${where}.`),
+    fields: ['set', ...VALUE_FIELDS, ...EXPIRY_FIELDS, ...CONDITION_FIELDS],
+    read: (key, fields, where) => putIn(fields, { key, value: valueIn(fields, `${where}.`) }, `${where}.`),
   },
   del: { fields: ['del', ...CONDITION_FIELDS], read: (key) => ({ kind: 'delete', key }) },
   incr: {

@@ -14,6 +14,7 @@ import type { Clock } from '../../env/time/clock.ts';
 import { PacedClock } from '../../env/time/paced-clock.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { BulkHistogram, Metrics } from '../../env/observe/metrics.ts';
+import { BYTES_PARAMETER, acceptsBase64 } from '../answer/binary-value.ts';
 import { type DataAnswer, STEP_HEADER, problemAnswer, withHeader } from '../answer/data-answer.ts';
 import { logIfInternal } from '../answer/problem.ts';
 import { stepStamp } from '../answer/step-stamp.ts';
@@ -64,8 +65,9 @@ export const DATA_CALLS: readonly DataCall[] = [
     methods: ['POST'],
     bodies: 'of reads',
     isRead: true,
-    admit: ({ head }) => [head.reading, head.bodyKind],
+    admit: ({ head }) => [head.reading, head.bodyKind, acceptsBase64(head.query)],
     answer: mget,
+    parameters: [BYTES_PARAMETER],
   },
   {
     route: '/keys',

@@ -1,8 +1,9 @@
-/** `GET /get/KEY` returns a value, as text or as JSON. */
-import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
+/** `GET /get/KEY` returns a value, as text, as JSON or as raw bytes. */
+import { type ByteRange, type ValueRange, textOf, valueOfRange } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
-import { requireText } from '../../protocol/value.ts';
-import type { Reads } from '../../data/read-api.ts';
+import { isBinary } from '../../protocol/value.ts';
+import type { ReadResult, Reads } from '../../data/read-api.ts';
+import { binaryValue } from '../answer/binary-value.ts';
 import {
   type DataAnswer,
   FOUND,
@@ -15,6 +16,7 @@ import {
 import { jsonOf, rangeOf } from '../answer/json-value.ts';
 import { LARGE_ANSWER_BYTES, checkJsonBudget, reserveIfLarge, untilTurn } from '../answer/large-answer.ts';
 import { evaluateRead } from '../request/conditions.ts';
+import { BINARY_TYPE, acceptsOnlyText } from '../request/media-type.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { isFresh, isReplicated, replicatedPosition, untilEverywhere, untilShown } from './until-shown.ts';
 
@@ -32,11 +34,11 @@ export function get(request: DataRequest, calls: CallContext): Answering {
   const text = textOf(key);
   const prefetching = node.reads.hotReads()?.prefetchFromDisk([text]);
   if (prefetching !== undefined) return readAfter(prefetching, request, calls, false);
-  return whenEverywhere(textRow(node.reads, text), request, calls, false);
+  return whenEverywhere(rowOf(node.reads.read(text)), request, calls, false);
 }
 
 /**
- * Awaits the given promise, then reads the key and builds the response. The value is read as a string,
+ * Awaits the given promise, then reads the key and builds the response. The value is read as a copy,
  * because bytes in the row cache could be overwritten before the response is sent.
  * @param hasTurn true if `waiting` comes from `untilTurn`, which gives this request its own turn of the event
  * loop. Encoding a large value as JSON is slow, so it is done only in such a turn.
@@ -49,7 +51,7 @@ async function readAfter(
 ): Promise<DataAnswer> {
   request.keep();
   await waiting;
-  return whenEverywhere(textRow(calls.node.reads, textOf(request.key)), request, calls, hasTurn);
+  return whenEverywhere(rowOf(calls.node.reads.read(textOf(request.key))), request, calls, hasTurn);
 }
 
 /**
@@ -74,7 +76,9 @@ function whenEverywhere(
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);
   request.keep();
   const kept =
-    row === undefined || typeof row.value === 'string' ? row : { ...row, value: textOf(row.value) };
+    row === undefined || typeof row.value === 'string'
+      ? row
+      : rowOf({ ...row, value: valueOfRange(row.value) });
   return waiting.then(() => answerWith(kept, visible, request, calls, hasTurn));
 }
 
@@ -85,9 +89,15 @@ function answerWith(
   calls: CallContext,
   hasTurn: boolean,
 ): Answering {
-  const { method, headers, format, isConditional } = request.head;
+  const { method, headers, isConditional } = request.head;
   if (row === undefined) return missingAnswer(request.key, visible);
   const { value, position, expiresAtMs = null } = row;
+  const isRaw = typeof value !== 'string' && value.isBinary === true;
+  // This refusal comes first, because HTTP ignores the condition of a request that would fail anyway.
+  if (isRaw && acceptsOnlyText(headers.accept)) {
+    throw binaryValue(textOf(request.key), `send Accept: ${BINARY_TYPE}`);
+  }
+  const format = isRaw ? 'text' : request.head.format;
   const verdict = isConditional ? evaluateRead(headers, position, format) : 'send';
   if (verdict === 'not-modified') {
     return new UsualAnswer(NOT_MODIFIED[format], visible, position, NO_BODY, undefined, expiresAtMs);
@@ -104,7 +114,7 @@ function answerWith(
   }
   const body = format === 'json' ? jsonOf(value) : typeof value === 'string' ? rangeOf(value) : value;
   return new UsualAnswer(
-    FOUND[format],
+    isRaw ? FOUND.binary : FOUND[format],
     visible,
     position,
     body,
@@ -114,14 +124,16 @@ function answerWith(
 }
 
 interface Row {
-  readonly value: ByteRange | string;
+  readonly value: ValueRange | string;
   readonly position: Position;
   readonly expiresAtMs?: number | null;
 }
 
-function textRow(reads: Reads, key: string): Row | undefined {
-  const row = reads.read(key);
-  return row && { ...row, value: requireText(key, row.value) };
+/** Turns a binary value into a range, so that it takes the same path as a value from the row cache. */
+function rowOf(found: ReadResult | undefined): Row | undefined {
+  if (found === undefined) return undefined;
+  const { value, position, expiresAtMs = null } = found;
+  return { value: isBinary(value) ? { ...rangeOf(value), isBinary: true } : value, position, expiresAtMs };
 }
 
 /**
@@ -131,12 +143,17 @@ function textRow(reads: Reads, key: string): Row | undefined {
 function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
   const hot = reads.hotReads();
   const place = hot?.rows.find(key.bytes, key.start, key.end);
-  if (hot === undefined || place === undefined || hot.rows.isBinaryAt(place)) return undefined;
+  if (hot === undefined || place === undefined) return undefined;
   const { rows, history } = hot;
   hot.noteRead();
   if (rows.isAbsentAt(place)) return null;
   return {
-    value: { bytes: rows.bytes, start: rows.valueStartAt(place), end: rows.valueEndAt(place) },
+    value: {
+      bytes: rows.bytes,
+      start: rows.valueStartAt(place),
+      end: rows.valueEndAt(place),
+      isBinary: rows.isBinaryAt(place),
+    },
     position: history.positionOf(rows.lsnAt(place)),
     expiresAtMs: rows.expiresAtMsAt(place),
   };

@@ -6,8 +6,8 @@ import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
-import { requireText } from '../../protocol/value.ts';
 import type { KeyList, KeyListRequest } from '../../data/read-api.ts';
+import { BYTES_PARAMETER, acceptsBase64, shownValue } from '../answer/binary-value.ts';
 import { type DataAnswer, documentAnswer, withHeader } from '../answer/data-answer.ts';
 import { encodeKeepingSlashes, encodeKey } from '../request/key.ts';
 import type { ValueFormat } from '../request/media-type.ts';
@@ -16,11 +16,12 @@ import type { CallContext, DataRequest } from './data-request.ts';
 import { untilEverywhere, untilShown } from './until-shown.ts';
 
 const PAGE_PARAMETERS = ['after', 'reverse', 'limit', 'delimiter', 'values'] as const;
-export const KEYS_PARAMETERS = [...RANGE_PARAMETERS, ...PAGE_PARAMETERS, 'count'];
+export const KEYS_PARAMETERS = [...RANGE_PARAMETERS, ...PAGE_PARAMETERS, 'count', BYTES_PARAMETER];
 
 export async function keys(request: DataRequest, { node, largeAnswers }: CallContext): Promise<DataAnswer> {
   const { reading, query: asked, format } = request.head;
   const wanted = pageOf(asked, format);
+  const hasBase64 = acceptsBase64(asked);
   const isCount = asked.flag('count');
   const other = isCount ? PAGE_PARAMETERS.find((name) => asked.has(name)) : undefined;
   if (other !== undefined) {
@@ -57,19 +58,24 @@ export async function keys(request: DataRequest, { node, largeAnswers }: CallCon
   const listed = answer(
     page.position,
     () => page.entries.map(({ key }) => `${encodeKey(key)}\n`).join(''),
-    () => documentOf(page, wanted, next),
+    () => documentOf(page, wanted, next, hasBase64),
   );
   return next === undefined ? listed : withHeader(listed, 'Link', `<${nextTarget(asked, next)}>; rel="next"`);
 }
 
-function documentOf({ entries }: KeyList, { delimiter }: KeyListRequest, next: string | undefined): object {
+function documentOf(
+  { entries }: KeyList,
+  { delimiter }: KeyListRequest,
+  next: string | undefined,
+  hasBase64: boolean,
+): object {
   const found = entries.flatMap(({ isFolded, key, position, value, expiresAtMs }) =>
     isFolded
       ? []
       : [
           {
             key,
-            ...(value !== undefined && { value: requireText(key, value) }),
+            ...(value !== undefined && shownValue(key, value, hasBase64)),
             position: formatPosition(position!),
             ...(typeof expiresAtMs === 'number' && { expires: formatDeadline(expiresAtMs) }),
           },

@@ -5,10 +5,11 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import type { ReadResult, Reads } from '../../data/read-api.ts';
+import { acceptsBase64, binaryValue } from '../answer/binary-value.ts';
 import { type DataAnswer, documentAnswer } from '../answer/data-answer.ts';
 import { LARGE_ANSWER_BYTES, checkJsonBudget, untilTurn } from '../answer/large-answer.ts';
 import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
-import { requireText } from '../../protocol/value.ts';
+import { isBinary } from '../../protocol/value.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
 import { isReplicated, replicatedPosition, untilEverywhere, untilShown } from './until-shown.ts';
@@ -54,11 +55,12 @@ function answerWith(
   const waiting = keys
     .map((key, index) => untilEverywhere(request, node, values[index]?.position.lsn, key))
     .filter((each) => each !== undefined);
+  const hasBase64 = acceptsBase64(request.head.query);
   const answer = (): DataAnswer =>
     documentAnswer(
       'json',
       position,
-      `{"position":"${formatPosition(position)}","values":[${values.map((found, index) => shownText(keys[index]!, found)).join(',')}]}\n`,
+      `{"position":"${formatPosition(position)}","values":[${values.map((found, index) => shownText(keys[index]!, found, hasBase64)).join(',')}]}\n`,
       largeAnswers,
     );
   return waiting.length === 0 ? answer() : Promise.all(waiting).then(answer);
@@ -67,12 +69,18 @@ function answerWith(
 /**
  * Builds the JSON for one key by hand, because `JSON.stringify` of an object takes 50% longer for short
  * values.
+ * @throws ShiplogError `binary-value`.
  */
-function shownText(key: string, found: ReadResult | undefined): string {
+function shownText(key: string, found: ReadResult | undefined, hasBase64: boolean): string {
   if (found === undefined) return `{"key":${JSON.stringify(key)},"value":null}`;
+  const { value } = found;
+  if (isBinary(value) && !hasBase64) throw binaryValue(key);
+  const member = isBinary(value)
+    ? `"base64":"${value.toString('base64')}"`
+    : `"value":${JSON.stringify(value)}`;
   const expires =
     typeof found.expiresAtMs !== 'number' ? '' : `,"expires":"${formatDeadline(found.expiresAtMs)}"`;
-  return `{"key":${JSON.stringify(key)},"value":${JSON.stringify(requireText(key, found.value))}${expires},"position":"${formatPosition(found.position)}"}`;
+  return `{"key":${JSON.stringify(key)},${member}${expires},"position":"${formatPosition(found.position)}"}`;
 }
 
 /**

@@ -1,5 +1,5 @@
 /** `POST /set/KEY` stores the body as the key's value. */
-import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
+import { type ByteRange, type ValueRange, textOf, valueOfRange } from '../../protocol/operation-codec.ts';
 import type { AliasedRequest } from '../../protocol/requested-operation.ts';
 import type { PlainSet } from '../../data/write-api.ts';
 import type { RequestHead } from '../request/request-head.ts';
@@ -37,14 +37,14 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   return singleWrite(
     call,
     expiry === undefined
-      ? { kind: 'put', key: textOf(key), value: textOf(value) }
-      : { kind: 'timed-put', key: textOf(key), value: textOf(value), expiry },
+      ? { kind: 'put', key: textOf(key), value: valueOfRange(value) }
+      : { kind: 'timed-put', key: textOf(key), value: valueOfRange(value), expiry },
   );
 }
 
 function plainSetOf(
   call: WriteCall,
-  value: ByteRange,
+  value: ValueRange,
   ttlMs: number | undefined,
   request: AliasedRequest | undefined,
 ): PlainSet {

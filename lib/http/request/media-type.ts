@@ -17,6 +17,12 @@ export function parseMediaType(header: string): {
 
 export type ValueFormat = 'text' | 'json';
 
+export const BINARY_TYPE = 'application/octet-stream';
+
+const JSON_NAMES = ['application/json', 'application/*', '*/*'];
+const TEXT_NAMES = ['text/plain', 'text/*', '*/*'];
+const BINARY_NAMES = [BINARY_TYPE, 'application/*', '*/*'];
+
 /**
  * Chooses text or JSON for a value, from the Accept header. The format with the higher `q` weight wins. Ties
  * go to the more specific entry, then to the one listed first, then to text.
@@ -25,16 +31,32 @@ export type ValueFormat = 'text' | 'json';
  */
 export function negotiateFormat(accept = '*/*'): ValueFormat {
   if (accept === '*/*') return 'text';
-  const ranges = accept
-    .toLowerCase()
-    .split(',')
-    .map((range) => range.split(';'));
-  const json = bestMatch(ranges, ['application/json', 'application/*', '*/*']);
-  const text = bestMatch(ranges, ['text/plain', 'text/*', '*/*']);
+  const ranges = rangesOf(accept);
+  const json = bestMatch(ranges, JSON_NAMES);
+  const text = bestMatch(ranges, TEXT_NAMES);
   return json.weight > 0 &&
     (json.weight - text.weight || text.generality - json.generality || text.order - json.order) > 0
     ? 'json'
     : 'text';
+}
+
+/**
+ * Returns whether an Accept header allows text or JSON, but no raw bytes. Such a client would decode a binary
+ * value as text, and so damage it. A client that names only other types, such as `image/png`, would not.
+ */
+export function acceptsOnlyText(accept = '*/*'): boolean {
+  if (accept === '*/*') return false;
+  const ranges = rangesOf(accept);
+  const accepts = (names: readonly string[]): boolean => bestMatch(ranges, names).weight > 0;
+  return !accepts(BINARY_NAMES) && (accepts(JSON_NAMES) || accepts(TEXT_NAMES));
+}
+
+/** Splits an Accept header into its entries, and each entry into its media range and parameters. */
+function rangesOf(accept: string): readonly (readonly string[])[] {
+  return accept
+    .toLowerCase()
+    .split(',')
+    .map((range) => range.split(';'));
 }
 
 /**

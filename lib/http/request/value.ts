@@ -7,15 +7,17 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { ShiplogError } from '../../base/errors.ts';
 import { valueTooLarge } from '../../protocol/json-document.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
-import type { ByteRange } from '../../protocol/operation-codec.ts';
+import type { ByteRange, ValueRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from './body-bounds.ts';
 import { textInForm } from './form.ts';
 import { parseJsonString } from './json-string.ts';
-import { parseMediaType } from './media-type.ts';
+import { BINARY_TYPE, parseMediaType } from './media-type.ts';
 import { decodeUtf8, isText } from '../../base/utf8.ts';
 import { quoted } from './query.ts';
 
-export type BodyKind = 'json' | 'form' | 'text';
+/** A body of the kind `bytes` may hold anything. The other kinds claim to be text, and must be UTF-8. */
+export type BodyKind = TextKind | 'bytes';
+export type TextKind = 'json' | 'form' | 'text';
 
 /**
  * Returns the body's format according to its headers.
@@ -26,18 +28,19 @@ export function bodyKindOf(headers: IncomingHttpHeaders): BodyKind {
   if (encoding !== undefined && encoding.trim().toLowerCase() !== 'identity') {
     throw new ShiplogError(
       'unsupported-media-type',
-      `the body has Content-Encoding ${quoted(encoding)}, expected none: send it uncompressed`,
+      `the body has Content-Encoding ${quoted(encoding)}, expected none: send it uncompressed, ` +
+        'or leave the header out to store the compressed bytes',
     );
   }
   const header = headers['content-type'];
-  if (header === undefined) return 'text';
+  if (header === undefined) return 'bytes';
 
   const { essence, charset } = parseMediaType(header);
   if (essence.startsWith('multipart/')) {
     throw new ShiplogError(
       'unsupported-media-type',
-      `the body is ${quoted(essence)}, expected text or JSON (with curl, instead of -F: ` +
-        '-T FILE or --data-binary @FILE for a file, -d TEXT for a text)',
+      `the body is ${quoted(essence)}, expected the value alone (with curl, instead of -F: ` +
+        '-T FILE for a file, -d TEXT for a text)',
     );
   }
   if (charset !== undefined && charset !== 'utf-8' && charset !== 'utf8') {
@@ -47,7 +50,8 @@ export function bodyKindOf(headers: IncomingHttpHeaders): BodyKind {
     );
   }
   if (essence === 'application/json') return 'json';
-  return essence === 'application/x-www-form-urlencoded' ? 'form' : 'text';
+  if (essence === 'application/x-www-form-urlencoded') return 'form';
+  return charset !== undefined || essence.startsWith('text/') || essence.endsWith('+json') ? 'text' : 'bytes';
 }
 
 /**
@@ -55,6 +59,7 @@ export function bodyKindOf(headers: IncomingHttpHeaders): BodyKind {
  * escaped. An escaped byte takes up to six bytes in JSON (`\u0000`), and three in a form (`%00`).
  */
 export const VALUE_BOUNDS: Readonly<Record<BodyKind, BodyBounds>> = {
+  bytes: { bytesMax: LIMITS.valueBytesMax, tooLarge: valueTooLarge },
   text: { bytesMax: LIMITS.valueBytesMax, tooLarge: valueTooLarge },
   json: { bytesMax: 6 * LIMITS.valueBytesMax + KIB, tooLarge: bodyTooLarge },
   form: { bytesMax: 3 * LIMITS.valueBytesMax + KIB, tooLarge: bodyTooLarge },
@@ -71,7 +76,7 @@ function bodyTooLarge(got: string): ShiplogError {
  * Returns the value to store, decoded from a text, JSON or form body.
  * @throws ShiplogError `bad-json`, `bad-form`, `bad-utf8` or `value-too-large`, saying what and where.
  */
-export function decodeValue(kind: BodyKind, body: Buffer): string {
+export function decodeValue(kind: TextKind, body: Buffer): string {
   const text = decodeText(kind === 'form' ? textInForm(body) : body);
   const value = kind === 'json' ? parseJsonString(text) : text;
   const bytes = kind === 'text' ? body.length : Buffer.byteLength(value);
@@ -80,10 +85,15 @@ export function decodeValue(kind: BodyKind, body: Buffer): string {
 }
 
 /**
- * Returns the value in a body as UTF-8 bytes. The result may share the body's memory.
+ * Returns the bytes of the value in a body. The result may share the body's memory.
  * @throws the same errors as `decodeValue`.
  */
-export function valueBytesOf(kind: BodyKind, body: ByteRange): ByteRange {
+export function valueBytesOf(kind: BodyKind, body: ByteRange): ValueRange {
+  if (kind === 'bytes') {
+    const { bytes, start, end } = body;
+    if (end - start > LIMITS.valueBytesMax) throw valueTooLarge(`${end - start} bytes`);
+    return isText(bytes, start, end) ? body : { bytes, start, end, isBinary: true };
+  }
   // Usually the body is the value itself, and needs no decoding or copy.
   if (
     kind === 'text' &&
@@ -102,6 +112,7 @@ function decodeText(bytes: Buffer): string {
   const byte = bytes[decoded.index]!.toString(16).padStart(2, '0');
   throw new ShiplogError(
     'bad-utf8',
-    `the body is not valid UTF-8: byte 0x${byte} at position ${decoded.index}`,
+    `the body is not valid UTF-8: byte 0x${byte} at position ${decoded.index}; to store any bytes, ` +
+      `send Content-Type: ${BINARY_TYPE} (with curl: -T FILE)`,
   );
 }

@@ -5,11 +5,14 @@ import { ShiplogError } from '../../base/errors.ts';
 import { checkKey } from '../../protocol/json-document.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { WatchRequest } from '../../data/watch/watch-api.ts';
+import { BYTES_PARAMETER, acceptsBase64 } from '../answer/binary-value.ts';
 import { type Freshness, READ_PARAMETERS, parametersOf, positionOf } from './parameters.ts';
 import { Query } from './query.ts';
 
 export interface WatchParameters extends WatchRequest {
   readonly freshness: Freshness;
+  /** True if the client accepts binary values as base64. Otherwise the first one ends the response. */
+  readonly hasBase64: boolean;
   /**
    * The response ends after this many changes. It may hold more, because an atomic batch is never split.
    * Infinity means no limit.
@@ -43,6 +46,7 @@ export function watchParametersOf(query: string, headers: IncomingHttpHeaders): 
     'initial',
     'values',
     'limit',
+    BYTES_PARAMETER,
   ]);
   const limit = parameters.matching('limit', /^[1-9]\d{0,14}$/, 'a number from 1 on');
   return {
@@ -52,6 +56,7 @@ export function watchParametersOf(query: string, headers: IncomingHttpHeaders): 
     keys: key.map((field) => checkKey(new Query(field).get('key'), 'key')),
     start: startOf(parameters, headers['last-event-id']),
     hasValues: parameters.flag('values', true),
+    hasBase64: acceptsBase64(parameters),
     freshness,
     limit: Number(limit ?? Number.POSITIVE_INFINITY),
     quietMs: parameters.has('wait') ? freshness.waitMs : Number.POSITIVE_INFINITY,

@@ -6,9 +6,10 @@ import type { Router } from '@koa/router';
 
 import { messageOf, publicErrorOf, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { HistoryLine } from '../../protocol/history-document.ts';
+import type { HistoryEntry, HistoryLine } from '../../protocol/history-document.ts';
 import { textOf } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
+import { BYTES_PARAMETER, acceptsBase64, binaryValue } from '../answer/binary-value.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import { NDJSON_TYPE, PROGRESS_INTERVAL_MS } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
@@ -25,11 +26,12 @@ export function addHistoryRoute(router: Router<HttpState>, options: RouteOptions
 
   router.get('/history/', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, ['limit', 'until']);
+    const request = stampedRequestOf(ctx, node, ['limit', 'until', BYTES_PARAMETER]);
     const { query, reading } = request.head;
     const rawKey = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
     const key = textOf(decodeKey({ bytes: rawKey, start: 0, end: rawKey.length }));
     const asked = { key, limit: limitIn(query), until: momentIn(query, 'until') };
+    const hasBase64 = acceptsBase64(query);
     await untilShown(request, node, reading);
     const position = node.reads.visiblePosition();
     await untilEverywhere(request, node, position.lsn, key);
@@ -42,10 +44,14 @@ export function addHistoryRoute(router: Router<HttpState>, options: RouteOptions
 
     const signal = streams.open(ctx.res);
     const lines = new HistoryLines(ctx, options);
+    const onEntry = async (entry: HistoryEntry): Promise<void> => {
+      if ('base64' in entry && !hasBase64) throw binaryValue(key);
+      await lines.write(entry);
+    };
     try {
       const done = await node.past.history(
         { ...asked, signal },
-        { onEntry: (entry) => lines.write(entry), onProgress: (reached) => lines.showProgress(reached) },
+        { onEntry, onProgress: (reached) => lines.showProgress(reached) },
       );
       await lines.write({ type: 'done', ...done });
     } catch (error) {

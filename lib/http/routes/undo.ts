@@ -7,10 +7,11 @@ import type { Router } from '@koa/router';
 import { ShiplogError, messageOf, publicErrorOf } from '../../base/errors.ts';
 import { type KeyRange, rangeOfKey } from '../../protocol/key-range.ts';
 import { formatPosition } from '../../protocol/position.ts';
-import type { UndoReport } from '../../protocol/undo-document.ts';
+import type { UndoReport, UndoSample } from '../../protocol/undo-document.ts';
 import type { LogFields } from '../../env/observe/logger.ts';
 import type { RunningUndo, UndoRequest } from '../../data/past/past-api.ts';
 import { callerOf } from '../access/caller.ts';
+import { BYTES_PARAMETER, acceptsBase64 } from '../answer/binary-value.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
@@ -21,7 +22,7 @@ import { ClientGoneError } from '../request/request-chunks.ts';
 import type { RequestHead } from '../request/request-head.ts';
 import { redirectsToPrimary, stampedRequestOf } from './koa-request.ts';
 
-const PARAMETERS = [...RANGE_PARAMETERS, 'all', 'key', 'to', 'until', 'dry-run'];
+const PARAMETERS = [...RANGE_PARAMETERS, 'all', 'key', 'to', 'until', 'dry-run', BYTES_PARAMETER];
 
 export function addUndoRoute(
   router: Router<HttpState>,
@@ -31,6 +32,7 @@ export function addUndoRoute(
     ctx.set(DATA_HEADERS);
     const request = stampedRequestOf(ctx, node, PARAMETERS);
     const asked = undoRequestOf(request.head);
+    const hasBase64 = acceptsBase64(request.head.query);
     if (await redirectsToPrimary(ctx, request, node)) return;
 
     const signal = streams.open(ctx.res, { hasWrites: true });
@@ -56,7 +58,9 @@ export function addUndoRoute(
       return await progress.end({ type: 'failed', code, message, ...report() });
     }
     if (!asked.isDryRun) logger.info('an undo is done', logFields());
-    await progress.end({ type: 'done', ...report(), samples: undo!.samples });
+    // The undo has succeeded, so a sample that the client can't read is no reason for an error.
+    const samples = hasBase64 ? undo!.samples : undo!.samples.filter(hasOnlyText);
+    await progress.end({ type: 'done', ...report(), samples });
   });
 }
 
@@ -76,6 +80,10 @@ function rangeIn(query: Query): KeyRange {
     throw new ShiplogError('bad-request', "key can't be combined with prefix, from, before or all");
   }
   return rangeOfKey(key);
+}
+
+function hasOnlyText({ current, old }: UndoSample): boolean {
+  return current?.base64 === undefined && old?.base64 === undefined;
 }
 
 function reportOf(undo: RunningUndo, isDryRun: boolean): Omit<UndoReport, 'position'> & Progress {

@@ -7,6 +7,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import type { Watch } from '../../data/watch/watch-api.ts';
 import type { WatchEvent } from '../../data/watch/watcher.ts';
+import { binaryValue } from '../answer/binary-value.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { logIfInternal, problemOf } from '../answer/problem.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
@@ -125,6 +126,11 @@ class WatchAnswer {
     const { doubt } = node.step;
     let text = '';
     for (const event of events) {
+      if (event.isBinary && !asked.hasBase64) {
+        // The error follows the earlier lines, so that the client can continue right before this change.
+        this.#isOver = true;
+        return text + format.problem(problemOf(binaryValue(event.key!)).body);
+      }
       text += watchLine(format, event, doubt);
       if (hasChanges) this.#changeCount += 1;
       this.#isOver = event.position !== undefined && (isQuiet || this.#changeCount >= asked.limit);

@@ -4,7 +4,7 @@ import { ArchivingCluster, del, put } from './archiving-cluster.ts';
 
 function summaryOf(entry: HistoryEntry): string {
   if (entry.type !== 'set') return entry.type;
-  return entry.time === null ? `${entry.value}, without a time` : entry.value;
+  return entry.time === null ? `${entry.value}, without a time` : entry.value!;
 }
 
 describe('the history of a key', () => {
