@@ -48,8 +48,9 @@ A client's file holds one of these lines, or the token alone. A node takes up a 
         throw new ShiplogError('bad-flag', `--prefix needs the scope ${LIMITABLE_SCOPES.join(' or ')}`);
       }
       const terms = { ...(name !== undefined && { name }), ...(prefixes !== undefined && { prefixes }) };
-      for (const scope of scopes)
+      for (const scope of scopes) {
         terminal.write(`${formatToken(newToken(scope, environment.random, terms))}\n`);
+      }
     });
 }
 

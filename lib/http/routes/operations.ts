@@ -16,7 +16,7 @@ export function addOperationRoutes(router: Router<HttpState>, options: RouteOpti
   router.post('/promote', (ctx: HttpContext) =>
     transportRoute(options, async (request) => {
       const asked = promoteOptionsOf(request);
-      if (asked.isDryRun !== true) {
+      if (!asked.isDryRun) {
         logger.info('an operator asks to promote this node', { ...callerOf(ctx), force: asked.force });
       }
       return responseOf(admin.promote(asked));
