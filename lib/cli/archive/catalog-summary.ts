@@ -3,7 +3,7 @@ import type { Catalog, Problem } from '../../archive/catalog.ts';
 import { counted } from '../../base/counted.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { localTime } from '../terminal/local-time.ts';
-import { readableBytes } from '../terminal/terminal.ts';
+import { readableBytes } from '../../base/readable-units.ts';
 
 export interface CatalogSummary {
   readonly clusterId: string;

@@ -17,7 +17,7 @@ import {
 } from '../arguments/common-options.ts';
 import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { beginPartFile } from '../files/part-file.ts';
-import { readableBytes } from '../terminal/terminal.ts';
+import { readableBytes } from '../../base/readable-units.ts';
 import { writeResults } from '../terminal/write-results.ts';
 
 interface ExportOptions {

@@ -19,7 +19,7 @@ import type { CommandContext } from '../command-context.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { commandLine } from '../terminal/command-line.ts';
 import { localTime } from '../terminal/local-time.ts';
-import { readableBytes } from '../terminal/terminal.ts';
+import { readableBytes } from '../../base/readable-units.ts';
 
 interface RestoreFlags {
   readonly from: string;

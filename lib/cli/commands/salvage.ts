@@ -50,7 +50,7 @@ import {
   collect,
   locateSalvage,
 } from '../salvage/salvage-location.ts';
-import { readableBytes } from '../terminal/terminal.ts';
+import { readableBytes } from '../../base/readable-units.ts';
 
 export function addSalvageCommand(program: Command, context: CommandContext): void {
   const salvage = program

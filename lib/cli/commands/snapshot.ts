@@ -10,7 +10,7 @@ import { clientOf, nodeTransport } from '../connection/node-client.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { commandLine } from '../terminal/command-line.ts';
 import { beginPartFile } from '../files/part-file.ts';
-import { readableBytes } from '../terminal/terminal.ts';
+import { readableBytes } from '../../base/readable-units.ts';
 
 export function addSnapshotCommand(program: Command, context: CommandContext): void {
   const snapshot = program

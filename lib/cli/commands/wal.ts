@@ -5,7 +5,7 @@ import { type LogVerification, verifyLog } from '../../storage/verify/log-verifi
 import type { CommandContext } from '../command-context.ts';
 import { JSON_OPTION } from '../arguments/common-options.ts';
 import { locateLog } from '../inspect/log-location.ts';
-import { readableBytes } from '../terminal/terminal.ts';
+import { readableBytes } from '../../base/readable-units.ts';
 import { addWalDumpCommand } from '../inspect/wal-dump.ts';
 
 /** Adds `shiplog wal` and its subcommands. `results` is the stream to which `wal dump` writes. */

@@ -11,7 +11,7 @@ import type { Finding } from '../../storage/verify/finding.ts';
 import type { LogEndState } from '../../storage/verify/log-verification.ts';
 import type { CommandContext } from '../command-context.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
-import { readableBytes } from '../terminal/terminal.ts';
+import { readableBytes } from '../../base/readable-units.ts';
 
 /**
  * Verifies a data directory and prints the result.

@@ -4,7 +4,7 @@ import { takesWrites } from '../../client/admin/find-primary.ts';
 import type { ArchiveStatus } from '../../protocol/archive-document.ts';
 import { commandLine } from '../terminal/command-line.ts';
 import { localTime } from '../terminal/local-time.ts';
-import { readableBytes, readableDuration } from '../terminal/terminal.ts';
+import { readableBytes, readableDuration } from '../../base/readable-units.ts';
 import type { NodeAnswer } from './status-survey.ts';
 
 /** Returns one warning for each problem of the archive. Without an archive there is none. */

@@ -10,7 +10,7 @@ import { sparkline } from '../terminal/sparkline.ts';
 import { failoverReadiness } from './failover-remarks.ts';
 import type { NodeAnswer, StatusSurvey } from './status-survey.ts';
 import { STATUS_HEADING, STATUS_SPARE, assurancesOn, remarksOn, statusRow } from './status-table.ts';
-import { readableDuration } from '../terminal/terminal.ts';
+import { readableDuration } from '../../base/readable-units.ts';
 
 export interface LiveStatusOptions {
   readonly survey: StatusSurvey;

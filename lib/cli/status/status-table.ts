@@ -7,7 +7,7 @@ import { commandLine } from '../terminal/command-line.ts';
 import { archiveSummary, remarksOnArchive } from './archive-remarks.ts';
 import { expectsFailover, failoverReadiness, remarksOnFailover } from './failover-remarks.ts';
 import { type NodeAnswer, lacksAccess } from './status-survey.ts';
-import { readableDuration } from '../terminal/terminal.ts';
+import { readableDuration } from '../../base/readable-units.ts';
 
 export const STATUS_HEADING: readonly string[] = [
   'node',

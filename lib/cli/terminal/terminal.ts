@@ -12,6 +12,7 @@ import { newBar } from './drawing.ts';
 import { fittedTable } from './fitted-table.ts';
 import { StepBar } from './step-bar.ts';
 import { wrapLines, wrapParagraphs } from './word-wrap.ts';
+import { readableBytes, readableDuration } from '../../base/readable-units.ts';
 
 export interface TerminalOptions {
   /** Standard output. Its `rows` and `columns` are 0 if the terminal does not report its size. */
@@ -233,29 +234,4 @@ export class Screen {
   end(): void {
     if (this.#hasPainted) this.#stream.write(WRAP + SHOW_CURSOR);
   }
-}
-
-const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
-
-/** Formats a byte count with a binary unit and about three digits, such as `64.0 MiB`. */
-export function readableBytes(bytes: number): string {
-  const step = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  const value = bytes / 1024 ** step;
-  return `${step === 0 || value >= 100 ? Math.round(value) : value.toFixed(1)} ${UNITS[step]}`;
-}
-
-export function readableDuration(ms: number): string {
-  if (ms < 1_000) return `${Math.round(ms)} ms`;
-  const seconds = Math.floor(ms / 1_000);
-  const parts = [
-    [Math.floor(seconds / 86_400), 'd'],
-    [Math.floor(seconds / 3_600) % 24, 'h'],
-    [Math.floor(seconds / 60) % 60, 'm'],
-    [seconds % 60, 's'],
-  ] as const;
-  const first = parts.findIndex(([count]) => count > 0);
-  return parts
-    .slice(first, first + 2)
-    .map(([count, unit]) => `${count}${unit}`)
-    .join(' ');
 }

@@ -3,7 +3,8 @@ import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import { takeStopSignals } from '../../../lib/server/process/stop-signals.ts';
-import { Terminal, readableBytes, readableDuration } from '../../../lib/cli/terminal/terminal.ts';
+import { readableBytes, readableDuration } from '../../../lib/base/readable-units.ts';
+import { Terminal } from '../../../lib/cli/terminal/terminal.ts';
 import type { Clock } from '../../../lib/env/time/clock.ts';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
 
