@@ -86,6 +86,11 @@ export interface ReportApi {
   status(): NodeStatus;
   /** Returns the status after refreshing the figures that come from the disk. */
   freshStatus(): Promise<NodeStatus>;
+  /**
+   * Returns the number of keys at the last count, or null if there is none yet. The node counts again only
+   * rarely, so with millions of keys the number is minutes old.
+   */
+  keyCount(): Promise<number | null>;
   /** Checks that the node has recovered, has a sound log, and serves reads. */
   health(): Verdict;
   /**

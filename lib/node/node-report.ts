@@ -122,6 +122,15 @@ export class NodeReport {
     return this.status();
   }
 
+  async keyCount(): Promise<number | null> {
+    const { node, generation } = this.#options;
+    await Promise.race([
+      this.#census.refresh(generation.engine),
+      sleep(node.environment.clock, DISK_WAIT_MS),
+    ]);
+    return this.#census.count;
+  }
+
   status(): NodeStatus {
     const { node, directory, members, book, role, generation, step, replacement, snapshots } = this.#options;
     const { nodeId } = directory.identity;

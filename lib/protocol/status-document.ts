@@ -68,13 +68,18 @@ export interface NodeStatus {
   readonly disk: DiskStatus;
   /** The number of keys read and written on this node since its start. */
   readonly counts: { readonly reads: number; readonly writes: number };
+  /**
+   * The number of keys at the node's last count, or null if no count has finished. Only the response to
+   * `GET /status?count=true` has this field.
+   */
+  readonly keyCount?: number | null;
 }
 
 /**
  * The status that a token with prefixes gets. It lacks the figures that cover the keys of other tokens, and its
  * `tasks` and `salvage` are empty.
  */
-export interface LimitedStatus extends Omit<NodeStatus, 'archive' | 'counts' | 'disk' | 'log'> {
+export interface LimitedStatus extends Omit<NodeStatus, 'archive' | 'counts' | 'disk' | 'keyCount' | 'log'> {
   readonly token: { readonly name: string | null; readonly prefixes: readonly string[] };
 }
 

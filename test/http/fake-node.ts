@@ -435,6 +435,10 @@ export class FakeNode implements NodeApi {
     return Promise.resolve();
   }
 
+  keyCount(): Promise<number | null> {
+    return Promise.resolve(null);
+  }
+
   freshStatus(): Promise<NodeStatus> {
     return Promise.resolve(this.status());
   }

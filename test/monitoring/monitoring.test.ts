@@ -30,6 +30,10 @@ describe('monitoring', () => {
     expect((await primary.status()).counts).to.include({ writes: 102 });
     await primary.request('GET', '/keys');
     await eventually(async () => (await valueOf('table_keys')) === 99);
+    expect(JSON.parse((await primary.request('GET', '/status?count=true')).body)).to.include({
+      keyCount: 99,
+    });
+    expect(await primary.status()).not.to.have.property('keyCount');
     expect(await valueOf('keys_expired_total')).to.equal(1);
     expect(
       await Promise.all(

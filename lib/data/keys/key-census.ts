@@ -9,7 +9,7 @@ import { countKeys, listedOf } from './key-listing.ts';
  */
 const PAUSE_FACTOR = 200;
 
-/** Counts the keys from time to time, for the metrics. */
+/** Counts the keys from time to time, for the metrics and the status. */
 export class KeyCensus {
   /** The number of keys at the last count. It is null before the first count, and after a failed count. */
   count: number | null = null;

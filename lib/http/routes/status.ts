@@ -2,7 +2,7 @@
 import type { Router } from '@koa/router';
 
 import { ShiplogError } from '../../base/errors.ts';
-import type { NodeRole } from '../../protocol/status-document.ts';
+import type { NodeRole, NodeStatus } from '../../protocol/status-document.ts';
 import type { Verdict } from '../../node/node-api.ts';
 import { limitedStatusOf } from '../access/limited-status.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
@@ -14,8 +14,9 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
 
   router.get('/status', async (ctx: HttpContext) => {
     const { grant } = ctx.state;
-    const whole = await report.freshStatus();
-    const status = grant.isLimited ? limitedStatusOf(whole, grant) : whole;
+    const status = grant.isLimited
+      ? limitedStatusOf(await report.freshStatus(), grant)
+      : await fullStatus(ctx);
     ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
     ctx.body = `${JSON.stringify(status, null, 2)}\n`;
   });
@@ -30,6 +31,13 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
     ctx.set({ ...FRESH, 'Content-Type': contentType });
     ctx.body = text;
   });
+
+  /** Counting scans all keys, so the status has their number only if the caller asks for it. */
+  async function fullStatus(ctx: HttpContext): Promise<NodeStatus> {
+    if (!new Query(ctx.state.target.search.slice(1)).flag('count')) return report.freshStatus();
+    const [status, keyCount] = await Promise.all([report.freshStatus(), report.keyCount()]);
+    return { ...status, keyCount };
+  }
 
   /**
    * With an arbiter, a primary that is cut off acknowledges no write, and may have been replaced. It fails the
