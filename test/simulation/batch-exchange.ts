@@ -91,7 +91,7 @@ function batchBody(writes: readonly BatchWrite[]): Buffer {
 
 /** Conditions are those that the simulation's clients know, each with one position or `*`. */
 export function batchIn(body: Uint8Array): readonly BatchWrite[] {
-  const sent = JSON.parse(Buffer.from(body).toString('utf8')) as readonly SentWrite[];
+  const sent = JSON.parse(Buffer.from(body).toString('utf8'), reviveBuffer) as readonly SentWrite[];
   return sent.map(({ operation, ifMatch, isOnlyIfAbsent }) => ({
     operation,
     condition: {
@@ -145,4 +145,10 @@ function positionIn(text: string): Position {
   const position = parsePosition(text);
   if (position === undefined) throw new Error(`${text} is no position`);
   return position;
+}
+
+/** Turns what `JSON.stringify` makes of a Buffer into a Buffer again. */
+function reviveBuffer(_name: string, parsed: unknown): unknown {
+  const { type, data } = (parsed ?? {}) as Partial<ReturnType<Buffer['toJSON']>>;
+  return type === 'Buffer' ? Buffer.from(data!) : parsed;
 }

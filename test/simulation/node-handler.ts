@@ -2,6 +2,7 @@
 import { parseAckLevel } from '../../lib/protocol/ack-level.ts';
 import { ShiplogError, unreachable } from '../../lib/base/errors.ts';
 import { formatPosition, parsePosition } from '../../lib/protocol/position.ts';
+import { valueOf } from '../../lib/protocol/value.ts';
 import type {
   TransportHandler,
   TransportRequest,
@@ -52,7 +53,7 @@ async function forwardedWrite(node: Node, request: TransportRequest): Promise<Tr
   await refuseUnlessPrimary(node);
   const key = decodeURIComponent(pathname.slice('/set/'.length));
   const operation = pathname.startsWith('/set/')
-    ? ({ kind: 'put', key, value: Buffer.from(request.body as Uint8Array).toString('utf8') } as const)
+    ? ({ kind: 'put', key, value: valueOf(Buffer.from(request.body as Uint8Array)) } as const)
     : ({ kind: 'delete', key } as const);
   const result = await executeSingle(
     node.writes,

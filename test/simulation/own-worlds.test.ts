@@ -13,6 +13,17 @@ describe('keys that expire, in the simulation', () => {
   }
 });
 
+describe('binary values, in the simulation', () => {
+  for (const seed of [1, 2]) {
+    it(`stay the same on every node and in the archive, whatever happens (seed ${seed})`, async () => {
+      const plan = { hasBinaryValues: true, archive: {} };
+      const { violations, counters } = await runSimulation({ seed, plan });
+      expect(violations.map(({ code, message }) => `${code}: ${message}`)).to.deep.equal([]);
+      expect(counters.operations).to.be.greaterThan(100);
+    });
+  }
+});
+
 describe('replicas in step, in the simulation', () => {
   for (const seed of [1, 2, 3]) {
     it(`show all that was answered, whatever happens (seed ${seed})`, async () => {

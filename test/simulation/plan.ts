@@ -84,6 +84,8 @@ export interface SimulationPlan {
   readonly thinkMs: number;
   readonly keyCount: number;
   readonly valueBytes: number;
+  /** If true, every other value that the ordinary clients write is not UTF-8. */
+  readonly hasBinaryValues?: boolean;
   /** Of all operations. Writes are half of them, reads the rest. */
   readonly deleteShare: number;
   /**

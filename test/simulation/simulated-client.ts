@@ -7,6 +7,7 @@ import { ShiplogError, isShiplogError, unreachable } from '../../lib/base/errors
 import type { DataOperation } from '../../lib/protocol/operation.ts';
 import { type Position, formatPosition, parsePosition } from '../../lib/protocol/position.ts';
 import { errorFromProblem } from '../../lib/protocol/problem.ts';
+import type { Value } from '../../lib/protocol/value.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { WriteCondition } from '../../lib/data/write-api.ts';
 import { forwardBy } from '../support/forward.ts';
@@ -18,8 +19,8 @@ import { pickWeighted } from './plan.ts';
 import type { SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';
 import { type WriteAnswer, batchAnswersOf, writeAnswerOf } from './write-answer.ts';
+import { labelOf } from './value-label.ts';
 import { executeSingle } from '../support/execute.ts';
-import { asText } from '../support/as-text.ts';
 
 /** Some clients give up before the node does, some wait for its own time-outs. */
 const PATIENCES_MS = [1_000, 2_500, 7_000] as const;
@@ -238,7 +239,7 @@ export class SimulatedClient {
       clientId: this.#clientId,
       kind: kindOf(operation),
       key: operation.key,
-      value: operation.kind === 'put' ? asText(operation.value) : null,
+      value: operation.kind === 'put' ? labelOf(operation.value) : null,
       endedAt: answer.outcome === 'unknown' && outcome.kind !== 'refused' ? null : more.endedAt,
       minPosition: null,
       ...(onlyIf !== undefined && { onlyIf }),
@@ -258,10 +259,14 @@ export class SimulatedClient {
   #sentWrite(random: SeededRandom, key: string, kind: 'write' | 'delete'): SentWrite {
     const id = this.#world.nextRecordId();
     const operation: DataOperation =
-      kind === 'write'
-        ? { kind: 'put', key, value: `${id}`.padEnd(this.#world.plan.valueBytes, '.') }
-        : { kind: 'delete', key };
+      kind === 'write' ? { kind: 'put', key, value: this.#valueOf(id) } : { kind: 'delete', key };
     return { id, operation, condition: this.#condition(random, key, kind) };
+  }
+
+  #valueOf(id: number): Value {
+    const { valueBytes, hasBinaryValues = false } = this.#world.plan;
+    if (!hasBinaryValues || id % 2 === 0) return `${id}`.padEnd(valueBytes, '.');
+    return Buffer.from(`${id}\xff`.padEnd(valueBytes, '.'), 'latin1');
   }
 
   /** The other operations of a batch. */
@@ -436,7 +441,7 @@ async function read(node: Node, key: string, min: Position | null, waitMs: numbe
   // From here to the end in one turn: position and value belong together.
   const found = node.reads.read(key);
   return {
-    value: asText(found?.value) ?? null,
+    value: found === undefined ? null : labelOf(found.value),
     role: node.report.status().state === 'primary' ? 'primary' : 'replica',
     position: node.reads.visiblePosition(),
     keyPosition: found?.position ?? null,

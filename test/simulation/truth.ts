@@ -7,10 +7,10 @@
  */
 import type { DataOperation, Operation } from '../../lib/protocol/operation.ts';
 import { type Position, epochTagOf, parsePosition } from '../../lib/protocol/position.ts';
+import { type ValueDocument, valueInDocument } from '../../lib/protocol/value.ts';
 import type { TransportResponse } from '../../lib/env/network/transport.ts';
 import type { Node } from '../../lib/node/node.ts';
 import { type DecodedFrame, type DecodedOperation, decodeFiles } from '../support/second-decoder.ts';
-import { asText } from '../support/as-text.ts';
 import { Branch, type Branches } from './archive/branch.ts';
 import type {
   HistoryTruth,
@@ -22,6 +22,7 @@ import type {
 } from './history-record.ts';
 import { DATA_DIRECTORY, type SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';
+import { labelOf } from './value-label.ts';
 
 interface KnownFrame {
   readonly frame: DecodedFrame;
@@ -234,7 +235,7 @@ export class TruthFinder {
       ...Array.from({ length: this.#world.plan.keyCount }, (_, index) => `k${index}`),
     ])) {
       const found = node.reads.read(key);
-      if (found !== undefined) table.set(key, { value: asText(found.value), lsn: found.position.lsn });
+      if (found !== undefined) table.set(key, { value: labelOf(found.value), lsn: found.position.lsn });
     }
     return { nodeId: node.nodeId, log: loggedOf(frames, log), table, digest };
   }
@@ -325,7 +326,7 @@ function operationOf(decoded: DecodedOperation): Operation {
 function dataOperationOf(line: Record<string, unknown>): DataOperation {
   const key = String(line['key']);
   return line['kind'] === 'put'
-    ? { kind: 'put', key, value: String(line['value']) }
+    ? { kind: 'put', key, value: valueInDocument(line as ValueDocument) }
     : { kind: 'delete', key };
 }
 

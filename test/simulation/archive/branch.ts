@@ -1,6 +1,6 @@
 /** One history of the log from LSN 1, as the second decoder has read it from the nodes' disks. */
 import type { DecodedFrame } from '../../support/second-decoder.ts';
-import { asText } from '../../support/as-text.ts';
+import { labelOf } from '../value-label.ts';
 
 export interface TableRow {
   readonly value: string;
@@ -51,7 +51,7 @@ export class Branch {
         if (operation.kind === 'delete') table.delete(operation.key);
         if (operation.kind !== 'put') continue;
         table.set(operation.key, {
-          value: asText(operation.value),
+          value: labelOf(operation.value),
           lsn,
           expiresAtMs: operation.expiresAtMs ?? null,
         });

@@ -4,7 +4,7 @@ import { planRestore } from '../../../lib/archive/restore-plan.ts';
 import type { Moment } from '../../../lib/protocol/moment.ts';
 import { operationsOf } from '../../../lib/protocol/operation-codec.ts';
 import type { Table } from './branch.ts';
-import { asText } from '../../support/as-text.ts';
+import { labelOf } from '../value-label.ts';
 
 export interface RestoredTable {
   readonly lsn: number;
@@ -16,8 +16,9 @@ export async function restoreTable(options: ReaderOptions, moment: Moment): Prom
   const reader = new ArchiveReader(options);
   const table: Table = new Map();
   for await (const rows of reader.rows(plan.snapshot)) {
-    for (const { key, value, lsn, expiresAtMs } of rows) {
-      table.set(key.toString(), { value: value.toString(), lsn, expiresAtMs });
+    for (const { key, value, lsn, expiresAtMs, isBinary } of rows) {
+      const label = labelOf(isBinary ? value : value.toString());
+      table.set(key.toString(), { value: label, lsn, expiresAtMs });
     }
   }
   let { lsn } = plan.snapshot;
@@ -27,7 +28,7 @@ export async function restoreTable(options: ReaderOptions, moment: Moment): Prom
       if (operation.kind === 'delete') table.delete(operation.key);
       if (operation.kind !== 'put') continue;
       table.set(operation.key, {
-        value: asText(operation.value),
+        value: labelOf(operation.value),
         lsn,
         expiresAtMs: operation.expiresAtMs ?? null,
       });

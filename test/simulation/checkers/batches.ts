@@ -22,11 +22,11 @@ import type {
   SalvageFile,
   Violation,
 } from '../history-record.ts';
+import { labelOf, valueOfLabel } from '../value-label.ts';
 import { describeRecord, violation } from './describe-record.ts';
 import type { Lineages } from './lineages.ts';
 import { isAnsweredRead, isMutation, isStored, mayBeStored } from './mutation.ts';
 import { unmet } from './reads-against-log.ts';
-import { asText } from '../../support/as-text.ts';
 
 /** In the order of its operations. */
 type SentBatch = readonly MutationRecord[];
@@ -240,7 +240,7 @@ function completeFiles({ truth }: Lineages): readonly SalvageFile[] {
 function indexesOf(file: SalvageFile): ReadonlyMap<string, number> {
   return new Map(
     file.operations.flatMap(({ operation }, index) =>
-      operation.kind === 'put' ? [[asText(operation.value), index] as const] : [],
+      operation.kind === 'put' ? [[labelOf(operation.value), index] as const] : [],
     ),
   );
 }
@@ -335,7 +335,7 @@ function puts(batch: SentBatch): readonly MutationRecord[] {
 }
 
 function operationOf({ key, value }: MutationRecord): DataOperation {
-  return value === null ? { kind: 'delete', key } : { kind: 'put', key, value };
+  return value === null ? { kind: 'delete', key } : { kind: 'put', key, value: valueOfLabel(value) };
 }
 
 function isOperationOf(record: MutationRecord, operation: LoggedOperation['operation']): boolean {
@@ -344,7 +344,7 @@ function isOperationOf(record: MutationRecord, operation: LoggedOperation['opera
 
 function textOf(operation: DataOperation): string {
   return operation.kind === 'put'
-    ? `${operation.key}=${JSON.stringify(operation.value)}`
+    ? `${operation.key}=${JSON.stringify(labelOf(operation.value))}`
     : `-${operation.key}`;
 }
 

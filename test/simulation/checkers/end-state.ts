@@ -6,9 +6,9 @@
 import { createHash } from 'node:crypto';
 
 import type { CheckReport, HistoryRecord, LoggedOperation, NodeEnd, Violation } from '../history-record.ts';
+import { labelOf, valueOfLabel } from '../value-label.ts';
 import { violation } from './describe-record.ts';
 import type { Lineages } from './lineages.ts';
-import { asText } from '../../support/as-text.ts';
 
 type Table = NodeEnd['table'];
 
@@ -58,7 +58,7 @@ function foldLog(lineages: Lineages): { readonly table: Table; readonly violatio
       );
     }
     epochId = ownEpochId;
-    if (operation.kind === 'put') table.set(operation.key, { value: asText(operation.value), lsn });
+    if (operation.kind === 'put') table.set(operation.key, { value: labelOf(operation.value), lsn });
     if (operation.kind === 'delete' && !table.delete(operation.key)) {
       violations.push(violation('log-broken', `LSN ${lsn} deletes ${operation.key}, which was not there`));
     }
@@ -149,7 +149,7 @@ export function digestOf(table: Table): string {
   const hash = createHash('sha256');
   const rows = [...table].map(([key, row]) => ({
     key: Buffer.from(key),
-    value: Buffer.from(row.value),
+    value: Buffer.from(valueOfLabel(row.value)),
     lsn: row.lsn,
   }));
   for (const { key, value, lsn } of rows.sort((a, b) => Buffer.compare(a.key, b.key))) {

@@ -13,7 +13,7 @@
 import type { DataOperation } from '../../../lib/protocol/operation.ts';
 import { type Position, epochTagOf } from '../../../lib/protocol/position.ts';
 import type { HistoryTruth, LoggedOperation, OpenedEpoch } from '../history-record.ts';
-import { asText } from '../../support/as-text.ts';
+import { labelOf } from '../value-label.ts';
 
 /** What a key's last write was. */
 export interface KeyWrite {
@@ -268,7 +268,7 @@ export class Lineages {
       const { operation } = logged;
       if (operation.kind !== 'put' && operation.kind !== 'delete') continue;
       const write: KeyWrite = {
-        value: operation.kind === 'put' ? asText(operation.value) : null,
+        value: operation.kind === 'put' ? labelOf(operation.value) : null,
         position: this.positionOf(logged),
       };
       const ofKey = this.#writesByKey.get(operation.key);
@@ -281,7 +281,7 @@ export class Lineages {
   }
 
   #readSalvaged(position: Position, operation: DataOperation): void {
-    const write: KeyWrite = { value: operation.kind === 'put' ? asText(operation.value) : null, position };
+    const write: KeyWrite = { value: operation.kind === 'put' ? labelOf(operation.value) : null, position };
     const ofKey = this.#salvagedByKey.get(operation.key) ?? new Map<string, KeyWrite>();
     // Several nodes may set the same operation aside.
     ofKey.set(`${position.epochNumber}.${position.epochTag}-${position.lsn}`, write);

@@ -24,12 +24,12 @@ import type {
   ReadRecord,
   Violation,
 } from '../history-record.ts';
+import { labelOf } from '../value-label.ts';
 import { isCounter } from './counts.ts';
 import { describeRecord, violation } from './describe-record.ts';
 import type { Lineages } from './lineages.ts';
 import { isLock } from './locks.ts';
 import { confirmations, isAnsweredRead, isMutation, isStored, mayBeStored } from './mutation.ts';
-import { asText } from '../../support/as-text.ts';
 
 export function checkSet(records: readonly HistoryRecord[], lineages: Lineages): CheckReport {
   const mutations = records.filter(isMutation);
@@ -269,31 +269,31 @@ function judgeLog(sent: ReadonlyMap<string, MutationRecord>, lineages: Lineages)
     const { operation } = logged;
     if (operation.kind !== 'put' || hasOwnCheck(operation.key)) continue;
     const where = `at ${formatPosition(lineages.positionOf(logged))} of the log`;
-    judge(operation.key, asText(operation.value), where);
-    const other = seen.get(asText(operation.value));
+    judge(operation.key, labelOf(operation.value), where);
+    const other = seen.get(labelOf(operation.value));
     if (other !== undefined) {
       violations.push(
         violation(
           'duplicate',
-          `${operation.key} = ${JSON.stringify(operation.value)} is ${other} and ${where}`,
-          ...recordsOf(sent.get(asText(operation.value))),
+          `${operation.key} = ${JSON.stringify(labelOf(operation.value))} is ${other} and ${where}`,
+          ...recordsOf(sent.get(labelOf(operation.value))),
         ),
       );
     }
-    seen.set(asText(operation.value), where);
+    seen.set(labelOf(operation.value), where);
   }
   for (const file of lineages.truth.salvage) {
     for (const { position, operation } of file.operations) {
       if (operation.kind !== 'put' || hasOwnCheck(operation.key)) continue;
       const where = `at ${formatPosition(position)} in ${file.name} of ${file.nodeId}`;
-      judge(operation.key, asText(operation.value), where);
-      const other = seen.get(asText(operation.value));
+      judge(operation.key, labelOf(operation.value), where);
+      const other = seen.get(labelOf(operation.value));
       if (other !== undefined && !lineages.survives(position)) {
         violations.push(
           violation(
             'duplicate',
-            `${operation.key} = ${JSON.stringify(operation.value)} is ${other} and ${where}`,
-            ...recordsOf(sent.get(asText(operation.value))),
+            `${operation.key} = ${JSON.stringify(labelOf(operation.value))} is ${other} and ${where}`,
+            ...recordsOf(sent.get(labelOf(operation.value))),
           ),
         );
       }
