@@ -156,4 +156,23 @@ describe('the export route', () => {
     expect(lines).to.have.length.below(10);
     await stopped;
   });
+
+  it('does not tell a limited token the size of the table when the disk is too small', async () => {
+    const [plain, limited] = ['p'.repeat(40), 'l'.repeat(40)];
+    await start({
+      tokens: [
+        { scope: 'client-read', secret: plain },
+        { scope: 'client-read', prefixes: ['k'], secret: limited },
+      ],
+    });
+    server.node.exportTable = () => Promise.reject(new ShiplogError('disk-full', 'needs 12345 free bytes'));
+    const detailFor = async (secret: string): Promise<unknown> => {
+      const headers = { authorization: `Bearer ${secret}` };
+      return (await problemOf(await server.fetch('/export?prefix=k', { headers }), 507, 'disk-full'))[
+        'detail'
+      ];
+    };
+    expect(await detailFor(plain)).to.include('12345');
+    expect(await detailFor(limited)).not.to.include('12345');
+  });
 });

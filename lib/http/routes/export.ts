@@ -4,10 +4,11 @@
  */
 import type { Router } from '@koa/router';
 
-import { messageOf, ShiplogError, publicErrorOf } from '../../base/errors.ts';
+import { isDiskFull, messageOf, ShiplogError, publicErrorOf } from '../../base/errors.ts';
 import { exportChunks, exportLine } from '../../protocol/export-document.ts';
 import { formatPosition } from '../../protocol/position.ts';
-import type { TableExport } from '../../data/read-api.ts';
+import type { Reads, TableExport } from '../../data/read-api.ts';
+import type { Grant } from '../access/grant.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { NDJSON_TYPE } from '../answer/progress-lines.ts';
@@ -33,20 +34,37 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
 
     const signal = streams.open(ctx.res);
     signal.throwIfAborted();
-    // A limited token must not learn the size of the whole table.
-    const ownKeys = request.grant.isLimited ? await node.reads.countKeys({ prefix }) : undefined;
-    const table = await node.reads.exportTable();
+    const { table, keys } = await openExport(node.reads, prefix, request.grant);
     try {
       await untilEverywhere(request, node, table.position.lsn, '');
       signal.throwIfAborted();
       ctx.set(POSITION_HEADER, formatPosition(table.position));
       ctx.status = 200;
       ctx.respond = false;
-      await send(ctx, table, { ...options, prefix, keys: ownKeys?.count ?? table.rowCount, signal });
+      await send(ctx, table, { ...options, prefix, keys, signal });
     } finally {
       await table.close();
     }
   });
+}
+
+/**
+ * Opens the export, and returns the number of keys for its header. A limited token must not learn the size of
+ * the whole table, from that number or from an error.
+ */
+async function openExport(
+  reads: Reads,
+  prefix: string,
+  grant: Grant,
+): Promise<{ readonly table: TableExport; readonly keys: number }> {
+  const ownKeys = grant.isLimited ? (await reads.countKeys({ prefix })).count : undefined;
+  try {
+    const table = await reads.exportTable();
+    return { table, keys: ownKeys ?? table.rowCount };
+  } catch (cause) {
+    if (!grant.isLimited || !isDiskFull(cause)) throw cause;
+    throw new ShiplogError('disk-full', 'this node has no disk space for an export', { cause });
+  }
 }
 
 async function send(
