@@ -168,14 +168,14 @@ export class WriteRouter implements WriteRouting {
     const level = strongerAck(ack ?? live.ackDefault, live.ackMinimum);
     const ackTimeoutMs = level === 'memory' || level === 'local' ? 0 : (timeoutMs ?? LIMITS.ackTimeoutMs);
     const totalMs = live.forwardTimeoutMs + ackTimeoutMs;
-    if (write.headers['idempotency-key'] === undefined) {
-      return this.#forwarding.forward(primaryUrl, write, totalMs, listener);
-    }
+    const isIdempotent = write.headers['idempotency-key'] !== undefined;
     try {
-      refuseUnknownTo(this.#primary(), 'answers');
+      if (isIdempotent) refuseUnknownTo(this.#primary(), 'answers');
+      if (write.hasBinaryValue === true) refuseUnknownTo(this.#primary(), 'binary');
     } catch (error) {
       return listener.onFailed(error);
     }
+    if (!isIdempotent) return this.#forwarding.forward(primaryUrl, write, totalMs, listener);
     const { clock } = this.#host;
     const send = (url: string, timeoutMs: number, attempt: ForwardListener): void =>
       this.#forwarding.forward(url, write, timeoutMs, attempt);

@@ -5,7 +5,6 @@
  * A Buffer that is read from the log or the table owns its memory. So it keeps no frame or cache alive, and
  * does not change when those are overwritten.
  */
-import { ShiplogError } from '../base/errors.ts';
 import { isText } from '../base/utf8.ts';
 
 export type Value = string | Buffer;
@@ -51,13 +50,4 @@ export function isBase64(text: string): boolean {
 /** Returns the value in a document. The caller must have checked its `base64` with `isBase64`. */
 export function valueInDocument(document: ValueDocument): Value {
   return document.base64 === undefined ? document.value : valueOf(Buffer.from(document.base64, 'base64'));
-}
-
-/**
- * Returns a key's value for a caller that can only handle text.
- * @throws ShiplogError `bad-utf8` if the value is binary.
- */
-export function requireText(key: string, value: Value): string {
-  if (!isBinary(value)) return value;
-  throw new ShiplogError('bad-utf8', `the value of ${JSON.stringify(key)} is binary, expected text`);
 }

@@ -19,6 +19,8 @@ export interface ForwardedWrite {
    */
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | undefined;
+  /** True if the body holds a value that is not UTF-8, which an older primary does not know. */
+  readonly hasBinaryValue?: boolean;
 }
 
 export interface ForwardedResponse {

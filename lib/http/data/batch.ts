@@ -4,7 +4,12 @@ import { LIMITS } from '../../base/limits.ts';
 import { parseTtl } from '../../protocol/expiry.ts';
 import { type ByteRange, type EncodedPuts, OperationCursor } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
-import { EXPIRY_FIELDS, putIn, type RequestedOperation } from '../../protocol/requested-operation.ts';
+import {
+  EXPIRY_FIELDS,
+  putIn,
+  type RequestedOperation,
+  setsBinaryValue,
+} from '../../protocol/requested-operation.ts';
 import type { BatchResult, BatchWrite, WriteCondition } from '../../data/write-api.ts';
 import type { Grant } from '../access/grant.ts';
 import {
@@ -52,6 +57,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { request } = call;
   const writes = plainSetsIn(body!) ?? batchIn(body!);
   if (request.grant.isLimited) checkKeys(request.grant, writes);
+  call.hasBinaryValue = !('payload' in writes) && writes.some(({ operation }) => setsBinaryValue(operation));
   return () => ({
     kind: 'batch',
     writes,

@@ -24,6 +24,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { head, key } = call.request;
   const { expiry } = head;
   const value = valueBytesOf(head.bodyKind, body!);
+  call.hasBinaryValue = value.isBinary === true;
   // A plain `/set` request (see `isPlainSet`) goes to the log as bytes. Its key and value are not decoded
   // into strings.
   if (expiry !== 'keep' && isPlainSet(head)) {

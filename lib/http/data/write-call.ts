@@ -39,6 +39,8 @@ export type ParsedWrite = PlainSet | (() => WriteRequest);
 
 export class WriteCall implements PlainSetListener, ForwardListener {
   readonly request: DataRequest;
+  /** The parser sets this if the request holds a value that is not UTF-8. */
+  hasBinaryValue = false;
   readonly #calls: CallContext;
   #parsed!: ParsedWrite;
 
@@ -94,9 +96,10 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     const { node } = this.#calls;
     if (route.kind === 'local') this.#execute();
     else if (route.kind === 'forward') {
+      const write = forwardedWriteOf(request, body);
       node.routing.forward(
         route.primaryUrl,
-        forwardedWriteOf(request, body),
+        this.hasBinaryValue ? { ...write, hasBinaryValue: true } : write,
         this,
         request.head.writing.durability,
       );
