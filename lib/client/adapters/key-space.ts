@@ -8,6 +8,8 @@
  * A long key keeps its start in the stored key, so that a range of keys can still be listed and deleted.
  * The value holds the whole key, so that a listing can return the whole key.
  */
+import { CodedError } from '../../base/coded-error.ts';
+import { isBytes } from '../calls/bytes.ts';
 import type { Client, ReadValue } from '../index.ts';
 
 const KEY_BYTES_MAX = 1_024;
@@ -36,7 +38,9 @@ export class KeySpace {
     return found && { ...found, value: unpack(found.value).value };
   }
 
+  /** @throws ShiplogError `bad-request` for bytes, such as from a custom serializer: all reads expect text. */
   async set(key: string, value: string, ttl: string | undefined): Promise<void> {
+    if (isBytes(value)) throw new CodedError('bad-request', 'the value is a Uint8Array, expected a string');
     if (this.#isOrdinary(key)) await this.#client.set(this.#prefix + key, value, { ttl });
     else await this.#client.set(await this.#storedLongKeyOf(key), pack(key, value), { ttl });
   }

@@ -1,15 +1,25 @@
 /**
- * This adapter is an abstract-level database on top of Shiplog. Level stores bytes and Shiplog stores text,
- * so the adapter converts keys and values:
+ * This adapter is an abstract-level database on top of Shiplog. It converts keys and values to text:
  *
  * - Each byte of a key becomes one character. This mapping preserves the order of keys.
  * - A value is stored as it is, if it is valid UTF-8 and does not start with a zero byte.
  * - Any other value is stored as a zero byte followed by base64.
+ *
+ * With the option `rawBytes`, a value that is not UTF-8 is stored as it is. Reads need no option, because the
+ * form with base64 is always UTF-8.
  */
 import { Buffer, isUtf8 } from 'node:buffer';
 import { type AbstractDatabaseOptions, AbstractIterator, AbstractLevel } from 'abstract-level';
 import type { Client, Entry, ListOptions } from '../index.ts';
 import { type AdapterOptions, type Cluster, clientOf } from './adapter-options.ts';
+
+export interface ShiplogLevelOptions extends AdapterOptions {
+  /**
+   * If true, a value that is not UTF-8 is stored as it is, and not in base64. The nodes, and all programs that
+   * read these keys, then need Shiplog 0.17 or later.
+   */
+  readonly rawBytes?: boolean | undefined;
+}
 
 interface Range extends Partial<Readonly<Record<'gt' | 'gte' | 'lt' | 'lte', Buffer>>> {
   readonly reverse: boolean;
@@ -32,27 +42,30 @@ const ZERO = '\0';
 export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Buffer, Key, Value> {
   readonly client: Client;
   readonly #prefix: string;
+  readonly #storesRawBytes: boolean;
 
   constructor(
     cluster: Cluster,
     {
       prefix = 'level/',
+      rawBytes = false,
       token,
       tokenFile,
       timeout,
       ca,
       fetch,
       ...options
-    }: AdapterOptions & AbstractDatabaseOptions<Key, Value> = {},
+    }: ShiplogLevelOptions & AbstractDatabaseOptions<Key, Value> = {},
   ) {
     super(MANIFEST, options);
     this.client = clientOf(cluster, { token, tokenFile, timeout, ca, fetch });
     this.#prefix = prefix;
+    this.#storesRawBytes = rawBytes;
   }
 
   protected async _get(key: Buffer): Promise<Buffer | undefined> {
-    const text = await this.client.get(keyOf(this.#prefix, key));
-    return text === undefined ? text : bytesOf(text);
+    const stored = await this.client.getBytes(keyOf(this.#prefix, key));
+    return stored && decoded(stored);
   }
 
   protected _getMany(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
@@ -68,7 +81,7 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
   }
 
   protected async _put(key: Buffer, value: Buffer): Promise<void> {
-    await this.client.set(keyOf(this.#prefix, key), textOf(value));
+    await this.client.set(keyOf(this.#prefix, key), this.#encoded(value));
   }
 
   protected async _del(key: Buffer): Promise<void> {
@@ -79,7 +92,7 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
     await this.client.batch(
       operations.map((each) =>
         each.type === 'put'
-          ? { set: keyOf(this.#prefix, each.key), value: textOf(each.value) }
+          ? { set: keyOf(this.#prefix, each.key), value: this.#encoded(each.value) }
           : { del: keyOf(this.#prefix, each.key) },
       ),
     );
@@ -98,25 +111,30 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
   protected _iterator(range: Range): ShiplogIterator {
     return new ShiplogIterator(this, this.#prefix, range);
   }
+
+  #encoded(value: Buffer): Buffer | string {
+    const isStoredAsItIs = isUtf8(value) ? value[0] !== 0 : this.#storesRawBytes;
+    return isStoredAsItIs ? value : ZERO + value.toString('base64');
+  }
 }
 
 class ShiplogIterator extends AbstractIterator<{ readonly client: Client }, Buffer, Buffer> {
   readonly #prefix: string;
   readonly #listing: ListOptions;
   /** This generator yields the remaining entries. The field is undefined after a seek outside the range. */
-  #entries: AsyncGenerator<Entry, void> | undefined;
+  #entries: AsyncGenerator<Entry<Uint8Array>, void> | undefined;
 
   constructor(db: { readonly client: Client }, prefix: string, range: Range) {
     super(db, range);
     this.#prefix = prefix;
     this.#listing = listingOf(prefix, range);
-    this.#entries = db.client.list(this.#listing);
+    this.#entries = db.client.listBytes(this.#listing);
   }
 
   protected async _next(): Promise<[Buffer, Buffer] | undefined> {
     const entry = (await this.#entries?.next())?.value;
     return entry
-      ? [Buffer.from(entry.key.slice(this.#prefix.length), 'latin1'), bytesOf(entry.value)]
+      ? [Buffer.from(entry.key.slice(this.#prefix.length), 'latin1'), decoded(entry.value)]
       : undefined;
   }
 
@@ -125,7 +143,7 @@ class ShiplogIterator extends AbstractIterator<{ readonly client: Client }, Buff
     const { from = '', before, reverse } = this.#listing;
     const isWithin = key >= from && (before === undefined || key < before);
     this.#entries = isWithin
-      ? this.db.client.list({
+      ? this.db.client.listBytes({
           ...this.#listing,
           ...(reverse === true ? { before: key + ZERO } : { from: key }),
         })
@@ -143,10 +161,7 @@ function keyOf(prefix: string, key: Buffer): string {
   return prefix + key.toString('latin1');
 }
 
-function textOf(value: Buffer): string {
-  return value[0] !== 0 && isUtf8(value) ? value.toString() : ZERO + value.toString('base64');
-}
-
-function bytesOf(text: string): Buffer {
-  return text.startsWith(ZERO) ? Buffer.from(text.slice(1), 'base64') : Buffer.from(text);
+function decoded(stored: Uint8Array): Buffer {
+  const bytes = Buffer.from(stored.buffer, stored.byteOffset, stored.length);
+  return bytes[0] === 0 && isUtf8(bytes) ? Buffer.from(bytes.toString('latin1', 1), 'base64') : bytes;
 }

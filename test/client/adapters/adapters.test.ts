@@ -279,8 +279,36 @@ describe('the adapter', () => {
     });
   });
 
+  describe('for Level', () => {
+    const binary = Buffer.of(0, 255);
+    const textWithZero = Buffer.from('\0text');
+    const open = (rawBytes: boolean) =>
+      new ShiplogLevel<string, Buffer>(db, { rawBytes, valueEncoding: 'buffer' });
+
+    it('stores bytes as they are only with rawBytes, and always reads both forms', async () => {
+      await open(false).put('a', binary);
+      await open(true).put('b', binary);
+      await open(true).batch([{ type: 'put', key: 'c', value: textWithZero }]);
+      expect(await db.get('level/a')).to.equal('\0AP8=');
+      expect(await db.getBytes('level/b')).to.deep.equal(Uint8Array.from(binary));
+      for (const level of [open(false), open(true)]) {
+        expect(await level.getMany(['a', 'b', 'c'])).to.deep.equal([binary, binary, textWithZero]);
+        expect(await level.values().all()).to.deep.equal([binary, binary, textWithZero]);
+      }
+    });
+  });
+
   describe('for Keyv', () => {
     const open = (): Keyv => new Keyv({ store: new KeyvShiplog(urls, PATIENT), throwOnErrors: true });
+
+    it('refuses the bytes of a custom serializer, which it could not read back', async () => {
+      const store = new KeyvShiplog(urls, PATIENT);
+      for (const key of ['short', LONG]) {
+        expect(await rejectionOf(store.set(key, Buffer.of(255) as never))).to.include({
+          code: 'bad-request',
+        });
+      }
+    });
 
     it('stores, lists, deletes and clears keys of any length', async () => {
       const cache = open();
