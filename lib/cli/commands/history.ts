@@ -4,6 +4,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { historyLines } from '../../client/admin/past-calls.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { HistoryDone, HistoryEntry, HistoryFailed } from '../../protocol/history-document.ts';
+import { valueInDocument } from '../../protocol/value.ts';
 import {
   CA_OPTION,
   JSON_OPTION,
@@ -22,6 +23,7 @@ import type { CommandContext } from '../command-context.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
 import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
+import { describeValue } from '../terminal/describe-value.ts';
 import { localTime } from '../terminal/local-time.ts';
 import { writeResults } from '../terminal/write-results.ts';
 
@@ -59,7 +61,7 @@ Examples:
   $ shiplog history order/7
   $ shiplog history order/7 --until "1h ago" --limit 1 --json | jq -r .value
 
-The table shortens long values. --json prints one line for each write, with the whole value.
+The table shortens long values. --json prints one line for each write, with the whole value, as "base64" if it is not UTF-8.
 Exit code 3: no write of this key is known.`,
     )
     .action((key: string, flags: HistoryFlags) => showHistory(context, results, key, flags));
@@ -111,7 +113,8 @@ function rowOf(entry: HistoryEntry): readonly string[] {
   if (entry.type !== 'set') {
     return [time, entry.position, entry.type === 'delete' ? 'deleted' : 'expired', ''];
   }
-  const { position, value = '(binary)', expires } = entry;
+  const { position, expires } = entry;
+  const value = describeValue(valueInDocument(entry));
   const shown =
     value.length > VALUE_LENGTH_MAX ? `${value.slice(0, VALUE_LENGTH_MAX).toWellFormed()}…` : value;
   return [time, position, 'set', expires === undefined ? shown : `${shown} (expires ${localTime(expires)})`];

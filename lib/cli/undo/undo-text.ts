@@ -9,6 +9,7 @@ import type {
   UndoReport,
   UndoSample,
 } from '../../protocol/undo-document.ts';
+import { leadingHex } from '../terminal/describe-value.ts';
 import { localTime } from '../terminal/local-time.ts';
 
 type ShownOutcome = Exclude<UndoOutcome, 'unchanged'>;
@@ -70,6 +71,11 @@ export function describeProgress(progress: UndoProgress, total: number | undefin
 
 function describeValue(sampled: SampledValue | null): string {
   if (sampled === null) return '(no key)';
-  const { value, isTruncated, expires } = sampled;
-  return `${value}${isTruncated === true ? '…' : ''}${expires === undefined ? '' : ` (expires ${localTime(expires)})`}`;
+  const { value, base64, isTruncated, expires } = sampled;
+  // A sample may hold only the beginning of a binary value, so its size is not known.
+  const shown =
+    base64 === undefined
+      ? `${value}${isTruncated === true ? '…' : ''}`
+      : `(binary: ${leadingHex(Buffer.from(base64, 'base64'))})`;
+  return expires === undefined ? shown : `${shown} (expires ${localTime(expires)})`;
 }

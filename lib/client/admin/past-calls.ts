@@ -9,6 +9,8 @@ import type { Clock } from '../../env/time/clock.ts';
 import type { SyncedAck } from '../../protocol/ack-level.ts';
 import type { HistoryLine } from '../../protocol/history-document.ts';
 import { UNDO_OUTCOMES, type UndoLine } from '../../protocol/undo-document.ts';
+import { isBase64 } from '../../protocol/value.ts';
+import { askingForBytes } from '../calls/bytes.ts';
 import { queryOf } from '../calls/calls.ts';
 import { protocolError, unexpected } from '../errors.ts';
 import type { HttpRequest } from '../request/channel.ts';
@@ -39,6 +41,13 @@ export interface HistoryRequest {
   readonly until?: string | undefined;
 }
 
+/** A request without a body. Its parameters lack `bytes`, which depends on the node's release. */
+interface PastRequest {
+  readonly method: 'GET' | 'POST';
+  readonly path: string;
+  readonly parameters: Readonly<Record<string, string | number | undefined>>;
+}
+
 /** A node reports progress every second, but it may first wait for a slow archive. */
 const SILENCE_MS_MAX = 2 * 60_000;
 
@@ -60,7 +69,10 @@ const UNDO_LINES = {
 };
 
 const HISTORY_LINES = {
-  set: v.object({ position: v.string(), value: v.string() }),
+  set: v.union([
+    v.object({ position: v.string(), value: v.string() }),
+    v.object({ position: v.string(), base64: v.pipe(v.string(), v.check(isBase64)) }),
+  ]),
   delete: v.object({ position: v.string() }),
   expire: v.object({ position: v.string() }),
   gap: v.object({ after: v.string(), through: v.string() }),
@@ -78,8 +90,8 @@ export function undoLines(
   { keys, to, until, isDryRun, ack }: UndoRequest,
   signal?: AbortSignal,
 ): AsyncGenerator<UndoLine, void> {
-  const query = queryOf({ ...keys, to, until, 'dry-run': isDryRun ? 'true' : undefined, ack });
-  return linesOf(node, { method: 'POST', target: `/undo${query}` }, UNDO_LINES, signal);
+  const parameters = { ...keys, to, until, 'dry-run': isDryRun ? 'true' : undefined, ack };
+  return linesOf(node, { method: 'POST', path: '/undo', parameters }, UNDO_LINES, signal);
 }
 
 /**
@@ -90,23 +102,19 @@ export function historyLines(
   node: NodeConnection,
   { key, limit, until }: HistoryRequest,
 ): AsyncGenerator<HistoryLine, void> {
-  const target = `/history/${encodeURIComponent(key)}${queryOf({ limit, until })}`;
-  return linesOf(node, { method: 'GET', target }, HISTORY_LINES);
+  const path = `/history/${encodeURIComponent(key)}`;
+  return linesOf(node, { method: 'GET', path, parameters: { limit, until } }, HISTORY_LINES);
 }
 
 async function* linesOf<Line extends { readonly type: string }>(
-  { transport, clock, url }: NodeConnection,
-  request: HttpRequest,
+  node: NodeConnection,
+  { method, path, parameters }: PastRequest,
   schemas: Readonly<Record<Line['type'], v.GenericSchema>>,
   signal?: AbortSignal,
 ): AsyncGenerator<Line, void> {
-  const limits = { headMs: SILENCE_MS_MAX, idleMs: SILENCE_MS_MAX, signal };
-  const exchange = new Exchange(transportChannel(transport, clock), url, limits);
-  await exchange.sendExpectingOk(request).catch((error: unknown) => {
-    if (!isShiplogError(error, 'no-such-route')) throw error;
-    const message = `${exchange.url} has no undo and no history: upgrade it to Shiplog 0.16 or later`;
-    throw new CodedError(error.code, message, { status: error.status, cause: error });
-  });
+  const exchange = await askingForBytes((bytes) =>
+    send(node, { method, target: path + queryOf({ ...parameters, bytes }) }, signal),
+  );
   for await (const document of jsonLines(exchange.chunks(), LIMITS.importLineBytesMax)) {
     const type = String((document as Partial<Line> | null)?.type) as Line['type'];
     // An unknown type is no error, because a later release may add lines.
@@ -116,4 +124,19 @@ async function* linesOf<Line extends { readonly type: string }>(
     if (type === 'done' || type === 'failed') return;
   }
   throw protocolError('the answer ended too early');
+}
+
+async function send(
+  { transport, clock, url }: NodeConnection,
+  request: HttpRequest,
+  signal: AbortSignal | undefined,
+): Promise<Exchange> {
+  const limits = { headMs: SILENCE_MS_MAX, idleMs: SILENCE_MS_MAX, signal };
+  const exchange = new Exchange(transportChannel(transport, clock), url, limits);
+  await exchange.sendExpectingOk(request).catch((error: unknown) => {
+    if (!isShiplogError(error, 'no-such-route')) throw error;
+    const message = `${exchange.url} has no undo and no history: upgrade it to Shiplog 0.16 or later`;
+    throw new CodedError(error.code, message, { status: error.status, cause: error });
+  });
+  return exchange;
 }

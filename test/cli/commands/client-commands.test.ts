@@ -284,13 +284,8 @@ describe('shiplog', () => {
       expect(table.get('k')).to.equal('\uFEFFtwo\nlines\n');
     });
 
-    it('refuse standard input that is no text, or too much of it', async () => {
+    it('refuse too much standard input', async () => {
       const node = await start(tableRoute());
-      const binary = await shiplog(['set', 'k', '-', '--url', node.url], {
-        stdin: Buffer.from([0xff, 0xfe]),
-      });
-      expect(binary).to.include({ code: 1, stdout: '' });
-      expect(binary.stderr).to.include('not UTF-8');
       const large = await shiplog(['set', 'k', '-', '--url', node.url], {
         stdin: Buffer.alloc(17 * 1024 * 1024, 'a'),
       });

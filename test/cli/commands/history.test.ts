@@ -4,7 +4,7 @@ import { Command } from 'commander';
 import { addHistoryCommand } from '../../../lib/cli/commands/history.ts';
 import { localTime } from '../../../lib/cli/terminal/local-time.ts';
 import type { HistoryLine } from '../../../lib/protocol/history-document.ts';
-import { type FakeNode, startFakeNode } from '../../client/admin/fake-node.ts';
+import { type FakeNode, answerProblem, startFakeNode } from '../../client/admin/fake-node.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { type TestContext, createTestContext } from '../test-context.ts';
 
@@ -41,7 +41,7 @@ describe('shiplog history', () => {
 
   it('lists writes and gaps, and says how to put a value back', async () => {
     await history();
-    expect(node.requests).to.deep.equal(['GET /history/order%2F7?limit=20']);
+    expect(node.requests).to.deep.equal(['GET /history/order%2F7?limit=20&bytes=base64']);
     expect(context.said.stdout.split('\n')).to.deep.equal([
       'time\tposition\tchange\tvalue',
       `${localTime(TIME)}\t1.c04d-90\tdeleted\t`,
@@ -53,6 +53,16 @@ describe('shiplog history', () => {
     expect(context.said.stderr).to.include('shiplog undo --key order/7 --to POSITION');
   });
 
+  it('asks a node that knows only text without the parameter for bytes', async () => {
+    await node.close();
+    node = await startFakeNode((request, response) => {
+      if (request.url!.includes('bytes=')) answerProblem(response, 400, 'unknown-parameter');
+      else response.end(asJsonLines(lines));
+    });
+    await history('--json', '--url', node.url);
+    expect(context.said.stdout).to.equal(asJsonLines(ENTRIES));
+  });
+
   it('prints whole values with --json', async () => {
     await history('--json');
     expect(context.said).to.deep.equal({ stdout: asJsonLines(ENTRIES), stderr: '' });
@@ -61,7 +71,7 @@ describe('shiplog history', () => {
   it('prints the command for older writes', async () => {
     lines = [ENTRIES[0]!, { ...DONE, count: 1, next: '1.c04d-89' }];
     await history('--limit', '1', '--until', '1s ago');
-    expect(node.requests).to.deep.equal(['GET /history/order%2F7?limit=1&until=1000ms%20ago']);
+    expect(node.requests).to.deep.equal(['GET /history/order%2F7?limit=1&until=1000ms%20ago&bytes=base64']);
     expect(context.said.stderr).to.include('shiplog history order/7 --until 1.c04d-89');
   });
 

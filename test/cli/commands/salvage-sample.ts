@@ -3,6 +3,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { type Value, valueDocumentOf } from '../../../lib/protocol/value.ts';
 import { type FakeRoute, answerProblem, tableRoute } from '../../client/admin/fake-node.ts';
 
 export const CLUSTER_ID = 'c1'.repeat(16);
@@ -10,7 +11,7 @@ export const OWN_EPOCH = { number: 1, id: `c04d${'0'.repeat(28)}` } as const;
 export const FORK_LSN = 10;
 
 export type SampleOperation =
-  | readonly ['put', key: string, value: string, expires?: string]
+  | readonly ['put', key: string, value: Value, expires?: string]
   | readonly ['delete', key: string]
   | readonly ['epoch-end'];
 
@@ -54,7 +55,7 @@ export async function writeSample(
       wallMs: 1_700_000_000_000,
       kind,
       key,
-      value,
+      ...(value !== undefined && valueDocumentOf(value)),
       expires,
     })),
   ];

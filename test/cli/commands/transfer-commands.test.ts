@@ -207,16 +207,17 @@ describe('shiplog export and import', () => {
     it('name a key that needs a choice, and a command that gets past it', async () => {
       const file = path('etcd.json');
       const entry = (key: string, value: string, lease = 0) => ({ key: btoa(`etcd/${key}`), value, lease });
-      const kvs = [entry('a', 'MQ=='), entry('logo', '/wA='), entry('lock', 'MQ==', 7), entry('z', 'Mg==')];
+      const binaryKey = entry('\xff', 'MQ==');
+      const kvs = [entry('a', 'MQ=='), binaryKey, entry('lock', 'MQ==', 7), entry('z', 'Mg==')];
       await writeFile(file, JSON.stringify({ kvs }));
       const next = (stderr: string): string[] =>
         /^shiplog: go on with: shiplog (.*)$/m.exec(stderr)![1]!.split(' ');
       const first = await shiplog(['import', file, '--format', 'etcd', '--url', target.url]);
-      expect(first.stderr).to.include('record 2: the value of "etcd/logo" is not UTF-8');
+      expect(first.stderr).to.include('record 2: the key "etcd/\uFFFD" is not UTF-8');
       const second = await shiplog(next(first.stderr));
       expect(second.stderr).to.include('record 3: the key "etcd/lock" is held by a lease');
       const last = await shiplog(next(second.stderr));
-      expect(last.stderr).to.match(/: "etcd\/logo"\n.*: "etcd\/lock"\n✓ 2 records are in the cluster/);
+      expect(last.stderr).to.match(/: "etcd\/\uFFFD"\n.*: "etcd\/lock"\n✓ 2 records are in the cluster/);
       expect([first.code, second.code, last.code]).to.deep.equal([1, 1, 0]);
       expect((await rowsOf(target)).filter((row) => row.includes('"etcd/'))).to.have.lengthOf(2);
 

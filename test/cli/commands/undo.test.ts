@@ -60,7 +60,9 @@ describe('shiplog undo', () => {
 
   it('shows counts and samples in a dry run, and the command that carries it out', async () => {
     await undo(...ORDERS, '--dry-run', '--yes');
-    expect(node.requests).to.deep.equal(['POST /undo?prefix=order%2F&to=300000ms%20ago&dry-run=true']);
+    expect(node.requests).to.deep.equal([
+      'POST /undo?prefix=order%2F&to=300000ms%20ago&dry-run=true&bytes=base64',
+    ]);
     expect(context.said.stderr.split('\n')).to.deep.equal([
       `This takes the keys that begin with "order/" back to ${localTime(TO_TIME)} (position 1.c04d-10):`,
       '  12 to bring back (deleted since then)',
@@ -75,7 +77,7 @@ describe('shiplog undo', () => {
   it('carries out exactly what the user has seen and confirmed', async () => {
     answerAtTerminal('y\n');
     await undo(...ORDERS);
-    expect(node.requests[1]).to.equal('POST /undo?prefix=order%2F&to=1.c04d-10&until=1.c04d-50');
+    expect(node.requests[1]).to.equal('POST /undo?prefix=order%2F&to=1.c04d-10&until=1.c04d-50&bytes=base64');
     expect(context.said.stderr).to.include('Change 13 keys? [y/N]').and.include('writing: 5 of 13 keys');
     expect(context.said.stderr).to.include('OK, 13 keys changed');
     expect(context.exitCode).to.equal(undefined);
@@ -98,7 +100,7 @@ describe('shiplog undo', () => {
 
   it('prints a command that takes the undo back on the same node', async () => {
     await undo('--key', "it's", '--to', '1.c04d-10', '--yes', '--ack', '1', '--url', node.url);
-    expect(node.requests).to.deep.equal(["POST /undo?key=it's&to=1.c04d-10&ack=1"]);
+    expect(node.requests).to.deep.equal(["POST /undo?key=it's&to=1.c04d-10&ack=1&bytes=base64"]);
     expect(context.said.stderr).to.include(
       `To take this undo back: shiplog undo --key 'it'\\''s' --to 1.c04d-55 --until 1.c04d-68 --ack 1 --url ${node.url}\n`,
     );
@@ -107,7 +109,7 @@ describe('shiplog undo', () => {
   it('prints only the report with --json', async () => {
     await undo('--all', '--to', '1.c04d-10', '--yes', '--json');
     const { type: _type, ...report } = DONE;
-    expect(node.requests).to.deep.equal(['POST /undo?all=yes&to=1.c04d-10']);
+    expect(node.requests).to.deep.equal(['POST /undo?all=yes&to=1.c04d-10&bytes=base64']);
     expect(JSON.parse(context.said.stdout)).to.deep.equal(report);
     expect(context.said.stderr).to.equal('');
   });

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { gzipSync } from 'node:zlib';
 import { messageOf } from '../../../lib/base/errors.ts';
 import type { ImportChoices } from '../../../lib/cli/import/import-choices.ts';
+import { HEAD_BYTES_MAX, recognizeFormat } from '../../../lib/cli/import/import-format.ts';
 import type { NamedFormat } from '../../../lib/cli/import/import-records.ts';
 import { ImportSource } from '../../../lib/cli/import/import-source.ts';
 
@@ -260,12 +261,6 @@ describe('ImportSource', () => {
       /not UTF-8 text: save it as UTF-8/,
     ],
     [
-      'base64 of what is no text',
-      JSON.stringify([{ key: 'a', flags: 0, value: '/w==' }]),
-      /record 1: .* not UTF-8 text/,
-      'consul',
-    ],
-    [
       'text where base64 is expected',
       JSON.stringify([{ key: 'a', value: 'a b' }]),
       /record 1: .* not base64/,
@@ -383,13 +378,6 @@ describe('ImportSource, with data that it could change', () => {
     for (const [title, entry, message, choices, record] of [
       ['flags', { key: 'a', flags: 42, value: 'MQ==' }, /"a" has flags/, { flags: 'drop' }, ['a', '1']],
       ['a session', { Key: 'a', Session: 'x', Value: 'MQ==' }, /"a" .* session/, { leased: 'skip' }, []],
-      [
-        'a binary value',
-        { key: 'a', value: '/wA=' },
-        /"a" is not UTF-8/,
-        { binary: 'base64' },
-        ['a', '/wA='],
-      ],
     ] as const) {
       it(`stops at a key with ${title} until the user chooses`, async () => {
         const content = JSON.stringify([entry]);
@@ -399,6 +387,34 @@ describe('ImportSource, with data that it could change', () => {
         expect(notices).to.have.lengthOf(1);
       });
     }
+  });
+
+  describe('with a binary value', () => {
+    const consul = JSON.stringify([{ key: 'a', flags: 0, value: '/wA=' }]);
+    const etcd = JSON.stringify({ kvs: [{ key: base64('a'), value: '/wA=' }] });
+
+    it('keeps the bytes of Consul and etcd', async () => {
+      const expected = { text: '{"key":"a","base64":"/wA="}\n', failure: undefined };
+      expect(await read([Buffer.from(consul)], 'consul')).to.include(expected);
+      expect(await read([Buffer.from(etcd)], 'etcd')).to.include(expected);
+    });
+
+    for (const [binary, record] of [
+      ['skip', []],
+      ['base64', ['a', '/wA=']],
+    ] as const) {
+      it(`obeys --binary ${binary}, and names the key`, async () => {
+        const { records, notices } = await convert(consul, 'consul', { binary });
+        expect(records).to.deep.equal([record]);
+        expect(notices.join()).to.match(/: "a"$/);
+      });
+    }
+
+    it('takes a long line that begins with base64 for a record, not for an object of keys', () => {
+      const line = `${JSON.stringify({ base64: '////'.repeat(50_000), key: 'a' })}\n`;
+      const head = Buffer.from(line).subarray(0, HEAD_BYTES_MAX);
+      expect(recognizeFormat(head, false)).to.deep.equal({ kind: 'lines' });
+    });
   });
 
   describe('from a table', () => {
