@@ -28,6 +28,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'prom-client': ['env/observe'],
   commander: ['cli'],
   'csv-parse': ['cli'],
+  ioredis: ['cli/import/redis'],
   'cli-table3': ['cli'],
   'cli-progress': ['cli'],
   picocolors: ['cli', 'env/observe'],

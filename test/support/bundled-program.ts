@@ -44,7 +44,7 @@ export async function bundleProgram(): Promise<Readonly<Record<string, string>>>
     minifySyntax: true,
     platform: 'node',
     format: 'cjs',
-    external: ['better-sqlite3'],
+    external: ['better-sqlite3', 'ioredis'],
     define: { ...IMPORT_META },
     banner: { js: HEAD },
   });

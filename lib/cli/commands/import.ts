@@ -1,9 +1,9 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { type AckLevel, SYNCED_ACK_EXPECTED } from '../../protocol/ack-level.ts';
+import { SYNCED_ACK_EXPECTED } from '../../protocol/ack-level.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
-import { type ImportAccount, ImportUpload } from '../../client/admin/import-upload.ts';
+import type { ImportAccount } from '../../client/admin/import-upload.ts';
+import { shownUrl } from '../../client/request/secrets.ts';
 import type { Disk } from '../../env/disk/disk.ts';
-import { randomId } from '../../env/random.ts';
 import type { CommandContext } from '../command-context.ts';
 import {
   CA_OPTION,
@@ -12,9 +12,8 @@ import {
   URL_OPTION,
   parseLifetime,
   parseSyncedAck,
+  parseText,
 } from '../arguments/common-options.ts';
-import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
-import { exitCodeOf } from '../exit-codes.ts';
 import {
   BINARY_CHOICES,
   ChoiceNeededError,
@@ -23,27 +22,33 @@ import {
 } from '../import/import-choices.ts';
 import { NAMED_FORMATS, type NamedFormat } from '../import/import-records.ts';
 import { ImportSource, type ImportUnit } from '../import/import-source.ts';
+import { createUpload, exitOf } from '../import/node-upload.ts';
+import { isRedisUrl } from '../import/redis/redis-address.ts';
+import type { RedisImportOptions } from '../import/redis/redis-import.ts';
 import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
 
-interface ImportOptions extends ClientFiles, ImportChoices {
-  readonly url?: string;
-  readonly ack?: AckLevel;
-  readonly skip: number;
+interface ImportOptions extends ClientFiles, ImportChoices, RedisImportOptions {
   readonly format?: NamedFormat;
-  readonly json?: boolean;
 }
 
+const FILE_FLAGS = ['skip', 'format', 'leased', 'binary', 'flags', 'quotes'];
+const REDIS_FLAGS = ['prefix', 'match', 'add-prefix', 'redis-ca-file', 'redis-cert-file', 'redis-key-file'];
 const PIECE_BYTES = 256 * 1024;
 
 export function addImportCommand(program: Command, context: CommandContext): void {
   program
     .command('import')
-    .summary('write many keys from a file')
+    .summary('write many keys from a file, or from Redis')
     .description(
       'Writes keys and values in their order: from lines of JSON, as `shiplog export` makes them, ' +
-        'from a JSON array or object, or from a table. Any node will do: a replica names the primary.',
+        'from a JSON array or object, or from a table. With a Redis URL, it copies the string keys of a ' +
+        'running Redis or Valkey. Any node will do: a replica names the primary.',
     )
-    .argument('[file]', 'what to import; - is standard input', '-')
+    .argument(
+      '[source]',
+      'a file, - for standard input, or redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]',
+      '-',
+    )
     .option(...URL_OPTION)
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
@@ -77,6 +82,16 @@ export function addImportCommand(program: Command, context: CommandContext): voi
     )
     .addOption(new Option('--flags <action>', 'for Consul keys that have flags').choices(['drop']))
     .addOption(new Option('--quotes <style>', 'what quotation marks mean in a table').choices(QUOTE_CHOICES))
+    .option('--prefix <prefix>', 'copy only the Redis keys that begin with it', parseText)
+    .addOption(
+      new Option('--match <pattern>', 'copy only the Redis keys that match it, as in SCAN')
+        .argParser(parseText)
+        .conflicts('prefix'),
+    )
+    .option('--add-prefix <prefix>', 'put it in front of each Redis key', parseText)
+    .option('--redis-ca-file <file>', "file with the CA of a rediss:// server, beside the system's")
+    .option('--redis-cert-file <file>', 'file with the client certificate for a rediss:// server')
+    .option('--redis-key-file <file>', 'file with the key of that certificate')
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
@@ -89,87 +104,81 @@ The import stops at a lease or flags until --leased or --flags says what to do. 
 If the import breaks off, the message says how many lines are in the cluster, always the first ones, and names the command that
 continues. Importing a line again does no harm, unless another client has written the key since.
 
+From Redis, keys keep their bytes and deadlines. The import only reads there, and lists what it left out, such as hashes and lists.
+rediss:// uses TLS. Other users of this machine can see a password in the URL, so put it in REDISCLI_AUTH instead.
+
 Examples:
   $ shiplog import all.ndjson
   $ shiplog import all.ndjson --ack 1 --skip 120000
   $ shiplog import sheet.csv
+  $ shiplog import redis://127.0.0.1:6379/0 --prefix session:
   $ consul kv export | shiplog import --format consul
   $ jq -c '{key: .id, value: tojson}' users.ndjson | shiplog import
 
 Exit code 75: the import broke off, and the message says where. 6: later lines may be in the cluster, too.`,
     )
-    .action(async (file: string, options: ImportOptions) => {
-      const { terminal, environment } = context;
-      const { clock, random, disk } = environment;
-      const bar = terminal.progress('import');
-      const bytes =
-        file === '-' ? context.stdin : await openFile(disk, file, (done, total) => bar.show(done, total));
-      const { ack, skip, format } = options;
-      const source = new ImportSource({ bytes, file, format, choices: options, skip });
-      const leave = new AbortController();
-      const { stop, stopNow } = context.takeSignals();
-      void stop.then((signal) => leave.abort(new Error(`ended by ${signal}`)));
-      void stopNow.then(() => context.exitNow('outcomeUnknown'));
-      const upload = new ImportUpload({
-        transport: nodeTransport(context),
-        clock,
-        url: options.url ?? defaultUrl(context),
-        id: randomId(random),
-        skip,
-        ...(ack !== undefined && { ack }),
-        lines: source.lines(),
-        leave: leave.signal,
-      });
-      const { account, error } = await upload.run().finally(() => {
-        bar.stop();
-        // Close standard input, or an open pipe would keep the process alive.
-        if (file === '-') context.stdin.destroy();
-      });
-      for (const notice of source.notices.lines) terminal.warn(notice);
-      if (error === undefined) {
-        const { lines, position } = account;
-        const leftOut = source.notices.leftOutCount;
-        const count = lines - leftOut;
-        const subject = count === 1 ? `1 ${source.unit} is` : `${count} ${source.unit}s are`;
-        if (options.json === true) terminal.json({ lines, position, ...(leftOut > 0 && { leftOut }) });
-        else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
-        return;
+    .action(async (source: string, options: ImportOptions, command: Command) => {
+      if (!isRedisUrl(source)) {
+        refuseFlags(command, REDIS_FLAGS, 'a Redis URL');
+        return importFile(context, source, options);
       }
-      // Detect an import that was resumed with the wrong file. `--skip N` claims that the file's first N
-      // lines are already stored. A failure before line N means that this file is too short to be the
-      // original file. The number of imported lines is then meaningless, so it is not printed.
-      const isOtherFile = account.line !== undefined && account.line < account.lines;
-      const { unit } = source;
-      const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
-      if (options.json === true) {
-        terminal.json({
-          ...(isOtherFile ? {} : account),
-          code: isShiplogError(error) ? error.code : 'unreachable',
-          message,
-        });
-      }
-      const step = nextStep(
-        { error, isOfSource: error === upload.sourceError, account, unit },
-        file,
-        options,
-      );
-      terminal.fail(isOtherFile ? message : `${message}\n${describeAccount(account, unit)}\n${step}`);
-      context.exitWith(exitOf(error, account));
+      refuseFlags(command, FILE_FLAGS, 'a file');
+      // The Redis client takes a while to load, so only this kind of import loads it.
+      const { importRedis } = await import('../import/redis/redis-import.ts');
+      return importRedis(context, source, options);
     });
 }
 
-/**
- * Returns the exit code of a failed import. The code is `outcomeUnknown` if the command could not find out
- * how many lines the node stored.
- */
-function exitOf(
-  error: Error,
-  { isExact, uncertainThroughLine }: ImportAccount,
-): number | 'outcomeUnknown' | 'retryLater' {
-  if (!isExact || uncertainThroughLine !== undefined) return 'outcomeUnknown';
-  // A failure to read the input file arrives wrapped in another error. Use the inner error's exit code.
-  if (isShiplogError(error.cause)) return exitCodeOf(error.cause);
-  return isShiplogError(error) && error.code !== 'peer-protocol' ? exitCodeOf(error) : 'retryLater';
+/** @throws ShiplogError `bad-flag` if the user gave one of `flags`, which apply only to another source. */
+function refuseFlags(command: Command, flags: readonly string[], otherSource: string): void {
+  const given = command.options.find(
+    (option) =>
+      flags.includes(option.name()) && command.getOptionValueSource(option.attributeName()) === 'cli',
+  );
+  if (given === undefined) return;
+  throw new ShiplogError('bad-flag', `--${given.name()} applies only to the import of ${otherSource}`);
+}
+
+async function importFile(context: CommandContext, file: string, options: ImportOptions): Promise<void> {
+  const { terminal, environment } = context;
+  const { disk } = environment;
+  const bar = terminal.progress('import');
+  const bytes =
+    file === '-' ? context.stdin : await openFile(disk, file, (done, total) => bar.show(done, total));
+  const { skip, format } = options;
+  const source = new ImportSource({ bytes, file, format, choices: options, skip });
+  const upload = createUpload(context, options, source.lines());
+  const { account, error } = await upload.run().finally(() => {
+    bar.stop();
+    // Close standard input, or an open pipe would keep the process alive.
+    if (file === '-') context.stdin.destroy();
+  });
+  for (const notice of source.notices.lines) terminal.warn(notice);
+  if (error === undefined) {
+    const { lines, position } = account;
+    const leftOut = source.notices.leftOutCount;
+    const count = lines - leftOut;
+    const subject = count === 1 ? `1 ${source.unit} is` : `${count} ${source.unit}s are`;
+    if (options.json === true) terminal.json({ lines, position, ...(leftOut > 0 && { leftOut }) });
+    else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
+    return;
+  }
+  // Detect an import that was resumed with the wrong file. `--skip N` claims that the file's first N
+  // lines are already stored. A failure before line N means that this file is too short to be the
+  // original file. The number of imported lines is then meaningless, so it is not printed.
+  const isOtherFile = account.line !== undefined && account.line < account.lines;
+  const { unit } = source;
+  const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
+  if (options.json === true) {
+    terminal.json({
+      ...(isOtherFile ? {} : account),
+      code: isShiplogError(error) ? error.code : 'unreachable',
+      message,
+    });
+  }
+  const step = nextStep({ error, isOfSource: error === upload.sourceError, account, unit }, file, options);
+  terminal.fail(isOtherFile ? message : `${message}\n${describeAccount(account, unit)}\n${step}`);
+  context.exitWith(exitOf(error, account));
 }
 
 function describeAccount(
@@ -242,7 +251,16 @@ async function openFile(
   path: string,
   onProgress: (doneBytes: number, totalBytes: number) => void,
 ): Promise<AsyncIterable<Uint8Array>> {
-  if (!(await disk.exists(path))) throw new ShiplogError('bad-request', `there is no file ${path}`);
+  if (!(await disk.exists(path))) {
+    // A mistyped Redis URL ends up here, and may hold a password.
+    const isUrl = /:\/|:.*@/.test(path);
+    throw new ShiplogError(
+      'bad-request',
+      isUrl
+        ? `${shownUrl(path)} is no file, and no URL that begins with redis:// or rediss://`
+        : `there is no file ${path}`,
+    );
+  }
   const file = await disk.open(path, { mode: 'read' });
   const totalBytes = await file.size();
   // Read one byte now, because only a read reveals that the path is a directory or a pipe.

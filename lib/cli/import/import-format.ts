@@ -39,6 +39,7 @@ const LINES: ImportFormat = { kind: 'lines' };
 const DOCUMENTS: ImportFormat = { kind: 'documents' };
 const OBJECT: ImportFormat = { kind: 'object' };
 
+const FROM_RUNNING_REDIS = 'load it into a Redis, then use: shiplog import redis://HOST:PORT';
 const UTF16_HINT =
   'this is UTF-16 text: save it as UTF-8, or use: iconv -f UTF-16 -t UTF-8 FILE | shiplog import';
 
@@ -61,7 +62,7 @@ const SIGNATURES: readonly (readonly [signature: string, hint: string])[] = [
     'this is a SQLite file. If it is a backup of Shiplog, make a new cluster of it: ' +
       'shiplog snapshot restore FILE DATA-DIRECTORY',
   ],
-  ['REDIS00', "this is a Redis dump, which Shiplog can't import"],
+  ['REDIS00', `this is a Redis dump, which Shiplog can't read: ${FROM_RUNNING_REDIS}`],
   ['\xff\xfe', UTF16_HINT],
   ['\xfe\xff', UTF16_HINT],
 ];
@@ -80,7 +81,7 @@ const CONSUL: ForeignFormat = {
 };
 const REDIS_LINES: ForeignFormat = {
   kind: 'foreign',
-  hint: "this is an export of redis-dump, which Shiplog can't import",
+  hint: `this is an export of redis-dump, which Shiplog can't read: ${FROM_RUNNING_REDIS}`,
 };
 const DOTENV: ImportFormat = { kind: 'foreign', hint: 'this looks like a dotenv file: add --format dotenv' };
 const YAML: ImportFormat = {

@@ -227,12 +227,12 @@ describe('ImportSource', () => {
     [
       'a Redis dump',
       Buffer.from('REDIS0011\xfa\tredis-ver', 'latin1'),
-      /a Redis dump, which Shiplog can't import$/,
+      /a Redis dump, which Shiplog can't read: .* shiplog import redis:/,
     ],
     [
       'lines of redis-dump',
       '{"db":0,"key":"a","ttl":-1,"type":"string","value":"1","size":1}\n',
-      /redis-dump, which Shiplog can't import$/,
+      /redis-dump, which Shiplog can't read: .* shiplog import redis:/,
     ],
     [
       'an export of Consul that nobody named',

@@ -1,0 +1,51 @@
+/** The side of `shiplog import` that faces the cluster. It is the same for files and for Redis. */
+import { isShiplogError } from '../../base/errors.ts';
+import { type ImportAccount, ImportUpload } from '../../client/admin/import-upload.ts';
+import { randomId } from '../../env/random.ts';
+import type { AckLevel } from '../../protocol/ack-level.ts';
+import type { CommandContext } from '../command-context.ts';
+import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
+import { exitCodeOf } from '../exit-codes.ts';
+
+export interface UploadOptions {
+  readonly url?: string;
+  readonly ack?: AckLevel;
+  readonly skip: number;
+}
+
+/** Prepares the upload of `lines`. From now on, a signal aborts the upload, and a second one ends the process. */
+export function createUpload(
+  context: CommandContext,
+  { url, ack, skip }: UploadOptions,
+  lines: AsyncIterable<Uint8Array>,
+): ImportUpload {
+  const { clock, random } = context.environment;
+  const leave = new AbortController();
+  const { stop, stopNow } = context.takeSignals();
+  void stop.then((signal) => leave.abort(new Error(`ended by ${signal}`)));
+  void stopNow.then(() => context.exitNow('outcomeUnknown'));
+  return new ImportUpload({
+    transport: nodeTransport(context),
+    clock,
+    url: url ?? defaultUrl(context),
+    id: randomId(random),
+    skip,
+    ...(ack !== undefined && { ack }),
+    lines,
+    leave: leave.signal,
+  });
+}
+
+/**
+ * Returns the exit code of a failed import. The code is `outcomeUnknown` if the command could not find out
+ * how many lines the node stored.
+ */
+export function exitOf(
+  error: Error,
+  { isExact, uncertainThroughLine }: ImportAccount,
+): number | 'outcomeUnknown' | 'retryLater' {
+  if (!isExact || uncertainThroughLine !== undefined) return 'outcomeUnknown';
+  // A failure to read the input file arrives wrapped in another error. Use the inner error's exit code.
+  if (isShiplogError(error.cause)) return exitCodeOf(error.cause);
+  return isShiplogError(error) && error.code !== 'peer-protocol' ? exitCodeOf(error) : 'retryLater';
+}

@@ -1,0 +1,124 @@
+/**
+ * Runs `shiplog import redis://…`, and tells the user how it went.
+ *
+ *   RedisSource ─▶ RedisScan for each server ─▶ RedisLines ─▶ ImportUpload ─▶ POST /import
+ */
+import { counted } from '../../../base/counted.ts';
+import { ShiplogError, isShiplogError, messageOf } from '../../../base/errors.ts';
+import type { ImportEnd } from '../../../client/admin/import-upload.ts';
+import type { TlsCredentials } from '../../../env/network/tls-credentials.ts';
+import { parseTls } from '../../../server/config/tls-files.ts';
+import type { CommandContext } from '../../command-context.ts';
+import { readCredentialFile } from '../../connection/credential-file.ts';
+import { ImportNotices } from '../import-choices.ts';
+import { type UploadOptions, createUpload, exitOf } from '../node-upload.ts';
+import { type RedisAddress, parseRedisUrl } from './redis-address.ts';
+import { RedisError } from './redis-connection.ts';
+import { RedisLines } from './redis-lines.ts';
+import { RedisSource } from './redis-source.ts';
+
+export interface RedisImportOptions extends UploadOptions {
+  readonly prefix?: string;
+  readonly match?: string;
+  readonly addPrefix?: string;
+  readonly redisCaFile?: string;
+  readonly redisCertFile?: string;
+  readonly redisKeyFile?: string;
+  readonly json?: boolean;
+}
+
+interface RedisImportEnd extends ImportEnd {
+  /** The number of keys that the cluster is known to have stored. */
+  readonly keys: number;
+  readonly leftOut: number;
+}
+
+const ALL_KEYS = '*';
+
+export async function importRedis(
+  context: CommandContext,
+  url: string,
+  options: RedisImportOptions,
+): Promise<void> {
+  const { terminal } = context;
+  const { clock } = context.environment;
+  const address = parseRedisUrl(url, context.variables['REDISCLI_AUTH']);
+  const pattern = patternOf(options);
+  const notices = new ImportNotices();
+  const source = new RedisSource({
+    address,
+    tls: readTls(address, options),
+    pattern,
+    addedPrefix: options.addPrefix ?? '',
+    notices,
+    clock,
+  });
+  const lines = new RedisLines(clock);
+  const activity = terminal.activity();
+  const showProgress = (): void => {
+    const totalCount = pattern === ALL_KEYS ? source.keyCount : undefined;
+    activity.show(describeProgress(lines.keyCount + notices.leftOutCount, totalCount));
+  };
+  const end = await createUpload(context, options, lines.chunks(source.groups(), showProgress))
+    .run()
+    .catch(endBeforeFirstKey)
+    .finally(() => {
+      source.close();
+      activity.stop();
+    });
+  for (const notice of notices.lines) terminal.warn(notice);
+  report(context, options, { ...end, keys: lines.keysIn(end.account.lines), leftOut: notices.leftOutCount });
+}
+
+function patternOf({ match, prefix = '' }: RedisImportOptions): string {
+  return match ?? `${prefix.replaceAll(/[*?[\]\\]/g, '\\$&')}*`;
+}
+
+/** @throws ShiplogError `bad-flag`, or `bad-config` if a file is invalid. */
+function readTls({ usesTls }: RedisAddress, options: RedisImportOptions): TlsCredentials {
+  const { redisCaFile: caFile, redisCertFile: certFile, redisKeyFile: keyFile } = options;
+  if ((certFile === undefined) !== (keyFile === undefined)) {
+    throw new ShiplogError('bad-flag', '--redis-cert-file and --redis-key-file belong together: pass both');
+  }
+  if (!usesTls && (caFile ?? certFile) !== undefined) {
+    throw new ShiplogError('bad-flag', 'certificates need TLS: begin the Redis URL with rediss://');
+  }
+  return parseTls({ caFile, certFile, keyFile, clientCaFile: undefined }, readCredentialFile);
+}
+
+function describeProgress(readCount: number, totalCount: number | undefined): string {
+  if (totalCount === undefined) return `import: read ${counted(readCount, 'key')}`;
+  return `import: read ${readCount} of about ${counted(totalCount, 'key')}`;
+}
+
+/** The upload throws an error that comes before its first line. Those of Redis are reported as later ones are. */
+function endBeforeFirstKey(error: unknown): ImportEnd {
+  if (!(error instanceof RedisError)) throw error;
+  return { account: { lines: 0, position: null, isExact: true }, error };
+}
+
+function report(context: CommandContext, { json }: RedisImportOptions, end: RedisImportEnd): void {
+  const { terminal } = context;
+  const { account, error, keys, leftOut } = end;
+  const result = { keys, position: account.position, leftOut };
+  const stored = `${counted(keys, 'key')} ${keys === 1 ? 'is' : 'are'} in the cluster`;
+  if (error === undefined) {
+    const rest = leftOut === 0 ? '' : `; ${leftOut} left out`;
+    if (json === true) terminal.json(result);
+    else terminal.success(`${stored}, at ${account.position ?? 'an unknown position'}${rest}`);
+    return;
+  }
+  // The node names the line that it refuses, but the user has never seen the lines.
+  const message = messageOf(error).replace(/^line \d+: /, '');
+  if (json === true) terminal.json({ ...result, code: codeOf(error), message });
+  const isExact = account.isExact && account.uncertainThroughLine === undefined;
+  terminal.fail(message);
+  const incomplete = `the import is incomplete: ${isExact ? '' : 'at least '}${stored}; run it again`;
+  terminal.fail(keys === 0 && isExact ? 'no key was imported' : incomplete);
+  context.exitWith(error instanceof RedisError ? error.exitReason : exitOf(error, account));
+}
+
+function codeOf(error: Error): string {
+  if (error instanceof RedisError) return 'redis-failed';
+  return isShiplogError(error) ? error.code : 'unreachable';
+}

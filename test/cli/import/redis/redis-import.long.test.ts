@@ -1,0 +1,359 @@
+import { createHash } from 'node:crypto';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { isDeepStrictEqual } from 'node:util';
+import { expect } from 'chai';
+import { messageOf } from '../../../../lib/base/errors.ts';
+import { LIMITS } from '../../../../lib/base/limits.ts';
+import { ImportNotices } from '../../../../lib/cli/import/import-choices.ts';
+import { parseRedisUrl } from '../../../../lib/cli/import/redis/redis-address.ts';
+import { RedisSource } from '../../../../lib/cli/import/redis/redis-source.ts';
+import { NO_TLS } from '../../../../lib/env/network/tls-credentials.ts';
+import { type NodeProcess, TestCluster, eventually } from '../../../support/cluster.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { freePort } from '../../../support/free-port.ts';
+import { RedisServer } from '../../../support/redis-server.ts';
+import { requires } from '../../../support/requires.ts';
+import { TcpProxy } from '../../../support/tcp-proxy.ts';
+import { TestCa } from '../../../support/test-ca.ts';
+import { type Finished, type RunOptions, shiplog } from '../../shiplog-process.ts';
+
+interface Row {
+  readonly value: Buffer;
+  readonly expiresAtMs: number | undefined;
+}
+
+interface ExportLine {
+  readonly key: string;
+  readonly value?: string;
+  readonly base64?: string;
+  readonly expires?: string;
+}
+
+const HOUR_MS = 3_600_000;
+
+describe('shiplog import redis://…', () => {
+  let cluster: TestCluster;
+  let node: NodeProcess;
+  let redis: RedisServer;
+
+  before(async function () {
+    requires(this, 'redis-server');
+    cluster = await TestCluster.create();
+    node = await cluster.start('node');
+    redis = await RedisServer.start();
+  });
+
+  beforeEach(async () => {
+    await redis.client.flushall();
+    await node.request('DELETE', '/keys?all=yes');
+  });
+
+  after(async () => {
+    await redis?.[Symbol.asyncDispose]();
+    await cluster?.dispose();
+  });
+
+  function runImport(args: readonly string[], options?: RunOptions): Promise<Finished> {
+    return shiplog(['import', ...args, '--url', node.url], options);
+  }
+
+  async function storedRows(): Promise<ReadonlyMap<string, Row>> {
+    const lines = (await node.request('GET', '/export')).body.trimEnd().split('\n').slice(1, -1);
+    return new Map(
+      lines.map((line) => {
+        const { key, value, base64, expires } = JSON.parse(line) as ExportLine;
+        const bytes = value === undefined ? Buffer.from(base64!, 'base64') : Buffer.from(value);
+        return [key, { value: bytes, expiresAtMs: expires === undefined ? undefined : Date.parse(expires) }];
+      }),
+    );
+  }
+
+  async function storedKeys(): Promise<readonly string[]> {
+    return [...(await storedRows()).keys()];
+  }
+
+  it('sends no command that writes, and none that walks through all keys', async () => {
+    await redis.client.set('a', '1', 'EX', 3_600);
+    await redis.client.config('RESETSTAT');
+    expect((await runImport([redis.url])).code).to.equal(0);
+    const commands = [...(await redis.client.info('commandstats')).matchAll(/^cmdstat_([^:]+):/gm)];
+    const ofImport = 'client|no-touch cluster|slots hello dbsize info scan type strlen get pexpiretime';
+    expect(commands.map(([, name]) => name)).to.include('get');
+    expect([...ofImport.split(' '), 'config|resetstat']).to.include.members(commands.map(([, name]) => name));
+  });
+
+  it('says what it left out, and why', async () => {
+    await redis.client
+      .pipeline()
+      .set('kept', '1')
+      .set('far', '1', 'PXAT', Date.UTC(10_000, 0))
+      .hset('user:1', 'name', 'Ann')
+      .rpush('queue\n', 'job')
+      .set('', '1')
+      .set('k'.repeat(LIMITS.keyBytesMax + 1), '1')
+      .set(Buffer.of(0x61, 0xff), '1')
+      .setrange('huge', LIMITS.valueBytesMax, 'x')
+      .set('elsewhere', '1')
+      .move('elsewhere', 2)
+      .exec();
+    const { code, stderr } = await runImport([redis.url]);
+    expect(code, stderr).to.equal(0);
+    expect(stderr.trimEnd().split('\n')).to.have.members([
+      'left out, type hash: "user:1"',
+      'left out, type list: "queue\\u000a"',
+      'left out, empty key: ""',
+      `left out, key longer than 1024 bytes: "${'k'.repeat(80)}…"`,
+      'left out, key that is not UTF-8 text: "a\\xff"',
+      'left out, value larger than 16.0 MiB: "huge"',
+      'made permanent, deadline after the year 9999: "far"',
+      'other databases were not read; to import one, end the URL with its number: /2 (1 key)',
+      `✓ 2 keys are in the cluster, at ${(await node.status()).positions.visible}; 6 left out`,
+    ]);
+    expect(await storedKeys()).to.deep.equal(['far', 'kept']);
+  });
+
+  it('copies the largest key, the largest value, an empty value and the latest deadline', async () => {
+    const rows = new Map<string, Row>([
+      ['é'.repeat(LIMITS.keyBytesMax / 2), { value: Buffer.alloc(0), expiresAtMs: Date.UTC(10_000, 0) - 1 }],
+      ['large', { value: Buffer.alloc(LIMITS.valueBytesMax, 0xfe), expiresAtMs: undefined }],
+    ]);
+    await fill(redis, rows);
+    const { code, stderr } = await runImport([redis.url]);
+    expect(code, stderr).to.equal(0);
+    expect(differences(await storedRows(), rows)).to.deep.equal([]);
+  });
+
+  it('selects keys by a literal prefix or by a pattern, and can add a prefix', async () => {
+    await redis.client.mset('a[1]*:x', '1', 'a1:x', '2', 'b:y', '3');
+    await runImport([redis.url, '--prefix', 'a[1]*']);
+    await runImport([redis.url, '--match', '*:y', '--add-prefix', 'shop/']);
+    expect(await storedKeys()).to.deep.equal(['a[1]*:x', 'shop/b:y']);
+  });
+
+  it('reads the database that the URL names, and never another in its place', async () => {
+    await redis.client.pipeline().mset('zero', '0', 'three', '3').move('three', 3).exec();
+    const { code, stderr } = await runImport([`${redis.url}/99`]);
+    expect(code).to.equal(1);
+    expect(stderr).to.include('refused SELECT: ERR DB index is out of range');
+    await runImport([`${redis.url}/3`]);
+    expect(await storedKeys()).to.deep.equal(['three']);
+  });
+
+  it('refuses the flags of the other kind of source', async () => {
+    expect(await runImport([redis.url, '--skip', '5'])).to.include({
+      code: 2,
+      stderr: 'shiplog: --skip applies only to the import of a file\n',
+    });
+    expect(await runImport(['-', '--prefix', 'a'])).to.include({
+      code: 2,
+      stderr: 'shiplog: --prefix applies only to the import of a Redis URL\n',
+    });
+  });
+
+  it('needs only a user who may read, and names the keys that this user may not', async () => {
+    await redis.client.mset('shop:1', '1', 'other', '2');
+    await redis.client.acl('SETUSER', 'reader', 'on', '>s3cr/et', '~shop:*', '+@read');
+    const { code, stderr } = await runImport([redis.url.replace('//', '//reader:s3cr%2Fet@')]);
+    expect(code, stderr).to.equal(0);
+    expect(stderr).to.include('left out, no permission in Redis: "other"');
+    expect(await storedKeys()).to.deep.equal(['shop:1']);
+  });
+
+  it('takes a password from REDISCLI_AUTH, and does not print a wrong one', async () => {
+    await using guarded = await RedisServer.start();
+    await guarded.client.set('a', '1');
+    await guarded.client.config('SET', 'requirepass', 's3cret');
+    const without = await runImport([guarded.url]);
+    expect(without.code).to.equal(77);
+    expect(without.stderr).to.include('needs a password: put it in REDISCLI_AUTH');
+    const wrong = await runImport([guarded.url.replace('//', '//:s3cretive@'), '--json']);
+    expect(wrong.code).to.equal(77);
+    expect(wrong.stdout + wrong.stderr)
+      .to.include('WRONGPASS')
+      .and.not.include('s3cret');
+    await runImport([guarded.url], { variables: { REDISCLI_AUTH: 's3cret' } });
+    expect(await storedKeys()).to.deep.equal(['a']);
+  });
+
+  it('does not print a password that the server quotes', async () => {
+    await using other = await RedisServer.start(['--rename-command', 'AUTH', '']);
+    const { stderr } = await runImport([other.url.replace('//', '//:s3cret@')]);
+    expect(stderr).to.include('unknown command').and.not.include('s3cret');
+  });
+
+  it('copies deadlines from a server without PEXPIRETIME', async () => {
+    await using old = await RedisServer.start(['--rename-command', 'PEXPIRETIME', '']);
+    const expiresAtMs = Date.now() + HOUR_MS;
+    await old.client.pipeline().set('timed', '1', 'PXAT', expiresAtMs).set('permanent', '1').exec();
+    const beganMs = Date.now();
+    await runImport([old.url]);
+    const rows = await storedRows();
+    expect(rows.get('timed')!.expiresAtMs).to.be.within(expiresAtMs - (Date.now() - beganMs), expiresAtMs);
+    expect(rows.get('permanent')!.expiresAtMs).to.equal(undefined);
+  });
+
+  it('verifies the certificate of a rediss:// server, and shows its own', async function () {
+    requires(this, 'openssl');
+    const directory = await mkdtemp(join(tmpdir(), 'shiplog-redis-tls-'));
+    await using _ = { [Symbol.asyncDispose]: () => rm(directory, { recursive: true }) };
+    const ca = new TestCa(directory);
+    const { certFile, keyFile } = ca.issue('both', { altNames: 'IP:127.0.0.1' });
+    const port = String(await freePort());
+    const files = ['--tls-ca-cert-file', ca.certFile, '--tls-cert-file', certFile, '--tls-key-file', keyFile];
+    await using secure = await RedisServer.start(['--tls-port', port, ...files]);
+    await secure.client.set('a', '1');
+    const url = `rediss://127.0.0.1:${port}`;
+    const flags = [
+      '--redis-ca-file',
+      ca.certFile,
+      '--redis-cert-file',
+      certFile,
+      '--redis-key-file',
+      keyFile,
+    ];
+
+    expect((await runImport([url])).stderr).to.include('name its CA with --redis-ca-file');
+    const otherName = await runImport([`rediss://localhost:${port}`, ...flags]);
+    expect(otherName.stderr).to.include("does not match certificate's altnames");
+    const { code, stderr } = await runImport([url, ...flags]);
+    expect(code, stderr).to.equal(0);
+    expect(await storedKeys()).to.deep.equal(['a']);
+  });
+
+  it('says that no server listens', async () => {
+    const { code, stderr } = await runImport([`redis://127.0.0.1:${await freePort()}`]);
+    expect(code).to.equal(4);
+    expect(stderr).to.match(
+      /can't connect to Redis at [\d.:]+: .*ECONNREFUSED.*\nshiplog: no key was imported\n$/,
+    );
+  });
+
+  it('says how far it came when the connection to Redis breaks, and completes in a second run', async () => {
+    const rows = mixedRows(3_000);
+    await fill(redis, rows);
+    const proxy = await TcpProxy.to(redis.port);
+    await using _ = { [Symbol.asyncDispose]: () => proxy.close() };
+    proxy.faultOf = () => ({ cutAfterBytes: 120_000 });
+    const { code, stdout, stderr } = await runImport([proxy.url.replace('http', 'redis'), '--json']);
+    const { size } = await storedRows();
+    expect(size).to.be.within(1, rows.size - 1);
+    expect(code).to.equal(4);
+    expect(JSON.parse(stdout)).to.include({ keys: size, code: 'redis-failed' });
+    expect(stderr).to.include('lost the connection to Redis');
+    expect(stderr).to.include(`the import is incomplete: ${size} keys are in the cluster`);
+
+    await runImport([redis.url]);
+    expect(differences(await storedRows(), rows)).to.deep.equal([]);
+  });
+
+  describe('from a Redis Cluster', () => {
+    /** The key `b` hashes to a slot of the first shard, and `a` to one of the second. */
+    const shards: RedisServer[] = [];
+
+    before(async () => {
+      const busPorts = [await freePort(), await freePort()];
+      for (const [index, busPort] of busPorts.entries()) {
+        const shard = await RedisServer.start([
+          '--cluster-enabled',
+          'yes',
+          '--cluster-port',
+          String(busPort),
+        ]);
+        shards.push(shard);
+        await shard.client.call('CLUSTER', 'ADDSLOTSRANGE', index * 8_192, index * 8_192 + 8_191);
+      }
+      await shards[0]!.client.call('CLUSTER', 'MEET', '127.0.0.1', shards[1]!.port, busPorts[1]!);
+      for (const { client } of shards) {
+        await eventually(async () => (await client.cluster('INFO')).includes('cluster_state:ok'));
+      }
+      await shards[0]!.client.set('b', '1');
+      await shards[1]!.client.set('a', '2');
+    });
+
+    after(() => Promise.all(shards.map((shard) => shard[Symbol.asyncDispose]())));
+
+    it('reads all shards', async () => {
+      const { code, stderr } = await runImport([shards[0]!.url]);
+      expect(code, stderr).to.equal(0);
+      expect(await storedKeys()).to.deep.equal(['a', 'b']);
+    });
+
+    it('refuses to read one shard alone if the user may not ask for the others', async () => {
+      await shards[0]!.client.acl('SETUSER', 'reader', 'on', '>word', '~*', '+@read');
+      const { code, stderr } = await runImport([shards[0]!.url.replace('//', '//reader:word@')]);
+      expect(code).to.equal(77);
+      expect(stderr).to.include('refused CLUSTER: NOPERM');
+    });
+
+    it('fails if slots have moved by the end', async () => {
+      const source = new RedisSource({
+        address: parseRedisUrl(shards[0]!.url),
+        tls: NO_TLS,
+        pattern: '*',
+        addedPrefix: '',
+        notices: new ImportNotices(),
+        clock: new FakeClock(),
+      });
+      using _ = { [Symbol.dispose]: () => source.close() };
+      const groups = source.groups();
+      await groups.next();
+      const firstId = await shards[0]!.client.cluster('MYID');
+      for (const { client } of shards.toReversed()) {
+        await client.call('CLUSTER', 'SETSLOT', 8_192, 'NODE', firstId);
+      }
+      const error = await Readable.from(groups).toArray().catch(messageOf);
+      expect(error).to.equal('the Redis Cluster has moved slots during the import');
+    });
+  });
+
+  // This test comes last, which spares the deletion of its keys.
+  describe('at full size', () => {
+    it('copies 100,000 keys with their bytes and deadlines', async () => {
+      const rows = mixedRows(100_000);
+      await fill(redis, rows);
+      const { code, stdout, stderr } = await runImport([redis.url, '--json']);
+      expect({ code, stderr }).to.deep.equal({ code: 0, stderr: '' });
+      const position = (await node.status()).positions.visible;
+      expect(JSON.parse(stdout)).to.deep.equal({ keys: 100_000, position, leftOut: 0 });
+      expect(differences(await storedRows(), rows)).to.deep.equal([]);
+    }).timeout(180_000);
+  });
+});
+
+/** Makes rows of which every second has random bytes, and every third a deadline of its own. */
+function mixedRows(count: number): ReadonlyMap<string, Row> {
+  const firstDeadlineMs = Date.now() + HOUR_MS;
+  return new Map(
+    Array.from({ length: count }, (_, index) => {
+      const value =
+        index % 2 === 0
+          ? createHash('sha256').update(String(index)).digest()
+          : Buffer.from(`\ufeff"${index}" é😀\0\r\n`);
+      return [
+        `user:${index}/ü`,
+        { value, expiresAtMs: index % 3 === 0 ? firstDeadlineMs + index : undefined },
+      ];
+    }),
+  );
+}
+
+async function fill({ client }: RedisServer, rows: ReadonlyMap<string, Row>): Promise<void> {
+  await client.mset(new Map([...rows].map(([key, { value }]) => [key, value])));
+  const pipeline = client.pipeline();
+  for (const [key, { expiresAtMs }] of rows) {
+    if (expiresAtMs !== undefined) pipeline.pexpireat(key, expiresAtMs);
+  }
+  await pipeline.exec();
+}
+
+/** Compares the rows one by one, and returns the first few keys that differ. */
+function differences(
+  stored: ReadonlyMap<string, Row>,
+  expected: ReadonlyMap<string, Row>,
+): readonly string[] {
+  const keys = new Set([...stored.keys(), ...expected.keys()]);
+  return [...keys].filter((key) => !isDeepStrictEqual(stored.get(key), expected.get(key))).slice(0, 10);
+}

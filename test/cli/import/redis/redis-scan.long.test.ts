@@ -1,0 +1,74 @@
+import { Readable } from 'node:stream';
+import { expect } from 'chai';
+import { stub } from 'sinon';
+import { LIMITS } from '../../../../lib/base/limits.ts';
+import { ImportNotices } from '../../../../lib/cli/import/import-choices.ts';
+import { parseRedisUrl } from '../../../../lib/cli/import/redis/redis-address.ts';
+import { RedisConnection } from '../../../../lib/cli/import/redis/redis-connection.ts';
+import { RedisScan } from '../../../../lib/cli/import/redis/redis-scan.ts';
+import { FakeClock } from '../../../support/fake-clock.ts';
+import { RedisServer } from '../../../support/redis-server.ts';
+import { requires } from '../../../support/requires.ts';
+
+describe('a scan of Redis, while another client writes', () => {
+  let redis: RedisServer;
+
+  before(async function () {
+    requires(this, 'redis-server');
+    redis = await RedisServer.start();
+  });
+
+  after(() => redis?.[Symbol.asyncDispose]());
+
+  /** Scans the only key, `k`, and runs `change` just before the scan sends `command` for it. */
+  async function scanWith(command: string, change: () => Promise<unknown>) {
+    await redis.client.set('k', 'old');
+    const connection = await RedisConnection.open(parseRedisUrl(redis.url), undefined);
+    using _ = { [Symbol.dispose]: () => connection.close() };
+    const pipeline = connection.pipeline.bind(connection);
+    stub(connection, 'pipeline').callsFake(async (commands) => {
+      if (commands[0]?.[0] === command) await change();
+      return pipeline(commands);
+    });
+    const notices = new ImportNotices();
+    const scan = new RedisScan(connection, {
+      pattern: '*',
+      addedPrefix: '',
+      notices,
+      clock: new FakeClock(),
+    });
+    return { entries: (await Readable.from(scan.groups()).toArray()).flat(), notices: notices.lines };
+  }
+
+  for (const command of ['TYPE', 'STRLEN', 'GET']) {
+    it(`leaves out a key that expires before ${command}`, async () => {
+      expect(await scanWith(command, () => redis.client.pexpireat('k', 1))).to.deep.equal({
+        entries: [],
+        notices: ['left out, expired or deleted during the import: "k"'],
+      });
+    });
+  }
+
+  for (const command of ['STRLEN', 'GET']) {
+    it(`leaves out a key that becomes a list before ${command}`, async () => {
+      const change = () => redis.client.multi().del('k').rpush('k', 'item').exec();
+      expect(await scanWith(command, change)).to.deep.equal({
+        entries: [],
+        notices: ['left out, changed to another type during the import: "k"'],
+      });
+    });
+  }
+
+  it('leaves out a value that grows too large after it was measured', async () => {
+    expect(await scanWith('GET', () => redis.client.setrange('k', LIMITS.valueBytesMax, 'x'))).to.deep.equal({
+      entries: [],
+      notices: ['left out, value larger than 16.0 MiB: "k"'],
+    });
+  });
+
+  it('takes the new value of a key together with its new deadline', async () => {
+    const expiresAtMs = Date.now() + 3_600_000;
+    const { entries } = await scanWith('GET', () => redis.client.set('k', 'new', 'PXAT', expiresAtMs));
+    expect(entries).to.deep.equal([{ key: 'k', value: Buffer.from('new'), expiresAtMs }]);
+  });
+});
