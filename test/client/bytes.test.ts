@@ -149,15 +149,17 @@ describe('the client, with values that are bytes,', () => {
   describe('and a node that knows only text,', () => {
     const older: Fetch = async (url, init) => {
       if (url.includes('bytes=')) return problem(400, 'unknown-parameter');
-      const isText = typeof init.body === 'string' ? !init.body.includes('"base64"') : init.body === null;
-      return isText ? fetch(url, init) : problem(400, 'bad-request');
+      if (init.body instanceof Uint8Array) return problem(400, 'bad-utf8');
+      const hasBase64 = typeof init.body === 'string' && init.body.includes('"base64"');
+      return hasBase64 ? problem(400, 'bad-request') : fetch(url, init);
     };
 
     it('reads and writes UTF-8 as bytes, and fails only the write of a binary value', async () => {
       const old = connect(node.url, { fetch: older });
       const value = utf8('ä');
       const [refusal] = await Promise.all([rejectionOf(old.set('old/c', BINARY)), old.set('old/a', value)]);
-      expect(refusal).to.include({ code: 'bad-request' });
+      expect(refusal).to.include({ code: 'bad-utf8' });
+      expect(String(refusal)).to.include('upgrade it');
       await old.batch([{ set: 'old/b', value }]);
       expect(await Promise.all([old.getBytes('old/a'), old.getBytes('old/b')])).to.deep.equal([value, value]);
       for (const all of [

@@ -91,8 +91,9 @@ function notEditable(key: string): ShiplogError {
 /** Reads the edited file. If it is not UTF-8, the editor has most likely saved it in another encoding. */
 async function readText(file: string): Promise<string> {
   const saved = valueOf(await readFile(file));
-  if (isBinary(saved))
+  if (isBinary(saved)) {
     throw new ShiplogError('bad-utf8', `${file} is not UTF-8 text, so nothing was written`);
+  }
   return saved;
 }
 

@@ -64,7 +64,7 @@ export function bytesIn({ value, base64 }: ValueFields): Uint8Array | undefined 
   try {
     latin1 = atob(base64);
   } catch {
-    return unexpected(String(base64), 'base64');
+    return unexpected(base64, 'base64');
   }
   const bytes = new Uint8Array(latin1.length);
   for (let index = 0; index < bytes.length; index += 1) bytes[index] = latin1.charCodeAt(index);

@@ -178,6 +178,11 @@ export async function resultOf<Result>(call: Call<Result>, exchange: Exchange): 
   if (exchange.status === 200) return call.read(await exchange.bytes(), exchange.headers);
   const refusal = await exchange.refusal();
   if (call.mayBeAbsent === true && refusal.code === 'not-found') return undefined as Result;
+  if (refusal.code === 'bad-utf8' && isBytes(call.body)) {
+    const message =
+      'the value is not UTF-8, and the node stores only text: upgrade it to Shiplog 0.17 or later';
+    throw new CodedError(refusal.code, message, { cause: refusal });
+  }
   throw refusal;
 }
 

@@ -46,23 +46,23 @@ export class Replica extends Client implements AsyncDisposable {
   }
 
   override entry(key: string, options?: CallOptions): Promise<ReadValue | undefined> {
-    return this.#read(key, options, textIn, super.entry);
+    return this.#read(key, options, textIn, () => super.entry(key, options));
   }
 
   override entryBytes(key: string, options?: CallOptions): Promise<ReadValue<Uint8Array> | undefined> {
-    return this.#read(key, options, bytesOf, super.entryBytes);
+    return this.#read(key, options, bytesOf, () => super.entryBytes(key, options));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /** Reads a key from the embedded replica, or else with `overHttp`, a method of `Client`. */
+  /** Reads a key from the embedded replica, or else with `overHttp`. */
   async #read<Converted>(
     key: string,
     options: CallOptions | undefined,
     convert: (value: Value, key: string) => Converted,
-    overHttp: (key: string, options?: CallOptions) => Promise<ReadValue<Converted> | undefined>,
+    overHttp: () => Promise<ReadValue<Converted> | undefined>,
   ): Promise<ReadValue<Converted> | undefined> {
     const { node } = this.#own;
     options?.signal?.throwIfAborted();
@@ -72,7 +72,7 @@ export class Replica extends Client implements AsyncDisposable {
     // An invalid key is passed to `overHttp`, which throws the proper error.
     const isValidKey = typeof key === 'string' && key.isWellFormed();
     if (!isValidKey || !isShown(node, min === shown ? visible : parsePosition(min)!)) {
-      return overHttp.call(this, key, options);
+      return overHttp();
     }
     const row = node.reads.read(key);
     const waiting = node.step.untilEverywhere(row?.position.lsn, key);
