@@ -19,6 +19,7 @@ const KEY_KINDS = [
   'empty',
   'unicode',
   'latin',
+  'binary',
   'slow',
   'slow',
   'overloaded',

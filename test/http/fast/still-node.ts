@@ -140,7 +140,8 @@ function positionOf(key: string): Position {
   return { epochNumber: 1, epochTag: 'c04d', lsn: key.startsWith('ahead') ? 1_000 : key.length };
 }
 
-function valueOf(key: string): string {
+function valueOf(key: string): string | Buffer {
+  if (key.startsWith('binary')) return Buffer.from([0xff, 0x00, 0x0d, 0x0a]);
   if (key.startsWith('empty')) return '';
   if (key.startsWith('huge')) return 'h'.repeat(70_000);
   if (key.startsWith('unicode')) return 'žluťoučký 🐎';

@@ -1,0 +1,149 @@
+/** Binary values through the life of a cluster of real processes, and beside a release that knows only text. */
+import { dirname, join } from 'node:path';
+import { expect } from 'chai';
+import { LIMITS } from '../../lib/base/limits.ts';
+import type * as ClientModule from '../../lib/client/index.ts';
+import { shiplog } from '../cli/shiplog-process.ts';
+import { ByteCalls, linesIn } from '../support/byte-calls.ts';
+import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
+import { LAUNCHER } from '../support/program.ts';
+import { skipNaming } from '../support/requires.ts';
+
+/** An image of one orange pixel. */
+const PNG = Buffer.from('iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAIAAACQd1PeAAAADElEQVR4nGP438AAAAQBAYDFKhhdAAAAAElFTkSuQmCC', 'base64');
+/** Python's pickle of `{'user': 'ann', 'cart': [1, 2.5]}`. */
+const PICKLE = Buffer.from('gASVKAAAAAAAAAB9lCiMBHVzZXKUjANhbm6UjARjYXJ0lF2UKEsBR0AEAAAAAAAAZXUu', 'base64');
+const ALL_BYTES = Array.from({ length: 256 }, (_, byte) => byte);
+const VALUES: ReadonlyMap<string, Buffer> = new Map([
+  ['png', PNG],
+  ['pickle', PICKLE],
+  ['largest', Buffer.alloc(LIMITS.valueBytesMax, Buffer.from(ALL_BYTES))],
+  ...ALL_BYTES.map((byte) => [`byte/${byte}`, Buffer.of(byte)] as const),
+]);
+
+const TEXT_ONLY = releases().find(({ version }) => version === '0.15.0')!;
+
+describe('binary values in a real cluster', () => {
+  let cluster: TestCluster;
+
+  beforeEach(async () => {
+    cluster = await TestCluster.create();
+  });
+  afterEach(() => cluster.dispose());
+
+  it('survive replication, restarts, a failover, an undo, an export and a restore', async () => {
+    const archive = `file://${cluster.directory}/archive`;
+    const [first, second] = await cluster.startPair({
+      archive,
+      'archive-interval-ms': '200ms',
+      arbiter: `file://${cluster.directory}/arbiter`,
+    });
+    let position = '';
+    for (const [key, value] of VALUES) position = await new ByteCalls(second).set(key, value, '?timeout=60s');
+    await expectValues(first, 'on the primary');
+    await expectValues(second, 'on the replica');
+
+    await second.kill();
+    await second.restart();
+    await cluster.inStep();
+    await expectValues(second, 'after a crash');
+    await second.stop();
+    await second.restart();
+    await cluster.inStep();
+    await expectValues(second, 'after a restart');
+
+    await eventually(async () => (await second.status()).failover?.isPossible === true);
+    await first.kill();
+    await eventually(async () => (await second.request('GET', '/primary')).status === 200);
+    await expectValues(second, 'after a failover');
+
+    await new ByteCalls(second).ok('DELETE', '/keys?all=yes');
+    expect(await second.get('png')).to.equal(undefined);
+    const undo = (await new ByteCalls(second).lines('POST', `/undo?all=yes&to=${position}`)).at(-1)!;
+    expect(undo['counts']).to.include({ restored: VALUES.size });
+    await expectValues(second, 'after an undo');
+
+    const file = join(cluster.directory, 'all.ndjson');
+    const imported = await cluster.start('imported');
+    await run('export', file, '--url', second.url);
+    await run('import', file, '--url', imported.url);
+    await expectValues(imported, 'after an export and an import');
+
+    await eventually(async () => {
+      const { archive: state, positions } = await second.status();
+      return state?.position === positions.visible;
+    });
+    await second.stop();
+    await run('restore', '--from', archive, join(cluster.directory, 'restored'));
+    const restored = await cluster.start('restored');
+    await expectValues(restored, 'after a restore');
+    // A restored node has no log of these writes, so its replica gets them in a snapshot.
+    await expectValues(await cluster.start('joined', { follow: restored.url }), 'from a snapshot');
+  });
+
+  describe(`with release ${TEXT_ONLY.version}`, () => {
+    let program: string;
+
+    beforeEach(function () {
+      if (!isInHistory(TEXT_ONLY)) {
+        skipNaming(this, `needs commit ${TEXT_ONLY.commit}, which a shallow clone lacks`);
+      }
+      program = checkOut(TEXT_ONLY, join(cluster.directory, 'earlier'));
+    });
+
+    it('are refused until the last member is upgraded', async () => {
+      const fresh = await cluster.start('new');
+      const old = await cluster.start('old', { follow: fresh.url }, program);
+      const node = new ByteCalls(fresh);
+      await eventually(async () => (await node.send('PUT', '/set/k?ack=1', { body: 'text' })).status === 200);
+      const base64 = PNG.toString('base64');
+      const writes = [
+        ['/set/k', PNG],
+        ['/set/k?ack=memory', PNG],
+        ['/set/k?ttl=keep', PNG],
+        ['/batch', JSON.stringify({ operations: [{ set: 'k', base64 }] })],
+      ] as const;
+      const expectRefusals = async (more: readonly (readonly [string, string])[]): Promise<void> => {
+        for (const [target, body] of [...writes, ...more]) {
+          const problem = linesIn(await node.send('POST', target, { body })).at(-1);
+          expect(problem, target).to.include({ code: 'outdated-member' });
+        }
+        expect([await fresh.get('k'), await old.get('k')]).to.deep.equal(['text', 'text']);
+      };
+      await expectRefusals([['/import', JSON.stringify({ key: 'k', base64 })]]);
+
+      // Now the new node forwards the writes to the old one.
+      await eventually(() => old.promote());
+      await eventually(async () => (await node.send('PUT', '/set/k?ack=1', { body: 'text' })).status === 200);
+      await expectRefusals([]);
+
+      await eventually(() => fresh.promote());
+      await old.stop();
+      old.program = LAUNCHER;
+      await old.restart();
+      await eventually(async () => (await node.send('PUT', '/set/k?ack=1', { body: PNG })).status === 200);
+      await old.caughtUpWith(fresh);
+      expect(await new ByteCalls(old).get('k')).to.deep.equal(PNG);
+    });
+
+    it('make its client fail, which would otherwise take the key for missing', async () => {
+      const node = await cluster.start('new');
+      await new ByteCalls(node).set('png', PNG);
+      const { connect } = (await import(join(dirname(program), '../lib/client/index.ts'))) as typeof ClientModule;
+      const client = connect(node.url);
+      const outcome = await client.get('png').catch((error: unknown) => error);
+      expect(outcome).to.include({ code: 'binary-value' });
+    });
+  });
+});
+
+async function expectValues(node: NodeProcess, when: string): Promise<void> {
+  const calls = new ByteCalls(node);
+  for (const [key, value] of VALUES) expect((await calls.get(key)).equals(value), `${key} ${when}`).to.equal(true);
+}
+
+async function run(...args: readonly string[]): Promise<void> {
+  const { code, stderr } = await shiplog(args);
+  expect(code, stderr).to.equal(0);
+}
