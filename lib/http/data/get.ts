@@ -147,13 +147,10 @@ function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
   const { rows, history } = hot;
   hot.noteRead();
   if (rows.isAbsentAt(place)) return null;
+  const range = { bytes: rows.bytes, start: rows.valueStartAt(place), end: rows.valueEndAt(place) };
   return {
-    value: {
-      bytes: rows.bytes,
-      start: rows.valueStartAt(place),
-      end: rows.valueEndAt(place),
-      isBinary: rows.isBinaryAt(place),
-    },
+    // A range of text keeps the shape of all other ranges, so the code that copies it stays optimized.
+    value: rows.isBinaryAt(place) ? { ...range, isBinary: true } : range,
     position: history.positionOf(rows.lsnAt(place)),
     expiresAtMs: rows.expiresAtMsAt(place),
   };
