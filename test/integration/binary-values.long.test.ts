@@ -11,7 +11,10 @@ import { LAUNCHER } from '../support/program.ts';
 import { skipNaming } from '../support/requires.ts';
 
 /** An image of one orange pixel. */
-const PNG = Buffer.from('iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAIAAACQd1PeAAAADElEQVR4nGP438AAAAQBAYDFKhhdAAAAAElFTkSuQmCC', 'base64');
+const PNG = Buffer.from(
+  'iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAIAAACQd1PeAAAADElEQVR4nGP438AAAAQBAYDFKhhdAAAAAElFTkSuQmCC',
+  'base64',
+);
 /** Python's pickle of `{'user': 'ann', 'cart': [1, 2.5]}`. */
 const PICKLE = Buffer.from('gASVKAAAAAAAAAB9lCiMBHVzZXKUjANhbm6UjARjYXJ0lF2UKEsBR0AEAAAAAAAAZXUu', 'base64');
 const ALL_BYTES = Array.from({ length: 256 }, (_, byte) => byte);
@@ -127,12 +130,14 @@ describe('binary values in a real cluster', () => {
       expect(await new ByteCalls(old).get('k')).to.deep.equal(PNG);
     });
 
-    it('make its client fail, which would otherwise take the key for missing', async () => {
+    it('make a list of its client fail, which would otherwise lack the value', async () => {
       const node = await cluster.start('new');
       await new ByteCalls(node).set('png', PNG);
-      const { connect } = (await import(join(dirname(program), '../lib/client/index.ts'))) as typeof ClientModule;
+      const { connect } = (await import(
+        join(dirname(program), '../lib/client/index.ts')
+      )) as typeof ClientModule;
       const client = connect(node.url);
-      const outcome = await client.get('png').catch((error: unknown) => error);
+      const outcome = await client.page({ values: true }).catch((error: unknown) => error);
       expect(outcome).to.include({ code: 'binary-value' });
     });
   });
@@ -140,7 +145,9 @@ describe('binary values in a real cluster', () => {
 
 async function expectValues(node: NodeProcess, when: string): Promise<void> {
   const calls = new ByteCalls(node);
-  for (const [key, value] of VALUES) expect((await calls.get(key)).equals(value), `${key} ${when}`).to.equal(true);
+  for (const [key, value] of VALUES) {
+    expect((await calls.get(key)).equals(value), `${key} ${when}`).to.equal(true);
+  }
 }
 
 async function run(...args: readonly string[]): Promise<void> {
