@@ -25,6 +25,7 @@ import { addHistoryRoute } from './routes/history.ts';
 import { addImportRoutes } from './routes/import.ts';
 import { addKeysRoute } from './routes/keys.ts';
 import { addNodeRoutes } from './routes/nodes.ts';
+import { addOpenApiRoute } from './routes/openapi.ts';
 import { addOperationRoutes } from './routes/operations.ts';
 import { addStatusRoutes } from './routes/status.ts';
 import { addUndoRoute } from './routes/undo.ts';
@@ -97,6 +98,7 @@ const ROUTES = [
   addHistoryRoute,
   addStatusRoutes,
   addConsoleRoute,
+  addOpenApiRoute,
   addNodeRoutes,
   addOperationRoutes,
 ];

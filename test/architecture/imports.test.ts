@@ -23,6 +23,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   koa: ['http'],
   '@koa/router': ['http'],
   'better-sqlite3': ['storage/sqlite', 'env'],
+  'js-yaml': ['env'],
   chokidar: ['server/config'],
   winston: ['env/observe'],
   'prom-client': ['env/observe'],

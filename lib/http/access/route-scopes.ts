@@ -40,6 +40,8 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
 
   // The web console's files need no token, because the console is the page where the user enters one.
   'GET /console/': 'open',
+  // The description of the calls is public, and code generators fetch it without a token.
+  'GET /openapi.json': 'open',
 
   'GET /wal': 'replication',
   'GET /peer/': 'replication',

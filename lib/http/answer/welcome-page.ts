@@ -24,6 +24,6 @@ Calls:
   GET    /snapshot    all keys as a SQLite file  /export             all keys as lines of JSON, for /import
 
 A key is everything after /get/, /set/, /del/ or /incr/: 1 to 1024 bytes of UTF-8, percent-encoded where a URL needs it.
-Errors are application/problem+json; "code" is stable, "detail" says what to do.
+Errors are application/problem+json; "code" is stable, "detail" says what to do. All calls: /openapi.json
 `;
 }
