@@ -76,8 +76,8 @@ export interface NodeStatus {
 }
 
 /**
- * The status that a token with prefixes gets. It lacks the figures that cover the keys of other tokens, and its
- * `tasks` and `salvage` are empty.
+ * The status that a token with prefixes gets. It lacks the figures that cover the keys of other tokens, and
+ * its `tasks` and `salvage` are empty.
  */
 export interface LimitedStatus extends Omit<NodeStatus, 'archive' | 'counts' | 'disk' | 'keyCount' | 'log'> {
   readonly token: { readonly name: string | null; readonly prefixes: readonly string[] };

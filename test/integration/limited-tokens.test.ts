@@ -1,4 +1,4 @@
-/** Two teams share a real primary and replica. The shop's token is limited, and the bank's keys are foreign. */
+/** Two teams share a real primary and replica. To the shop's token, the bank's keys are foreign. */
 import { rename, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import { connect } from '../../lib/client/index.ts';
@@ -32,8 +32,8 @@ const rangesOf = (team: string): readonly string[] => [
 ];
 
 /**
- * For each route that takes keys: requests for the keys of `team`. They succeed for the shop, so a refusal for
- * the bank is due to the prefix alone. `start` is a position to undo to.
+ * For each route that takes keys: requests for the keys of `team`. They succeed for the shop, so a refusal
+ * for the bank is due to the prefix alone. `start` is a position to undo to.
  */
 function attemptsOn(team: string, start: string): Readonly<Record<string, readonly Attempt[]>> {
   const key = `${team}/a`;

@@ -13,9 +13,10 @@ export class Grant {
   /** The prefixes that the token is limited to, or undefined if it may use all keys. */
   readonly prefixes: readonly string[] | undefined;
   /**
-   * Precedes the ids that a client chooses (idempotency keys, ids of imports), so that they can't collide with
-   * those of another token. It does not depend on the secret, so a retry is still recognized after a rotation.
-   * It ends in a line break, which no id contains. Stored ids include it, so its form must never change.
+   * Precedes the ids that a client chooses (idempotency keys, ids of imports), so that they can't collide
+   * with those of another token. It does not depend on the secret, so a retry is still recognized after a
+   * rotation. It ends in a line break, which no id contains. Stored ids include it, so its form must never
+   * change.
    */
   readonly namespace: string;
   readonly #encodedPrefixes: readonly Buffer[];

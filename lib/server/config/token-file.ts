@@ -1,13 +1,13 @@
 /**
- * Parses the file of access tokens. Each token is one line: a scope (what the token allows), optionally a name
- * and prefixes, and the secret.
+ * Parses the file of access tokens. Each token is one line: a scope (what the token allows), optionally a
+ * name and prefixes, and the secret.
  *
  *   # for the backup
  *   client-read 6LqX…
  *   client-write name=shop prefix=shop/ prefix=shared/ pW0c…
  *
- * The secret is the last word, where clients look for it. Releases before 0.17 expect it in the second word, so
- * they refuse a line with prefixes instead of ignoring them.
+ * The secret is the last word, where clients look for it. Releases before 0.17 expect it in the second word,
+ * so they refuse a line with prefixes instead of ignoring them.
  *
  * A scope may have several valid tokens at once, so that tokens can be rotated. Error messages name a line
  * but never quote it.
