@@ -1,23 +1,25 @@
 /**
  * Turns the entries of Redis into the lines that `/import` accepts.
  *
- * A node ends a request whose body is silent for `LIMITS.bodyIdleMs`. A scan for a rare pattern can find
- * nothing for much longer, so empty lines fill the pauses.
+ * A node ends a request whose body brings less than 1 KiB within `LIMITS.bodyIdleMs`. A scan for a rare
+ * pattern can find less for much longer. So a line of spaces, which the node skips, is sent at intervals.
  */
 import { unlessAborted } from '../../../base/async/unless-aborted.ts';
-import { LIMITS } from '../../../base/limits.ts';
+import { KIB, LIMITS } from '../../../base/limits.ts';
 import type { Clock } from '../../../env/time/clock.ts';
 import { valueDocumentOf, valueOf } from '../../../protocol/value.ts';
 import type { RedisEntry } from './redis-scan.ts';
 
-const SILENCE_MS_MAX = LIMITS.bodyIdleMs / 4;
+const PADDING_INTERVAL_MS = LIMITS.bodyIdleMs / 4;
+/** This line has 1 KiB. A node would not skip a much longer one. */
+const PADDING_LINE = Buffer.from('\n'.padStart(1 * KIB));
 
 type Group = readonly RedisEntry[];
 
 export class RedisLines {
   readonly #clock: Clock;
-  /** The number of each empty line, counted from 1. */
-  readonly #emptyLines: number[] = [];
+  /** The number of each line of padding, counted from 1. */
+  readonly #paddingLines: number[] = [];
   #lineCount = 0;
 
   constructor(clock: Clock) {
@@ -31,18 +33,20 @@ export class RedisLines {
 
   /** Returns how many of the first `lineCount` lines hold a key. */
   keysIn(lineCount: number): number {
-    return lineCount - this.#emptyLines.filter((line) => line <= lineCount).length;
+    return lineCount - this.#paddingLines.filter((line) => line <= lineCount).length;
   }
 
   /** @param onGroup is called for each group that arrives, also for an empty one. */
   async *chunks(groups: AsyncIterator<Group, void>, onGroup: () => void): AsyncGenerator<Uint8Array, void> {
     let next = nextWithEntries(groups, onGroup);
+    let paddingDue = this.#afterInterval();
     for (;;) {
-      const result = await this.#unlessSilent(next);
+      const result = await unlessAborted(next, paddingDue);
       if (result === undefined) {
         this.#lineCount += 1;
-        this.#emptyLines.push(this.#lineCount);
-        yield Buffer.from('\n');
+        this.#paddingLines.push(this.#lineCount);
+        yield PADDING_LINE;
+        paddingDue = this.#afterInterval();
         continue;
       }
       if (result.done === true) return;
@@ -52,15 +56,11 @@ export class RedisLines {
     }
   }
 
-  /** Waits for `work`, but resolves to undefined after `SILENCE_MS_MAX`. */
-  async #unlessSilent<Result>(work: Promise<Result>): Promise<Result | undefined> {
-    const silence = new AbortController();
-    const timer = this.#clock.setTimer(SILENCE_MS_MAX, () => silence.abort());
-    try {
-      return await unlessAborted(work, silence.signal);
-    } finally {
-      timer.cancel();
-    }
+  /** Returns a signal that aborts after `PADDING_INTERVAL_MS`. */
+  #afterInterval(): AbortSignal {
+    const interval = new AbortController();
+    this.#clock.setTimer(PADDING_INTERVAL_MS, () => interval.abort());
+    return interval.signal;
   }
 }
 
