@@ -164,7 +164,7 @@ export class Client {
 
   /** Yields keys with their values, in the byte order of the keys. */
   list(options: ListOptions = {}): AsyncGenerator<Entry, void> {
-    return this.#pages({ ...options, values: true }) as AsyncGenerator<Entry, void>;
+    return this.#pages({ ...options, values: true, bytes: undefined }) as AsyncGenerator<Entry, void>;
   }
 
   /** Works like `list`, and yields any value as bytes. */
