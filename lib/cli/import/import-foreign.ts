@@ -90,7 +90,8 @@ export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext)
 
   if (hasFlags) notices.add('stored without their flags', name);
   const isEncoded = !isValueText && binary === 'base64';
-  if (isEncoded) notices.add('stored in base64', name);
+  // The user should know these keys, because a program that expects text can't read their values.
+  if (!isValueText) notices.add(isEncoded ? 'stored in base64' : 'stored as bytes, not UTF-8 text', name);
   const value = isEncoded ? entry.value.toString('base64') : valueOf(entry.value);
   const record = { key, ...valueDocumentOf(value) };
   if (heldBy === undefined || leased === undefined) return record;

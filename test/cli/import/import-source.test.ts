@@ -393,10 +393,13 @@ describe('ImportSource, with data that it could change', () => {
     const consul = JSON.stringify([{ key: 'a', flags: 0, value: '/wA=' }]);
     const etcd = JSON.stringify({ kvs: [{ key: base64('a'), value: '/wA=' }] });
 
-    it('keeps the bytes of Consul and etcd', async () => {
+    it('keeps the bytes of Consul and etcd, and names the key', async () => {
       const expected = { text: '{"key":"a","base64":"/wA="}\n', failure: undefined };
       expect(await read([Buffer.from(consul)], 'consul')).to.include(expected);
       expect(await read([Buffer.from(etcd)], 'etcd')).to.include(expected);
+      expect((await convert(consul, 'consul')).notices).to.deep.equal([
+        'stored as bytes, not UTF-8 text: "a"',
+      ]);
     });
 
     for (const [binary, record] of [
