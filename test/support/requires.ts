@@ -15,6 +15,7 @@ const packageOf = {
   etcd: 'etcd-server',
   fish: 'fish',
   fsfreeze: 'util-linux',
+  go: 'golang-go',
   haproxy: 'haproxy',
   ip: 'iproute2',
   'kube-apiserver': undefined,
