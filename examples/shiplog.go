@@ -319,11 +319,15 @@ func (l *lock) write(ctx context.Context, condition fields, timeout time.Duratio
 		body:    []byte("held"),
 		timeout: timeout,
 	})
-	if err == nil {
-		l.etag = answer.header.Get("ETag")
-		l.safeUntil = sent.Add(l.ttl / 100 * safeTTLPercent)
+	if err != nil {
+		return err
 	}
-	return err
+	if answer.header.Get("ETag") == "" {
+		return &Error{Code: "lock-lost", Detail: "got no ETag; check LockAck, and any proxy"}
+	}
+	l.etag = answer.header.Get("ETag")
+	l.safeUntil = sent.Add(l.ttl / 100 * safeTTLPercent)
+	return nil
 }
 
 func (l *lock) release() {

@@ -235,6 +235,8 @@ class Lock:
         sent = time.monotonic()
         query = {"ttl": _duration(self._ttl), "ack": self._ack}
         response = self._client._call("PUT", _path("set", self._key), query, b"held", condition, timeout)
+        if not response.getheader("ETag"):
+            raise ShiplogError("lock-lost", "got no ETag; check the lock's ack, and any proxy")
         self._etag = response.getheader("ETag")
         self._safe_until = sent + self._ttl * SAFE_TTL_SHARE
 

@@ -25,10 +25,14 @@ describe('the recipes in an automatic failover', () => {
 
   for (const signal of ['SIGKILL', 'SIGSTOP'] as const) {
     it(`count once, hear every change and keep their locks when the primary gets ${signal}`, async () => {
-      const recipes = await Promise.all(Object.values(LANGUAGES).map((prepare) => prepare(cluster.directory)));
+      const recipes = await Promise.all(
+        Object.values(LANGUAGES).map((prepare) => prepare(cluster.directory)),
+      );
       const [primary, replica] = await cluster.startPair({ arbiter: `file://${cluster.directory}/arbiter` });
       await eventually(async () => (await primary.status()).failover?.isPossible === true);
-      drivers.push(...recipes.map((recipe) => new RecipeDriver(recipe, { urls: [primary.url, replica.url] })));
+      drivers.push(
+        ...recipes.map((recipe) => new RecipeDriver(recipe, { urls: [primary.url, replica.url] })),
+      );
 
       const watches = drivers.map((driver) => driver.watch('count'));
       const locks = drivers.map((driver, index) => driver.lock(`lock/${index}`, LOCK_TTL_MS));

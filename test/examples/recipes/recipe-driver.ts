@@ -117,7 +117,10 @@ export class RecipeDriver {
     const { promise, resolve } = Promise.withResolvers<unknown>();
     const id = this.#commands.push({ events, end: resolve }) - 1;
     this.#child.stdin.write(`${JSON.stringify({ id, ...command })}\n`);
-    return { events, ended: Promise.race([promise, this.#exited.then(() => ({ error: 'the driver exited' }))]) };
+    return {
+      events,
+      ended: Promise.race([promise, this.#exited.then(() => ({ error: 'the driver exited' }))]),
+    };
   }
 }
 

@@ -6,7 +6,14 @@ import { type NodeProcess, TestCluster, eventually, pause } from '../../support/
 import { freePort } from '../../support/free-port.ts';
 import { requires } from '../../support/requires.ts';
 import { TcpProxy } from '../../support/tcp-proxy.ts';
-import { type ClientOptions, LANGUAGES, type Recipe, RecipeDriver, changesOf, hexOf } from './recipe-driver.ts';
+import {
+  type ClientOptions,
+  LANGUAGES,
+  type Recipe,
+  RecipeDriver,
+  changesOf,
+  hexOf,
+} from './recipe-driver.ts';
 import { type ScriptedAnswer, ScriptedNode, problem, silence, stream, success } from './scripted-node.ts';
 
 const EVERY_BYTE = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte)).toString('hex');
@@ -119,7 +126,11 @@ describe('the recipes', () => {
         });
 
         it('repeats a write under one idempotency key, and gives the next write another', async () => {
-          const failures = [problem(504, 'ack-timeout'), problem(503, 'no-primary'), problem(410, 'position-lost')];
+          const failures = [
+            problem(504, 'ack-timeout'),
+            problem(503, 'no-primary'),
+            problem(410, 'position-lost'),
+          ];
           const node = await scripted(...failures, success('1'));
           const db = connect({ urls: [node.url], token: 'secret' });
           expect([await db.call('incr', 'a'), await db.call('incr', 'a')]).to.deep.equal([1, 1]);
@@ -130,7 +141,9 @@ describe('the recipes', () => {
 
         it('reports an unknown outcome if a refusal follows an attempt that may have been executed', async () => {
           const node = await scripted(problem(504, 'outcome-unknown'), problem(401, 'token-required'));
-          expect(await connect({ urls: [node.url] }).call('incr', 'a')).to.deep.equal({ error: 'outcome-unknown' });
+          expect(await connect({ urls: [node.url] }).call('incr', 'a')).to.deep.equal({
+            error: 'outcome-unknown',
+          });
         });
 
         it('reports an unknown outcome if the node stays silent until the timeout', async () => {
@@ -146,7 +159,9 @@ describe('the recipes', () => {
 
         it("does not take a proxy's 404 for a missing key", async () => {
           const node = await scripted((response) => response.writeHead(404).end('<h1>Not Found</h1>'));
-          expect(await connect({ urls: [node.url] }).call('get', 'a')).to.deep.equal({ error: 'peer-protocol' });
+          expect(await connect({ urls: [node.url] }).call('get', 'a')).to.deep.equal({
+            error: 'peer-protocol',
+          });
         });
 
         it('does not return a value that was cut off', async () => {
@@ -163,7 +178,10 @@ describe('the recipes', () => {
           await db.set('b', '');
           expect(await db.call('get', 'a')).to.deep.equal({ error: 'position-lost' });
           expect(await db.call('get', 'a')).to.equal('');
-          expect(node.requests.slice(2).map(({ query }) => query['min'])).to.deep.equal(['1.abcd-10', undefined]);
+          expect(node.requests.slice(2).map(({ query }) => query['min'])).to.deep.equal([
+            '1.abcd-10',
+            undefined,
+          ]);
         });
 
         it('lists the keys of a node that does not know bytes', async () => {
@@ -194,7 +212,9 @@ describe('the recipes', () => {
 
         const reasonsToLeave = {
           'falls silent': stream([start], { 'shiplog-heartbeat': '0.1' }),
-          'warns that it is cut off': stream([start, { ...start, step: 'alone' }], { 'shiplog-heartbeat': '999' }),
+          'warns that it is cut off': stream([start, { ...start, step: 'alone' }], {
+            'shiplog-heartbeat': '999',
+          }),
           stops: stream([start, { status: 503, code: 'stopping', detail: '', position: '1.abcd-9' }]),
         };
         for (const [reason, answer] of Object.entries(reasonsToLeave)) {
@@ -203,7 +223,11 @@ describe('the recipes', () => {
             connect({ urls: [first.url, second.url] }).watch('a', '1.abcd-5');
             await eventually(() => second.requests.length > 0);
             expect(first.requests[0]!.query['after']).to.equal('1.abcd-5');
-            expect(second.requests[0]!.query).to.deep.equal({ prefix: 'a', bytes: 'base64', after: '1.abcd-7' });
+            expect(second.requests[0]!.query).to.deep.equal({
+              prefix: 'a',
+              bytes: 'base64',
+              after: '1.abcd-7',
+            });
           });
         }
 
@@ -256,6 +280,15 @@ describe('the recipes', () => {
           });
           const lock = connect({ urls: [node.url] }).lock('a', 1_500);
           expect(await lock.ended).to.deep.equal({ error: 'lock-lost' });
+        });
+
+        it('is not granted without an ETag, which renewals and the release depend on', async () => {
+          const lock = connect({ urls: [(await scripted((response) => response.end('OK'))).url] }).lock(
+            'a',
+            300_000,
+          );
+          expect(await lock.ended).to.deep.equal({ error: 'lock-lost' });
+          expect(lock.events).to.deep.equal([]);
         });
 
         it('is not granted by a confirmation that comes after the ttl', async () => {

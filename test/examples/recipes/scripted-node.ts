@@ -35,7 +35,8 @@ export class ScriptedNode {
 }
 
 export function success(body: string, position = '1.abcd-1'): ScriptedAnswer {
-  return (response) => response.writeHead(200, { 'shiplog-position': position, etag: `"${position}"` }).end(body);
+  return (response) =>
+    response.writeHead(200, { 'shiplog-position': position, etag: `"${position}"` }).end(body);
 }
 
 export function problem(status: number, code: string): ScriptedAnswer {
