@@ -1,10 +1,12 @@
 import { type Change, PositionCompacted } from '../index.ts';
 import type { Access } from './access.ts';
-import { byId, element, keyButton, say, untilUserReturns, visible } from './page.ts';
+import { addressOfKey } from './address.ts';
+import { byId, element, link, say, untilUserReturns, visible } from './page.ts';
 import { StreamPermit } from './stream-permit.ts';
 
 const SHOWN_MAX = 100;
 const PAINT_INTERVAL_MS = 200;
+const VERB_COLORS = { set: 'good', expired: 'second', deleted: 'bad' } as const;
 
 /** Lists the latest changes of keys, newest first, without their values, which can be megabytes long. */
 export class ChangeList {
@@ -41,8 +43,11 @@ export class ChangeList {
    * Watches for changes until `stop` aborts. The watch pauses when this tab has to close its stream, and
    * later resumes from the last position that it saw.
    */
-  async #watch(prefix: string, stop: AbortSignal): Promise<never> {
-    const subject = prefix === '' ? 'all keys' : visible(prefix);
+  async #watch(wanted: string, stop: AbortSignal): Promise<never> {
+    const allowed = this.#access.allowedPrefixes(wanted);
+    // If the token may read none of these keys, the node's refusal tells the user which keys it may read.
+    const prefix = allowed.length === 0 ? [wanted] : allowed;
+    const subject = prefix[0] === '' ? 'all keys' : prefix.map(visible).join(', ');
     let after: string | undefined;
     let hasGap = false;
     const onPosition = (position: string): void => {
@@ -94,8 +99,8 @@ export class ChangeList {
           'li',
           {},
           element('time', {}, time),
-          element('span', {}, verb),
-          keyButton(key, () => this.#open(key)),
+          element('span', { className: VERB_COLORS[verb] }, verb),
+          link(key, addressOfKey(key), () => this.#open(key)),
         ),
       );
     }

@@ -1,7 +1,6 @@
 import uPlot from 'uplot';
 
 const SPAN_S = 300;
-const HEIGHT = 130;
 const NUMBER = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 });
 
 /**
@@ -15,29 +14,38 @@ export class Chart {
 
   constructor(place: HTMLElement, captions: readonly HTMLElement[]) {
     const color = (name: string) => (): string => getComputedStyle(place).getPropertyValue(`--${name}`);
+    const size = (): { width: number; height: number } => ({
+      width: place.clientWidth,
+      height: place.clientHeight,
+    });
     const axis = {
+      font: `11px ${getComputedStyle(place).fontFamily}`,
       stroke: color('quiet'),
       grid: { stroke: color('line'), width: 1 },
       ticks: { show: false },
     };
     const options: uPlot.Options = {
-      width: place.clientWidth,
-      height: HEIGHT,
+      ...size(),
       legend: { show: false },
       cursor: { show: false },
       scales: { y: { range: (_plot, _min, max) => [0, Math.max(10, 1.1 * max)] } },
       axes: [
         { ...axis, size: 24, space: 90, values: '{HH}:{mm}:{ss}' },
-        { ...axis, size: 44, space: 24, values: (_plot, ticks) => ticks.map((tick) => NUMBER.format(tick)) },
+        { ...axis, size: 36, space: 24, values: (_plot, ticks) => ticks.map((tick) => NUMBER.format(tick)) },
       ],
       series: [
         {},
-        ...captions.map(({ className }) => ({ stroke: color(className), width: 2, points: { show: false } })),
+        ...captions.map(({ className }) => ({
+          stroke: color(className),
+          fill: () => `${color(className)()}1a`,
+          width: 2,
+          points: { show: false },
+        })),
       ],
     };
     this.#captions = captions;
     this.#plot = new uPlot(options, [[], ...captions.map(() => [])], place);
-    new ResizeObserver(() => this.#plot.setSize({ width: place.clientWidth, height: HEIGHT })).observe(place);
+    new ResizeObserver(() => this.#plot.setSize(size())).observe(place);
     matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => this.#plot.redraw());
   }
 

@@ -1,5 +1,5 @@
 import type { NodeStatus } from '../../protocol/status-document.ts';
-import type { Access } from './access.ts';
+import type { Access, ShownStatus } from './access.ts';
 import { archiveNoteOf } from './archive-note.ts';
 import { Chart } from './chart.ts';
 import { type MemberRow, failoverReadinessOf, lagMsOf, memberRows, warningsOf } from './members.ts';
@@ -17,12 +17,15 @@ export class ClusterView {
     this.#access = access;
   }
 
-  async refresh(): Promise<void> {
+  /** @returns the node's status, or undefined if the node did not send one. */
+  async refresh(): Promise<ShownStatus | undefined> {
     const warnings = byId('p', 'trouble');
     const status = await this.#access.status().catch((error: unknown): undefined => {
       this.#access.report(warnings, error);
     });
-    this.#load.add([rateOf('reads', status, this.#last), rateOf('writes', status, this.#last)]);
+    // The status for a limited token lacks the load and the archive, which cover the keys of other tokens.
+    const whole = status === undefined || 'token' in status ? undefined : status;
+    this.#load.add([rateOf('reads', whole, this.#last), rateOf('writes', whole, this.#last)]);
     this.#lag.add([status === undefined ? null : lagMsOf(status)]);
     // If the node that served the page does not respond, keep showing the last known members. The user can
     // then follow a link to another node.
@@ -32,16 +35,15 @@ export class ClusterView {
         : memberRows(status),
     );
     say(byId('p', 'failover'), status === undefined ? '' : failoverReadinessOf(status), 'good');
-    const archive = archiveNoteOf(status?.archive ?? null);
+    const archive = archiveNoteOf(whole?.archive ?? null);
     say(byId('p', 'archive'), archive.text, archive.tone);
-    this.#last = status;
-    if (status === undefined) return;
+    this.#last = whole;
+    if (status === undefined) return undefined;
+    byId('figure', 'load').hidden = whole === undefined;
     document.title = `${status.name} · Shiplog`;
-    say(
-      byId('p', 'node'),
-      `${status.name} · position ${status.positions.visible} · version ${status.version}`,
-    );
+    say(byId('p', 'node'), headlineOf(status));
     say(warnings, warningsOf(status).join('\n'), 'bad');
+    return status;
   }
 
   /**
@@ -65,6 +67,12 @@ export class ClusterView {
       say(cells[2]!, lag, tone);
     }
   }
+}
+
+function headlineOf(status: ShownStatus): string {
+  const parts = [status.name, `position ${status.positions.visible}`, `version ${status.version}`];
+  if ('token' in status && status.token.name !== null) parts.push(`token ${status.token.name}`);
+  return parts.join(' · ');
 }
 
 function nameOf({ name, url, isOwn }: MemberRow): Node | string {

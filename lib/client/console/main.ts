@@ -3,28 +3,64 @@
  * routes, and sends every request through the client library.
  */
 import { Access } from './access.ts';
+import { formatAddress, parseAddress } from './address.ts';
 import { ChangeList } from './change-list.ts';
 import { ClusterView } from './cluster-view.ts';
 import { KeyList } from './key-list.ts';
 import { byId } from './page.ts';
+import { UsageView } from './usage-view.ts';
 import { ValueEditor } from './value-editor.ts';
 
 const STATUS_INTERVAL_MS = 2_000;
 
-const access = new Access(refresh);
+const access = new Access(() => void start());
 const cluster = new ClusterView(access);
-const editor = new ValueEditor(access, () => void keys.refresh());
-const keys: KeyList = new KeyList(access, (key) => void editor.open(key));
+const usage = new UsageView(access);
+const editor: ValueEditor = new ValueEditor(access, {
+  onWritten: () => void keys.refresh(),
+  onKey(key) {
+    keys.mark(key);
+    writeAddress('pushState');
+  },
+});
+const keys: KeyList = new KeyList(access, {
+  onOpen: (key) => void editor.open(key),
+  // The Back button would be useless if each keystroke made a step in the browser's history.
+  onPrefix: (cause) => writeAddress(cause === 'typed' ? 'replaceState' : 'pushState'),
+});
 const changes = new ChangeList(access, (key) => void editor.open(key));
 
 byId('button', 'new').addEventListener('click', () => void editor.create(keys.prefix));
 byId('button', 'watch').addEventListener('click', () => void changes.toggle(keys.prefix));
+addEventListener('hashchange', followAddress);
 setInterval(() => {
-  if (!document.hidden && !access.isRefused) void cluster.refresh();
+  if (!document.hidden && !access.isRefused) void poll();
 }, STATUS_INTERVAL_MS);
-refresh();
+void start();
 
-function refresh(): void {
-  void cluster.refresh();
-  void keys.refresh();
+/** Fills the page. The status comes first, because it says which prefixes the token may read. */
+async function start(): Promise<void> {
+  const status = await cluster.refresh();
+  if (access.isRefused) return;
+  if (status !== undefined) usage.show(status);
+  followAddress();
+}
+
+async function poll(): Promise<void> {
+  const status = await cluster.refresh();
+  editor.showDeadline();
+  if (status === undefined) return;
+  usage.show(status);
+  keys.follow(status.positions.visible);
+}
+
+function followAddress(): void {
+  const { prefix, key } = parseAddress(location.hash);
+  void keys.goTo(prefix);
+  void editor.goTo(key);
+}
+
+function writeAddress(method: 'pushState' | 'replaceState'): void {
+  const fragment = formatAddress({ prefix: keys.prefix, key: editor.key });
+  if (fragment !== formatAddress(parseAddress(location.hash))) history[method](null, '', fragment);
 }

@@ -1,5 +1,6 @@
 /** Derives the members table from one node's status. Only the primary knows the lag of other replicas. */
-import type { MemberStatus, NodeStatus } from '../../protocol/status-document.ts';
+import type { MemberStatus } from '../../protocol/status-document.ts';
+import type { ShownStatus } from './access.ts';
 
 export interface MemberRow extends Pick<MemberStatus, 'name' | 'url'>, Lag {
   readonly isOwn: boolean;
@@ -15,7 +16,7 @@ const BEHIND_MS = 1_000;
 const AWAY: Lag = { lag: 'not connected', tone: 'bad' };
 const NONE: Lag = { lag: '–', tone: '' };
 
-export function memberRows(status: NodeStatus): readonly MemberRow[] {
+export function memberRows(status: ShownStatus): readonly MemberRow[] {
   const { members, nodeId: ownId } = status;
   const all: readonly MemberStatus[] = members.some(({ nodeId }) => nodeId === ownId)
     ? members
@@ -29,11 +30,11 @@ export function memberRows(status: NodeStatus): readonly MemberRow[] {
 }
 
 /** Returns the lag of a primary's slowest follower, or a replica's own lag. */
-export function lagMsOf({ role, followers, upstream }: NodeStatus): number | null {
+export function lagMsOf({ role, followers, upstream }: ShownStatus): number | null {
   return role === 'primary' ? Math.max(0, ...followers.map(({ lagMs }) => lagMs)) : (upstream?.lagMs ?? null);
 }
 
-export function warningsOf(status: NodeStatus): readonly string[] {
+export function warningsOf(status: ShownStatus): readonly string[] {
   const { role, upstream, fence, table, salvage, doubt, failover } = status;
   const remedy =
     failover?.isPossible === true
@@ -50,11 +51,11 @@ export function warningsOf(status: NodeStatus): readonly string[] {
 }
 
 /** Returns a sentence that says that automatic failover is ready, or an empty string if it is not. */
-export function failoverReadinessOf({ failover }: NodeStatus): string {
+export function failoverReadinessOf({ failover }: ShownStatus): string {
   return failover?.isPossible === true ? `Automatic failover is ready. Arbiter: ${failover.arbiter}` : '';
 }
 
-function standingOf({ nodeId, url }: MemberStatus, status: NodeStatus): Lag & Pick<MemberRow, 'role'> {
+function standingOf({ nodeId, url }: MemberStatus, status: ShownStatus): Lag & Pick<MemberRow, 'role'> {
   const { role, upstream, followers, members, inStep } = status;
   if (nodeId === status.nodeId) {
     return { role, ...(role === 'primary' ? NONE : lagOf(upstream && { ...upstream, inStep })) };

@@ -2,6 +2,8 @@
  * Finds and creates the page's elements, and waits for the user. Keys and values only ever become text nodes.
  * The page's content security policy forbids turning a string into HTML.
  */
+import { readableDuration } from '../../base/readable-units.ts';
+import { type Address, formatAddress } from './address.ts';
 
 export function byId<Tag extends keyof HTMLElementTagNameMap>(
   tag: Tag,
@@ -34,8 +36,23 @@ export function visible(key: string): string {
   );
 }
 
-export function keyButton(key: string, onclick: () => void, className = ''): HTMLButtonElement {
-  return element('button', { onclick, className }, visible(key));
+/**
+ * Returns a link to a key or a folder. A plain click calls `follow`, so that the rest of the page stays as it
+ * is. The browser handles other clicks, which open a new tab or window.
+ */
+export function link(name: string, address: Address, follow: () => void): HTMLAnchorElement {
+  const onclick = (event: MouseEvent): void => {
+    if (event.ctrlKey || event.metaKey || event.shiftKey) return;
+    event.preventDefault();
+    follow();
+  };
+  return element('a', { href: formatAddress(address), onclick }, visible(name));
+}
+
+/** Returns the time until a deadline by the browser's clock, such as `6d 23h`. */
+export function timeLeft(expires: string): string {
+  const ms = Date.parse(expires) - Date.now();
+  return ms < 1_000 ? '0s' : readableDuration(ms);
 }
 
 /** Asks the user to confirm an action. `verb` is the label of the confirming button. */

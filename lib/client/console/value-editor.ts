@@ -1,33 +1,42 @@
+import { textOf } from '../calls/bytes.ts';
 import { type Entry, PreconditionFailed } from '../index.ts';
 import type { Access } from './access.ts';
-import { ask, byId, element, say, visible } from './page.ts';
+import { ask, byId, element, say, timeLeft, visible } from './page.ts';
+import { type StoredValue, ValueField } from './value-field.ts';
 
-/**
- * The editor shows at most this many characters of a value, because browsers take seconds to lay out
- * megabytes of text.
- */
-const SHOWN_LENGTH_MAX = 50_000;
+type StoredEntry = Entry<StoredValue>;
 
-/** Edits one value. Every write is conditional on the key being unchanged since the editor loaded it. */
+export interface ValueEditorListener {
+  onWritten(): void;
+  /** An action has ended, and this key is open now. */
+  onKey(key: string | undefined): void;
+}
+
+/** Edits one key. Every write is conditional on the key being unchanged since the editor loaded it. */
 export class ValueEditor {
+  /** The key that the user has opened or saved, even if it does not exist or could not be loaded. */
+  key: string | undefined;
   readonly #access: Access;
-  readonly #onWritten: () => void;
+  readonly #listener: ValueEditorListener;
   readonly #form = byId('form', 'editor');
   readonly #key = byId('input', 'key');
-  readonly #text = byId('textarea', 'text');
+  readonly #ttl = byId('input', 'ttl');
+  readonly #field = new ValueField();
   readonly #note = byId('p', 'editor-note');
   /** The loaded entry, or undefined while the user creates a new key. */
-  #entry: Entry | undefined;
+  #entry: StoredEntry | undefined;
   #work: Promise<void> = Promise.resolve();
 
-  constructor(access: Access, onWritten: () => void) {
+  constructor(access: Access, listener: ValueEditorListener) {
     this.#access = access;
-    this.#onWritten = onWritten;
+    this.#listener = listener;
     this.#form.addEventListener('submit', (event) => {
       event.preventDefault();
-      if (!this.#text.readOnly) void this.#inTurn(() => this.#save());
+      void this.#inTurn(() => this.#save());
     });
-    this.#form.addEventListener('input', () => say(this.#note, 'Not saved yet.'));
+    this.#form.addEventListener('input', ({ target }) => {
+      if (target !== byId('input', 'indent')) say(this.#note, 'Not saved yet.');
+    });
     addEventListener('beforeunload', (event) => this.#isChanged && event.preventDefault());
     byId('button', 'reload').addEventListener('click', () => void this.open(this.#entry!.key));
     byId('button', 'delete').addEventListener('click', () => void this.#inTurn(() => this.#delete()));
@@ -37,43 +46,62 @@ export class ValueEditor {
   open(key: string): Promise<void> {
     return this.#inTurn(async () => {
       if (!(await this.#mayLeave())) return;
+      this.key = key;
       // Hide the form while loading, because anything typed meanwhile would be overwritten.
-      this.#form.hidden = true;
-      say(this.#note, 'Loading …');
-      const found = await this.#access.db.entry(key);
-      this.#show(key, found && { ...found, key });
-      if (found === undefined) say(this.#note, 'This key is gone. Save to make it anew.');
-      this.#text.focus();
+      this.#hide('Loading …');
+      const found = await this.#access.db.entryBytes(key);
+      this.#show(key, found && { ...found, key, value: textOf(found.value) ?? found.value });
+      if (found === undefined) say(this.#note, 'This key does not exist. Save to make it.');
+      this.#field.focus();
     });
   }
 
   create(prefix: string): Promise<void> {
     return this.#inTurn(async () => {
       if (!(await this.#mayLeave())) return;
+      this.key = undefined;
       this.#show(prefix, undefined);
       this.#key.focus();
     });
   }
 
+  /** Opens a key, or closes the editor if there is none. A form that shows this key keeps its edits. */
+  async goTo(key: string | undefined): Promise<void> {
+    if (key === this.key && !this.#form.hidden) return;
+    if (key !== undefined) return this.open(key);
+    return this.#inTurn(async () => {
+      if (!(await this.#mayLeave())) return;
+      this.key = undefined;
+      this.#hide('Choose a key, or make a new one.');
+    });
+  }
+
+  /** Shows the deadline of the open key, and the time that is left until then. */
+  showDeadline(): void {
+    const expires = this.#entry?.expires;
+    say(byId('span', 'deadline'), deadlineOf(expires));
+    this.#ttl.placeholder = expires === undefined ? 'never' : timeLeft(expires);
+  }
+
   /** Runs actions one at a time, so that a late response cannot put one key's text under another key. */
   #inTurn(work: () => Promise<void>): Promise<void> {
-    return (this.#work = this.#work.then(work).catch((error: unknown) => {
-      if (!(error instanceof PreconditionFailed)) return this.#access.report(this.#note, error);
-      say(
-        this.#note,
-        'Nothing was written: ' +
-          (this.#entry === undefined
-            ? 'this key exists already.'
-            : 'the key has changed since you opened it. Copy your text, then reload.'),
-        'bad',
-      );
-    }));
+    return (this.#work = this.#work
+      .then(work)
+      .catch((error: unknown) => this.#report(error))
+      .then(() => this.#listener.onKey(this.key)));
+  }
+
+  #report(error: unknown): void {
+    if (!(error instanceof PreconditionFailed)) return this.#access.report(this.#note, error);
+    const reason =
+      this.#entry === undefined
+        ? 'this key exists already.'
+        : 'the key has changed since you opened it. Copy your text, then reload.';
+    say(this.#note, `Nothing was written: ${reason}`, 'bad');
   }
 
   get #isChanged(): boolean {
-    return (
-      this.#form.hidden === false && !this.#text.readOnly && this.#text.value !== (this.#entry?.value ?? '')
-    );
+    return this.#form.hidden === false && (this.#field.isChanged || this.#ttl.value !== '');
   }
 
   async #mayLeave(): Promise<boolean> {
@@ -81,66 +109,92 @@ export class ValueEditor {
   }
 
   async #save(): Promise<void> {
-    const key = this.#entry?.key ?? this.#key.value;
-    const { value } = this.#text;
+    if (
+      this.#field.breaksJson &&
+      !(await ask('The text is no longer JSON. Save it anyway?', 'Save anyway'))
+    ) {
+      return;
+    }
+    // Freeze the form until the response arrives, because the saved entry then replaces its content.
+    const focused = document.activeElement as HTMLElement | null;
+    this.#form.inert = true;
     say(this.#note, 'Saving …');
-    const { position } = await this.#access.db.set(key, value, {
-      ifPosition: this.#entry?.position ?? null,
-      ttl: 'keep',
-    });
+    try {
+      await this.#write(this.#entry?.key ?? this.#key.value, this.#field.value);
+    } finally {
+      this.#form.inert = false;
+      focused?.focus();
+    }
+    say(this.#note, 'Saved.', 'good');
+  }
+
+  async #write(key: string, value: StoredValue): Promise<void> {
+    const { db } = this.#access;
+    const ttl = this.#ttl.value.trim() || 'keep';
+    const { position } = await db.set(key, value, { ifPosition: this.#entry?.position ?? null, ttl });
+    this.key = key;
+    this.#listener.onWritten();
     // Close the form if the response lacks the write's log position, as with `ackDefault: "memory"`. The next
     // save would need that position to check that nobody else has changed the key.
-    if (position === null) this.#form.hidden = true;
-    else this.#showFacts(key, { ...this.#entry, key, value, position });
-    if (!this.#isChanged) say(this.#note, 'Saved.', 'good');
-    this.#onWritten();
+    if (position === null) return this.#hide('');
+    this.#show(key, { ...this.#entry, key, value, position });
+    if (ttl === 'keep') return;
+    // The node computes the deadline by its own clock. A listing tells it without sending the value again.
+    const [listed] = (await db.page({ prefix: key, limit: 1 })).keys;
+    if (listed?.key === key) this.#show(key, { ...listed, value, position });
+    else this.#hide('');
   }
 
   async #delete(): Promise<void> {
     const entry = this.#entry;
     if (entry === undefined || !(await ask(`Delete ${visible(entry.key)}?`, 'Delete'))) return;
     await this.#access.db.del(entry.key, { ifPosition: entry.position });
-    this.#form.hidden = true;
-    say(this.#note, 'Deleted.', 'good');
+    this.key = undefined;
+    this.#hide('Deleted.', 'good');
     byId('input', 'prefix').focus();
-    this.#onWritten();
+    this.#listener.onWritten();
   }
 
-  #show(key: string, entry: Entry | undefined): void {
-    const value = entry?.value ?? '';
-    const obstacle =
-      value.length > SHOWN_LENGTH_MAX
-        ? 'Only the beginning is shown.'
-        : value.includes('\r')
-          ? 'A browser would drop its carriage returns.'
-          : undefined;
-    this.#text.value = value.slice(0, SHOWN_LENGTH_MAX);
-    this.#text.setSelectionRange(0, 0);
-    this.#text.readOnly = byId('button', 'save').hidden = obstacle !== undefined;
-    this.#form.hidden = false;
-    this.#showFacts(key, entry);
-    say(this.#note, obstacle === undefined ? '' : `${obstacle} To change this value, use shiplog edit.`);
-  }
-
-  #showFacts(key: string, entry: Entry | undefined): void {
+  #show(key: string, entry: StoredEntry | undefined): void {
     this.#entry = entry;
     this.#key.value = entry === undefined ? key : visible(key);
     this.#key.readOnly = entry !== undefined;
+    this.#ttl.value = '';
     for (const id of ['reload', 'download', 'delete']) byId('button', id).hidden = entry === undefined;
-    say(byId('p', 'facts'), entry === undefined ? '' : factsOf(entry));
+    this.#form.hidden = false;
+    say(
+      byId('span', 'size'),
+      entry === undefined ? '' : `${sizeOf(entry.value)} · position ${entry.position} · `,
+    );
+    byId('span', 'deadline').hidden = entry === undefined;
+    this.showDeadline();
+    say(this.#note, this.#field.show(entry?.value ?? ''));
+  }
+
+  #hide(note: string, tone?: 'good'): void {
+    this.#entry = undefined;
+    this.#form.hidden = true;
+    say(this.#note, note, tone);
   }
 }
 
-function factsOf({ value, position, expires }: Entry): string {
-  const { size } = new Blob([value]);
-  return (
-    `${size.toLocaleString('en')} ${size === 1 ? 'byte' : 'bytes'} · position ${position} · ` +
-    (expires === undefined ? 'does not expire' : `expires ${new Date(expires).toLocaleString()}`)
-  );
+function sizeOf(value: StoredValue): string {
+  const size = typeof value === 'string' ? new TextEncoder().encode(value).length : value.length;
+  return `${size.toLocaleString('en')} ${size === 1 ? 'byte' : 'bytes'}`;
 }
 
-function download({ key, value }: Entry): void {
-  const href = URL.createObjectURL(new Blob([value], { type: 'text/plain' }));
-  element('a', { href, download: `${key}.txt` }).click();
+function deadlineOf(expires: string | undefined): string {
+  if (expires === undefined) return 'does not expire';
+  const deadline = new Date(expires);
+  return `${deadline.getTime() > Date.now() ? 'expires' : 'expired'} ${deadline.toLocaleString()}`;
+}
+
+function download({ key, value }: StoredEntry): void {
+  const isText = typeof value === 'string';
+  const blob = isText
+    ? new Blob([value], { type: 'text/plain' })
+    : new Blob([value.slice()], { type: 'application/octet-stream' });
+  const href = URL.createObjectURL(blob);
+  element('a', { href, download: isText ? `${key}.txt` : key }).click();
   URL.revokeObjectURL(href);
 }

@@ -1,5 +1,5 @@
 /** What open consoles cost an idle node. */
-import { chromium } from 'playwright-core';
+import { launchChromium } from '../../support/chromium.ts';
 import { pause } from '../../support/cluster.ts';
 import { cpuSeconds } from '../process-figures.ts';
 import type { Rig } from './rig.ts';
@@ -13,10 +13,7 @@ export const consoles: Row = { name: 'consoles', run: measureConsoles };
 async function measureConsoles(rig: Rig): Promise<RowReport> {
   const { url, process } = await rig.serve({ dataDirectory: rig.newPath('consoles'), core: null });
   const spanS = SPAN_FACTOR * rig.options.seconds;
-  await using browser = await chromium.launch({
-    executablePath: '/usr/bin/chromium',
-    args: ['--renderer-process-limit=2'],
-  });
+  await using browser = await launchChromium(['--renderer-process-limit=2']);
   const context = await browser.newContext({ viewport: { width: 360, height: 300 } });
   let requestCount = 0;
   context.on('request', () => (requestCount += 1));

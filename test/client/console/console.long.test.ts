@@ -1,12 +1,13 @@
-/** Tests the web console in Chromium. With SCREENSHOTS=1, the tests also renew the manual's pictures. */
+/** Tests the web console in Chromium. take-pictures.ts renews the manual's pictures. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import axe from 'axe-core';
 import { expect } from 'chai';
-import { type Browser, type BrowserContextOptions, type Locator, type Page, chromium } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import { type Client, connect } from '../../../lib/client/index.ts';
-import { type NodeProcess, TestCluster, eventually, pause } from '../../support/cluster.ts';
+import { launchChromium } from '../../support/chromium.ts';
+import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { requires } from '../../support/requires.ts';
 
 describe('the console', () => {
@@ -20,7 +21,7 @@ describe('the console', () => {
 
   before(async function () {
     requires(this, 'chromium');
-    browser = await chromium.launch({ executablePath: '/usr/bin/chromium' });
+    browser = await launchChromium();
     cluster = await TestCluster.create();
     [primary, replica] = await cluster.startPair({ archive: `file://${cluster.directory}/archive` });
     db = connect(primary.url);
@@ -35,7 +36,11 @@ describe('the console', () => {
     await cluster.dispose();
   });
 
-  async function visit({ url }: NodeProcess, options: BrowserContextOptions = {}): Promise<void> {
+  async function visit(
+    { url }: NodeProcess,
+    options: BrowserContextOptions = {},
+    fragment = '',
+  ): Promise<void> {
     await replica.caughtUpWith(primary);
     page = await (
       await browser!.newContext({ viewport: { width: 1_440, height: 900 }, ...options })
@@ -46,21 +51,25 @@ describe('the console', () => {
       (message) => message.text().includes('Security Policy') && complaints.push(message.text()),
     );
     page.on('request', (request) => !request.url().includes(url) && complaints.push(request.url()));
-    await page.goto(url);
+    await page.goto(`${url}/${fragment}`);
   }
 
   const button = (name: string): Locator => page.getByRole('button', { name, exact: true });
+  const entries = (): Locator => page.getByRole('list', { name: 'Keys' });
+  const entry = (name: string): Locator => entries().getByRole('link', { name, exact: true });
   const field = (label: string): Locator => page.getByLabel(label, { exact: true });
   const sees = (text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
   const seesMember = (name: RegExp): Promise<void> => page.getByRole('row', { name }).waitFor();
 
   async function open(key: string, shownAs = key): Promise<void> {
     await field('Keys that begin with').fill(key.slice(0, key.lastIndexOf('/') + 1));
-    await page
-      .getByRole('list', { name: 'Keys' })
-      .getByRole('button', { name: shownAs, exact: true })
-      .click();
+    await entry(shownAs).click();
     await eventually(async () => (await field('Key').inputValue()) === shownAs);
+  }
+
+  async function save(): Promise<void> {
+    await button('Save').click();
+    await sees(/^Saved\.$/);
   }
 
   /** Tells the page that its tab is hidden or shown. Without a screen, the browser shows all tabs. */
@@ -88,14 +97,13 @@ describe('the console', () => {
     ).to.be.at.most(0);
   }
 
-  for (const [width, colorScheme, picture] of [
-    [1_440, 'light', 'console'],
-    [360, 'dark', 'console-narrow'],
+  for (const [width, colorScheme] of [
+    [1_440, 'light'],
+    [360, 'dark'],
     [1_440, 'dark'],
     [360, 'light'],
   ] as const) {
     it(`shows changes as they happen, and axe finds nothing: ${width} px, ${colorScheme}`, async () => {
-      const isPictured = picture !== undefined && process.env['SCREENSHOTS'] === '1';
       await Promise.all(
         ['1041', '1042', '1043', 'archive/1'].map((id) =>
           db.set(`order/${id}`, JSON.stringify({ items: 2, total: '48.90', state: 'paid' }, null, 2), {
@@ -109,25 +117,10 @@ describe('the console', () => {
       await sees('Watching order/');
       await db.batch([{ set: 'order/1044', value: 'new', ttl: '1ms' }, { del: 'order/1041' }]);
       for (const change of [/setorder\/1044/, /deletedorder\/1041/, /expiredorder\/1044/]) await sees(change);
-      await button('Refresh').click();
       await sees('Entries 1 to 3');
-      for (let round = 0; round < (isPictured ? 400 : 0); round += 1) {
-        await Promise.all([
-          primary.fill(round % 90),
-          ...Array.from({ length: 120 }, () => db.get('order/1042')),
-          pause(30),
-        ]);
-      }
       await eventually(() =>
         db.get('order/1042').then(() => page.getByText(/[1-9][\d.K]* reads\/s/).isVisible()),
       );
-      await page.evaluate('scrollTo(0, 0)');
-      if (isPictured) {
-        await page.screenshot({
-          path: join(import.meta.dirname, `../../../docs/${picture}.png`),
-          fullPage: width > 360,
-        });
-      }
       await expectAccessible();
     });
   }
@@ -151,8 +144,7 @@ describe('the console', () => {
     loading.resolve();
     await sees('6 bytes');
     await field('Text').fill('ours');
-    await button('Save').click();
-    await sees('Saved.');
+    await save();
     expect(await db.entry('edit/me')).to.include({ value: 'ours', expires });
     await field('Text').fill('more');
     await sees('Not saved yet.');
@@ -168,9 +160,10 @@ describe('the console', () => {
     await seesMember(/replica in step/);
     await press('Tab', 'Tab', 'Tab', 'k', '/', 'Shift+Tab', 'Enter');
     await focused('key');
-    await press('End', 'b', 'Tab', 'v', 'Tab', 'Enter');
-    await button('k/b').waitFor();
-    await press('Shift+Tab', 'Shift+Tab', 'Shift+Tab', 'ArrowDown', 'Enter');
+    await press('End', 'b', 'Tab', 'Tab', 'v', 'Tab', 'Enter');
+    await entry('k/b').waitFor();
+    await sees(/^Saved\.$/);
+    await press('Shift+Tab', 'Shift+Tab', 'Shift+Tab', 'Shift+Tab', 'ArrowDown', 'Enter');
     await focused('text');
     await press('Tab', 'Tab', 'Tab', 'Tab', 'Enter');
     await sees('Delete k/b?');
@@ -229,6 +222,148 @@ describe('the console', () => {
     await guarded.kill();
   });
 
+  it("shows a limited token its own prefixes, and nothing of another team's keys", async () => {
+    const [tokenFile, admin, shop] = [join(cluster.directory, 'team-tokens'), 'a'.repeat(32), 's'.repeat(32)];
+    const line = `client-write name=shop prefix=shop/ prefix=shop/cart/ prefix=shared: ${shop}`;
+    await writeFile(tokenFile, `admin ${admin}\nreplication ${'n'.repeat(32)}\n${line}\n`, { mode: 0o600 });
+    const teams = await cluster.start('teams', { 'token-file': tokenFile });
+    const all = connect(teams.url, { token: admin });
+    await all.batch(['shop/a', 'shop/cart/1', 'shared:b', 'bank/c'].map((set) => ({ set, value: 'v' })));
+    await visit(teams, {}, '#key=shop/a');
+    await field('Access token').fill(line);
+    await button('Continue').click();
+    await sees('3 keys for this token');
+    await field('Text').fill('ours');
+    await field('Expires in').fill('1h');
+    await save();
+    expect(await all.get('shop/a')).to.equal('ours');
+    await button('Up').click();
+    await sees('limited to these prefixes');
+    expect(await entries().getByRole('link').allTextContents()).to.deep.equal(['shared:', 'shop/']);
+    await button('Watch').click();
+    await sees('Watching shared:, shop/');
+    await all.batch(['bank/d', 'shared:e'].map((set) => ({ set, value: 'v' })));
+    await sees(/setshared:e/);
+    expect(await page.locator('body').innerText()).not.to.match(/bank|on disk|reads\/s/);
+    await expectAccessible();
+    await page.goto(`${teams.url}/#key=bank/c`);
+    await sees('This token has no access to these keys.');
+    await page.locator('#editor-note.bad', { hasText: 'shop/' }).waitFor();
+    await teams.kill();
+  });
+
+  it('sets, shows and removes a deadline', async () => {
+    await visit(replica);
+    await button('New key').click();
+    await field('Key').fill('deadline');
+    await field('Text').fill('v');
+    await field('Expires in').fill('soon');
+    await button('Save').click();
+    await sees(/expected a duration/);
+    expect(await db.get('deadline')).to.equal(undefined);
+    await field('Expires in').fill('2.5h');
+    await save();
+    const { expires } = (await db.entry('deadline'))!;
+    await sees(`expires ${await page.evaluate<string>(`new Date('${expires}').toLocaleString()`)}`);
+    await sees(/^2h \d+m left$/);
+    await field('Expires in').fill('never');
+    await save();
+    await sees('does not expire');
+    expect(await db.entry('deadline'))
+      .to.include({ value: 'v' })
+      .and.not.have.property('expires');
+  });
+
+  it('indents JSON, and stores nothing but the edits', async () => {
+    const stored = '{"id": 12345678901234567890, "tags": []}';
+    await db.set('json/a', stored);
+    await visit(primary, {}, '#key=json/a');
+    await field('Indent JSON').uncheck();
+    expect(await field('Text').inputValue()).to.equal(stored);
+    await field('Indent JSON').check();
+    const indented = await field('Text').inputValue();
+    expect(indented).to.equal('{\n  "id": 12345678901234567890,\n  "tags": []\n}');
+    await field('Expires in').fill('1h');
+    await save();
+    expect(await db.get('json/a')).to.equal(stored);
+    await field('Text').fill(indented.replace('[]', '["a b"]'));
+    await save();
+    await field('Text').fill('{');
+    await button('Save').click();
+    await sees('no longer JSON');
+    await button('Cancel').click();
+    expect(await db.get('json/a')).to.equal('{"id":12345678901234567890,"tags":["a b"]}');
+  });
+
+  it('shows bytes in hex, downloads them, and keeps them when their deadline changes', async () => {
+    const bytes = Uint8Array.from({ length: 5_000 }, (_, index) => index % 256);
+    await db.set('bytes/all.bin', bytes);
+    await visit(replica, { viewport: { width: 360, height: 900 } }, '#key=bytes/all.bin');
+    await sees('5,000 bytes');
+    const lines = (await field('Bytes').inputValue()).split('\n');
+    expect([lines.length, lines[7], await field('Bytes').isEditable()]).to.deep.equal([
+      256,
+      '0070  70 71 72 73 74 75 76 77 78 79 7a 7b 7c 7d 7e 7f  pqrstuvwxyz{|}~.',
+      false,
+    ]);
+    const [download] = await Promise.all([page.waitForEvent('download'), button('Download').click()]);
+    expect(new Uint8Array(await readFile(await download.path()))).to.deep.equal(bytes);
+    await field('Expires in').fill('1h');
+    await save();
+    expect(await db.entryBytes('bytes/all.bin'))
+      .to.deep.include({ value: bytes })
+      .and.have.property('expires');
+    await expectAccessible();
+  });
+
+  it('has a link to each key and folder, and goes back with the browser', async () => {
+    const key = 'link:a/b&c #+%';
+    await db.set(key, 'linked');
+    await visit(primary);
+    await entry('link:').click();
+    await entry('link:a/').click();
+    const href = await entry(key).getAttribute('href');
+    await entry(key).click();
+    await page.waitForURL(`${primary.url}/${href}`);
+    await page.goBack();
+    await sees('Choose a key');
+    await page.goBack();
+    await entry('link:a/').waitFor();
+    await visit(replica, {}, href!);
+    await sees('6 bytes');
+    await entry(key).and(page.locator('[aria-current]')).waitFor();
+    await page.goto(`${replica.url}/#key=missing`);
+    await sees('This key does not exist');
+    await page.goBack();
+    await sees('6 bytes');
+  });
+
+  it('fills the window with a list that follows deletes and keeps the focus', async () => {
+    await primary.fill(101, { prefix: 'follow/' });
+    await visit(replica, { viewport: { width: 1_440, height: 1_200 } }, '#prefix=follow/');
+    await button('Next').click();
+    await entry('follow/99').waitFor();
+    await db.del('follow/99');
+    await entry('follow/1').focus();
+    await db.del('follow/0');
+    await entry('follow/0').waitFor({ state: 'detached' });
+    expect(await page.locator(':focus').textContent()).to.equal('follow/1');
+    expect((await entries().boundingBox())!.height).to.be.within(900, 1_100);
+    expect(await page.evaluate('document.documentElement.scrollHeight')).to.equal(1_200);
+  });
+
+  it('shows the number of keys and the disk use', async () => {
+    const counted = await cluster.start('counted');
+    const own = connect(counted.url);
+    await own.batch(Array.from({ length: 1_234 }, (_, index) => ({ set: `key${index}`, value: '' })));
+    // A count waits until SQLite has the writes. The node's own count, which the page shows, does not wait.
+    await own.count();
+    await visit(counted);
+    await sees('1,234 keys');
+    await sees(/[\d.]+ [KM]iB on disk, [\d.]+ .iB free/);
+    await counted.kill();
+  });
+
   it('browses a million keys', async () => {
     const large = await cluster.start('large');
     const body = Array.from(
@@ -242,14 +377,14 @@ describe('the console', () => {
       return positions.applied === positions.visible;
     }, 200_000);
     await visit(large);
-    await button('user/').click();
+    await entry('user/').click();
     await button('Next').click();
-    await button('user/1000100').waitFor();
+    await entry('user/1000100').waitFor();
     expect(await page.getByRole('listitem').count()).to.equal(100);
     await button('Previous').click();
-    await button('user/1000000').waitFor();
+    await entry('user/1000000').waitFor();
     await field('Keys that begin with').fill('user/198765');
-    await button('user/1987654').click();
+    await entry('user/1987654').click();
     await eventually(async () => (await field('Text').inputValue()) === '987654');
     await large.kill();
   });
@@ -266,7 +401,7 @@ describe('the console', () => {
     await setHidden(page, false);
     await sees(/settabs\/meanwhile/);
     await sees('Watching all keys');
-    expect(await page.locator('#changes button').allTextContents()).to.deep.equal([
+    expect(await page.locator('#changes a').allTextContents()).to.deep.equal([
       'tabs/meanwhile',
       'tabs/before',
     ]);

@@ -1,0 +1,16 @@
+import { type Browser, chromium } from 'playwright-core';
+
+/** These flags keep Chromium from connecting to other hosts in the background. */
+const QUIET_FLAGS = [
+  '--disable-gpu',
+  '--disable-quic',
+  '--no-first-run',
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+];
+
+/** Starts Debian's Chromium without a window, and with a new, empty profile. */
+export function launchChromium(flags: readonly string[] = []): Promise<Browser> {
+  return chromium.launch({ executablePath: '/usr/bin/chromium', args: [...QUIET_FLAGS, ...flags] });
+}
