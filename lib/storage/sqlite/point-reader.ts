@@ -8,7 +8,7 @@ import type { StoredRow } from '../../protocol/row.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { IdempotencyFilter } from './idempotency-filter.ts';
 import type { RowHints } from './row-hints.ts';
-import { ROW_FIELDS } from './row-columns.ts';
+import { IS_TEXT_ROW, ROW_FIELDS, TEXT_ROW_FIELDS } from './row-columns.ts';
 import type { DueKey } from '../table/store.ts';
 
 export interface PointReaderOptions {
@@ -23,7 +23,7 @@ export class PointReader {
   readonly #hints: RowHints;
   readonly #clock: Pick<Clock, 'defer'>;
   readonly #database: Database;
-  readonly #selectAt: Statement<[number, string], StoredRow>;
+  readonly #selectTextAt: Statement<[number, string], StoredRow>;
   readonly #select: Statement<[string], StoredRow & { readonly rowId: number }>;
   #selectDue: Statement<[number, number, string, number], DueKey> | undefined;
   /**
@@ -47,7 +47,9 @@ export class PointReader {
     this.#hints = hints;
     this.#clock = clock;
     this.#database = database;
-    this.#selectAt = database.prepare(`SELECT ${ROW_FIELDS} FROM kv WHERE rowid = ? AND key = ?`);
+    this.#selectTextAt = database.prepare(
+      `SELECT ${TEXT_ROW_FIELDS} FROM kv WHERE rowid = ? AND key = ? AND ${IS_TEXT_ROW}`,
+    );
     this.#select = database.prepare(`SELECT rowid AS rowId, ${ROW_FIELDS} FROM kv WHERE key = ?`);
     this.#isInSchema = database
       .prepare<[string], number>('SELECT 1 FROM sqlite_schema WHERE name = ?')
@@ -62,13 +64,13 @@ export class PointReader {
   get(key: string): StoredRow | undefined {
     this.#beginReads();
     const hint = this.#hints.find(key);
-    const hinted = hint === 0 ? undefined : this.#selectAt.get(hint, key);
+    const hinted = hint === 0 ? undefined : this.#selectTextAt.get(hint, key);
     if (hinted !== undefined) return hinted;
+    // The hint is missing or wrong, or the value is binary.
     const found = this.#select.get(key);
     if (found === undefined) return undefined;
-    const { rowId, ...row } = found;
-    this.#hints.set(key, rowId);
-    return row;
+    this.#hints.set(key, found.rowId);
+    return { value: found.value, lsn: found.lsn, expiresAtMs: found.expiresAtMs };
   }
 
   /**

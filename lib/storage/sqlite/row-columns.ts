@@ -4,36 +4,51 @@
  * The column `value` has the type TEXT, in which SQLite keeps any bytes. But reading them as text would damage
  * a binary value. So such a row has a 1 in the column `digest`, and its value is read as a BLOB.
  */
-import type { WrittenRow } from '../../protocol/row.ts';
+import type { Database } from 'better-sqlite3';
+import type { KeyedRow, WrittenRow } from '../../protocol/row.ts';
 
 /** The SQL expression that gives a row's `Value`. */
 export const VALUE_FIELD = 'CASE WHEN digest IS NULL THEN value ELSE CAST(value AS BLOB) END';
+const NUMBER_FIELDS = 'lsn, expires_at_ms AS expiresAtMs';
 /** The column list of a SELECT that returns a `StoredRow`. */
-export const ROW_FIELDS = `${VALUE_FIELD} AS value, lsn, expires_at_ms AS expiresAtMs`;
+export const ROW_FIELDS = `${VALUE_FIELD} AS value, ${NUMBER_FIELDS}`;
 /** The column list of a SELECT that returns a `KeyedRow`. */
 export const KEYED_ROW_FIELDS = `key, ${ROW_FIELDS}`;
 
-/** The columns of an INSERT, in the order of `columnsOf`. */
+/** These columns are read faster than `ROW_FIELDS`, but only suit a SELECT with the condition `IS_TEXT_ROW`. */
+export const TEXT_ROW_FIELDS = `value, ${NUMBER_FIELDS}`;
+export const IS_TEXT_ROW = 'digest IS NULL';
+
+/** The columns of an INSERT. */
 export const ROW_COLUMNS = ['key', 'value', 'lsn', 'expires_at_ms', 'digest'] as const;
-/** The parameters of an INSERT, one for each of `ROW_COLUMNS`. */
-export const ROW_PARAMETERS = '?, CAST(? AS TEXT), ?, ?, ?';
-/** The statement that inserts one row. */
-export const INSERT_ROW = `INSERT INTO kv(${ROW_COLUMNS.join(', ')}) VALUES (${ROW_PARAMETERS})`;
+export const BINARY_MARK = 1;
 
-/** SQLite binds a bigint as an integer, and stores the integer 1 in no more space than a null. */
-export const BINARY_MARK = 1n;
+/**
+ * Returns the SQL expressions for `ROW_COLUMNS`, which take `RowParameters`. The mark is a constant, because
+ * one more parameter would slow down every write.
+ */
+export function rowValuesOf(isBinary: boolean): string {
+  return `?, CAST(? AS TEXT), ?, ?, ${isBinary ? BINARY_MARK : 'NULL'}`;
+}
 
-export type RowColumns = readonly [
+export type RowParameters = readonly [
   key: string,
   value: WrittenRow['value'],
   lsn: number,
   expiresAtMs: number | null,
-  binaryMark: typeof BINARY_MARK | null,
 ];
+export const ROW_PARAMETER_COUNT: RowParameters['length'] = 4;
 
-/** @param isBinary is true if the value is not UTF-8. The file must then allow binary values (schema.ts). */
-export function columnsOf({ key, value, lsn, expiresAtMs }: WrittenRow, isBinary: boolean): RowColumns {
-  return [key, value, lsn, expiresAtMs, isBinary ? BINARY_MARK : null];
+export function parametersOf({ key, value, lsn, expiresAtMs }: WrittenRow): RowParameters {
+  return [key, value, lsn, expiresAtMs];
+}
+
+/** Returns a function that inserts a row. For a binary value, the caller must raise the format (schema.ts). */
+export function prepareRowInsert(database: Database): (row: KeyedRow) => void {
+  const insert = `INSERT INTO kv(${ROW_COLUMNS.join(', ')}) VALUES`;
+  const ofText = database.prepare(`${insert} (${rowValuesOf(false)})`);
+  const ofBinary = database.prepare(`${insert} (${rowValuesOf(true)})`);
+  return (row) => void (typeof row.value === 'string' ? ofText : ofBinary).run(parametersOf(row));
 }
 
 /** Repairs a row that came from another thread, because a Buffer arrives there as a plain Uint8Array. */

@@ -21,7 +21,8 @@ import {
 } from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 import type { ApplyRequest, EmptyWalRequest } from './store-calls.ts';
-import { KEYED_ROW_FIELDS, ROW_COLUMNS, ROW_PARAMETERS, type RowColumns, columnsOf } from './row-columns.ts';
+import { KEYED_ROW_FIELDS, parametersOf } from './row-columns.ts';
+import { RowUpserts } from './row-upserts.ts';
 
 /**
  * How long `emptyWal` waits for readers before it gives up. Single-row reads finish well within this time. A
@@ -29,11 +30,8 @@ import { KEYED_ROW_FIELDS, ROW_COLUMNS, ROW_PARAMETERS, type RowColumns, columns
  */
 const EMPTYING_WAIT_MS = 100;
 
-/**
- * One SQL statement writes this many rows. With one statement per row, a third of the time would be spent on
- * the overhead of calling SQLite.
- */
-const ROWS_PER_STATEMENT = 32;
+/** One SQL statement looks up this many keys, which saves most of the overhead of calling SQLite. */
+const KEYS_PER_LOOKUP = 32;
 
 /**
  * The size of the writer's SQLite page cache. It holds the whole index of idempotency records. Their ids are
@@ -72,8 +70,8 @@ export class SqliteWriter {
   readonly #database: Database;
   readonly #find: Statement<[(string | null)[]], (number | null)[]>;
   readonly #lastRowId: Statement<[], number | null>;
-  readonly #put: Statement<[...RowValues]>;
-  readonly #putMany: Statement<[RowValues[number][]]>;
+  readonly #textUpserts: RowUpserts;
+  readonly #binaryUpserts: RowUpserts;
   readonly #delete: Statement<[number]>;
   readonly #advance: Statement<[number, number, number, number]>;
   readonly #read: Statement<[number], KeyedRow>;
@@ -95,11 +93,11 @@ export class SqliteWriter {
     this.#owesSpace = database.pragma('auto_vacuum', { simple: true }) === INCREMENTAL;
     this.#digest = new RollingDigest((rowId) => digestOfRow(this.#read.get(rowId)!), digestSum);
     this.#hints = hints;
-    const ofKey = Array.from({ length: ROWS_PER_STATEMENT }, () => '(SELECT rowid FROM kv WHERE key = ?)');
+    const ofKey = Array.from({ length: KEYS_PER_LOOKUP }, () => '(SELECT rowid FROM kv WHERE key = ?)');
     this.#find = database.prepare<[(string | null)[]], (number | null)[]>(`SELECT ${ofKey.join(', ')}`).raw();
     this.#lastRowId = database.prepare<[], number | null>('SELECT max(rowid) FROM kv').pluck();
-    this.#put = database.prepare(upsertOf(1));
-    this.#putMany = database.prepare<[RowValues[number][]]>(upsertOf(ROWS_PER_STATEMENT));
+    this.#textUpserts = new RowUpserts(database, { isBinary: false });
+    this.#binaryUpserts = new RowUpserts(database, { isBinary: true });
     this.#delete = database.prepare('DELETE FROM kv WHERE rowid = ?');
     this.#advance = database.prepare('UPDATE applied SET lsn = ?, chain = ? WHERE lsn = ? AND chain = ?');
     this.#read = database.prepare(`SELECT ${KEYED_ROW_FIELDS} FROM kv WHERE rowid = ?`);
@@ -182,6 +180,8 @@ export class SqliteWriter {
     } catch (error) {
       this.#digest.forget();
       this.#records.noteRollback();
+      this.#textUpserts.noteRollback();
+      this.#binaryUpserts.noteRollback();
       // After some errors (a full disk is one) SQLite has rolled back by itself.
       if (this.#database.inTransaction) this.#database.exec('ROLLBACK');
       throw error;
@@ -286,7 +286,6 @@ export class SqliteWriter {
     // scanned id, or the scan would miss the row. The last scanned id can exceed `lastRowId`, because rows
     // may have been deleted after the scan read them.
     let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
-    let rows: RowValues[number][] = [];
     let hasDeadline = false;
     let hasBinaryValue = false;
     for (const place of inOrderOf(rowIds, noRow)) {
@@ -308,28 +307,24 @@ export class SqliteWriter {
         expiresAtMs: operation.expiresAtMs,
       };
       this.#digest.note(rowId, digestOfRow(row), isNew);
-      rows.push(rowId, ...columnsOf(row, operation.isBinary));
-      hasBinaryValue ||= operation.isBinary;
+      (operation.isBinary ? this.#binaryUpserts : this.#textUpserts).add(rowId, parametersOf(row));
       hasDeadline ||= row.expiresAtMs !== null;
-      if (rows.length < ROWS_PER_STATEMENT * VALUES_PER_ROW) continue;
-      this.#putMany.run(rows);
-      rows = [];
+      hasBinaryValue ||= operation.isBinary;
     }
     if (hasDeadline) allowDeadlines(this.#database);
     if (hasBinaryValue) allowBinaryValues(this.#database);
-    for (let at = 0; at < rows.length; at += VALUES_PER_ROW) {
-      this.#put.run(...(rows.slice(at, at + VALUES_PER_ROW) as unknown as RowValues));
-    }
+    this.#textUpserts.flush();
+    this.#binaryUpserts.flush();
   }
 
   #rowIdsOf(keys: readonly string[], noRow: number): Float64Array {
     const rowIds = new Float64Array(keys.length);
-    for (let start = 0; start < keys.length; start += ROWS_PER_STATEMENT) {
-      const some: (string | null)[] = keys.slice(start, start + ROWS_PER_STATEMENT);
-      while (some.length < ROWS_PER_STATEMENT) some.push(null);
+    for (let start = 0; start < keys.length; start += KEYS_PER_LOOKUP) {
+      const some: (string | null)[] = keys.slice(start, start + KEYS_PER_LOOKUP);
+      while (some.length < KEYS_PER_LOOKUP) some.push(null);
       this.#sleeps.count(some.length);
       const found = this.#find.get(some)!;
-      for (let at = start; at < keys.length && at < start + ROWS_PER_STATEMENT; at += 1) {
+      for (let at = start; at < keys.length && at < start + KEYS_PER_LOOKUP; at += 1) {
         rowIds[at] = found[at - start] ?? noRow;
       }
     }
@@ -341,9 +336,6 @@ export class SqliteWriter {
     this.#delete.run(rowId);
   }
 }
-
-type RowValues = readonly [rowId: number, ...RowColumns];
-const VALUES_PER_ROW = 1 + ROW_COLUMNS.length;
 
 /**
  * Returns an operation's value in the form that is cheapest to store. A short text becomes a string. A long
@@ -368,23 +360,4 @@ function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
   // Unpack each array index: it is the packed number modulo `count`. For a negative row id, `%` can give a
   // negative result, so correct that. Shiplog never creates such ids, but another program may have.
   return order.map((both) => (both < 0 ? (both % count) + count : both) % count);
-}
-
-/**
- * Builds one SQL statement that inserts or updates the given number of rows. The rows must have distinct
- * keys. Two details make the statement fast:
- * - Rows are addressed by row id, so SQLite need not search for their keys.
- * - With `OR FAIL`, SQLite keeps no journal for undoing a half-done statement. That is safe, because any
- *   error rolls back the whole transaction.
- */
-function upsertOf(rows: number): string {
-  const places = `(?, ${ROW_PARAMETERS})`;
-  const changes = ROW_COLUMNS.filter((column) => column !== 'key').map(
-    (column) => `${column} = excluded.${column}`,
-  );
-  return (
-    `INSERT OR FAIL INTO kv(rowid, ${ROW_COLUMNS.join(', ')}) VALUES ` +
-    `${Array.from({ length: rows }, () => places).join(', ')} ON CONFLICT(rowid) DO UPDATE SET ` +
-    changes.join(', ')
-  );
 }

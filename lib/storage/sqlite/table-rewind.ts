@@ -1,7 +1,7 @@
 /** Takes a closed database back to an earlier log position. Runs in a worker thread. */
 import type { Database } from 'better-sqlite3';
 import { isBinary } from '../../protocol/value.ts';
-import { INSERT_ROW, columnsOf, receivedRow } from './row-columns.ts';
+import { prepareRowInsert, receivedRow } from './row-columns.ts';
 import { allowBinaryValues, hasIdempotencyRecords, readAppliedState, replaceEpochs } from './schema.ts';
 import { openWriter } from './sqlite-connection.ts';
 import type { RewindRequest } from './store-calls.ts';
@@ -22,8 +22,8 @@ export function rewindDatabaseFile(request: RewindRequest): void {
 function rewind(database: Database, { point, epochs, keys, rows }: RewindRequest): void {
   const remove = database.prepare('DELETE FROM kv WHERE key = ?');
   for (const key of keys) remove.run(key);
-  const insert = database.prepare(INSERT_ROW);
-  for (const row of rows.map(receivedRow)) insert.run(...columnsOf(row, isBinary(row.value)));
+  const insert = prepareRowInsert(database);
+  for (const row of rows) insert(receivedRow(row));
   if (rows.some(({ value }) => isBinary(value))) allowBinaryValues(database);
   if (hasIdempotencyRecords(database)) database.prepare('DELETE FROM answers WHERE lsn > ?').run(point.lsn);
   database.prepare('UPDATE applied SET lsn = ?, chain = ?').run(point.lsn, point.chain);

@@ -13,7 +13,6 @@ import SqliteDatabase, { type Database, type Statement } from 'better-sqlite3';
 import { closeSync, fsyncSync, openSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { KeyedRow } from '../../protocol/row.ts';
-import { isBinary } from '../../protocol/value.ts';
 import { makeInPlaceFile } from '../../env/disk/in-place-file.ts';
 import type { RowHints } from './row-hints.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
@@ -30,7 +29,7 @@ import {
 } from './schema.ts';
 import { SqliteWriter } from './sqlite-writer.ts';
 import type { ApplyRequest } from './store-calls.ts';
-import { INSERT_ROW, KEYED_ROW_FIELDS, type RowColumns, columnsOf } from './row-columns.ts';
+import { KEYED_ROW_FIELDS, prepareRowInsert } from './row-columns.ts';
 
 /**
  * A vacuum runs in steps, so that it never delays a transaction by more than a few milliseconds. A step ends
@@ -43,7 +42,7 @@ export class TableVacuum {
   readonly #path: string;
   readonly #readAfter: Statement<[number], KeyedRow & { readonly rowId: number }>;
   readonly #new: Database;
-  readonly #insert: Statement<[...RowColumns]>;
+  readonly #insert: (row: KeyedRow) => void;
   readonly #writer: SqliteWriter;
   /** The LSN at which the vacuum started. Later writes need no copying: they are applied to both files. */
   readonly #beganLsn: number;
@@ -72,7 +71,7 @@ export class TableVacuum {
     if (allowsBinaryValues(old)) allowBinaryValues(this.#new);
     this.#new.prepare('UPDATE applied SET lsn = ?, chain = ?').run(lsn, chain);
     replaceEpochs(this.#new, history.epochs);
-    this.#insert = this.#new.prepare(INSERT_ROW);
+    this.#insert = prepareRowInsert(this.#new);
     if (hasIdempotencyRecords(old)) {
       this.#recordsAfter = old
         .prepare<[number, number, number], [lsn: number, ...unknown[]]>(
@@ -105,7 +104,7 @@ export class TableVacuum {
     this.#new.exec('BEGIN');
     for (const row of this.#readAfter.iterate(this.#scannedRowId)) {
       this.#scannedRowId = row.rowId;
-      if (row.lsn <= this.#beganLsn) this.#insert.run(...columnsOf(row, isBinary(row.value)));
+      if (row.lsn <= this.#beganLsn) this.#insert(row);
       rows += 1;
       length += row.key.length + row.value.length;
       if (rows === STEP_ROWS_MAX || length >= STEP_LENGTH_MAX) break;

@@ -1,0 +1,59 @@
+/** Inserts or updates rows of the table `kv`, many with each statement. */
+import type { Database, Statement } from 'better-sqlite3';
+import { ROW_COLUMNS, ROW_PARAMETER_COUNT, type RowParameters, rowValuesOf } from './row-columns.ts';
+
+/**
+ * One SQL statement writes this many rows. With one statement per row, a third of the time would be spent on
+ * the overhead of calling SQLite.
+ */
+const ROWS_PER_STATEMENT = 32;
+/** Each row begins with its row id. */
+const PARAMETERS_PER_ROW = 1 + ROW_PARAMETER_COUNT;
+
+type Parameter = RowParameters[number];
+
+/** One instance takes either rows of text or rows with binary values. */
+export class RowUpserts {
+  readonly #upsertOne: Statement<[Parameter[]]>;
+  readonly #upsertMany: Statement<[Parameter[]]>;
+  #waiting: Parameter[] = [];
+
+  constructor(database: Database, { isBinary }: { readonly isBinary: boolean }) {
+    this.#upsertOne = database.prepare<[Parameter[]]>(upsertOf(1, isBinary));
+    this.#upsertMany = database.prepare<[Parameter[]]>(upsertOf(ROWS_PER_STATEMENT, isBinary));
+  }
+
+  /** Writes a row now or at the next `flush`. Until then, no key may be added twice. */
+  add(rowId: number, row: RowParameters): void {
+    if (this.#waiting.push(rowId, ...row) < ROWS_PER_STATEMENT * PARAMETERS_PER_ROW) return;
+    this.#upsertMany.run(this.#waiting);
+    this.#waiting = [];
+  }
+
+  flush(): void {
+    while (this.#waiting.length > 0) this.#upsertOne.run(this.#waiting.splice(0, PARAMETERS_PER_ROW));
+  }
+
+  /** Drops the rows that are not written yet. Call this after a rollback. */
+  noteRollback(): void {
+    this.#waiting = [];
+  }
+}
+
+/**
+ * Builds one SQL statement that inserts or updates the given number of rows. The rows must have distinct
+ * keys. Two details make the statement fast:
+ * - Rows are addressed by row id, so SQLite need not search for their keys.
+ * - With `OR FAIL`, SQLite keeps no journal for undoing a half-done statement. That is safe, because any
+ *   error rolls back the whole transaction.
+ */
+function upsertOf(rowCount: number, isBinary: boolean): string {
+  const rows = Array.from({ length: rowCount }, () => `(?, ${rowValuesOf(isBinary)})`);
+  const changes = ROW_COLUMNS.filter((column) => column !== 'key').map(
+    (column) => `${column} = excluded.${column}`,
+  );
+  return (
+    `INSERT OR FAIL INTO kv(rowid, ${ROW_COLUMNS.join(', ')}) VALUES ${rows.join(', ')} ` +
+    `ON CONFLICT(rowid) DO UPDATE SET ${changes.join(', ')}`
+  );
+}
