@@ -37,8 +37,9 @@ export function indentJson(text: string): string {
     if (isFirstMember) depth += 1;
     if (isEnd) depth -= 1;
     // An empty object or array stays on one line.
-    if (previous === ',' || isFirstMember !== isEnd)
+    if (previous === ',' || isFirstMember !== isEnd) {
       indented += `\n${'  '.repeat(Math.min(depth, DEPTH_MAX))}`;
+    }
     indented += token === ':' ? ': ' : token;
   }
   return indented;
