@@ -93,12 +93,17 @@ paths:
       - $ref: '#/components/parameters/ifMatch'
       - $ref: '#/components/parameters/ifNoneMatch'
       - $ref: '#/components/parameters/idempotencyKey'
+    # A generator picks one body type for an operation, so bytes and text each get one of the two methods.
     put:
-      operationId: setValue
+      operationId: setBytes
       tags: [keys]
-      summary: Store a value
+      summary: Store any bytes
+      description: The node treats `PUT` and `POST` alike, and goes by `Content-Type`. Without one, it takes bytes.
       security: [{ token: [client-write] }, {}]
-      requestBody: { $ref: '#/components/requestBodies/Value' }
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: { schema: { $ref: '#/components/schemas/Bytes' } }
       responses:
         '200': { $ref: '#/components/responses/Written' }
         '307': { $ref: '#/components/responses/Redirect' }
@@ -106,11 +111,17 @@ paths:
         4XX: { $ref: '#/components/responses/Refused' }
         5XX: { $ref: '#/components/responses/Failed' }
     post:
-      operationId: postValue
+      operationId: setText
       tags: [keys]
-      summary: Store a value, exactly as PUT does
+      summary: Store text
+      description: The text must be UTF-8. A JSON body is exactly one string.
       security: [{ token: [client-write] }, {}]
-      requestBody: { $ref: '#/components/requestBodies/Value' }
+      requestBody:
+        required: true
+        content:
+          text/plain: { schema: { type: string } }
+          application/json: { schema: { type: string } }
+          application/x-www-form-urlencoded: { schema: { $ref: '#/components/schemas/ValueForm' } }
       responses:
         '200': { $ref: '#/components/responses/Written' }
         '307': { $ref: '#/components/responses/Redirect' }
@@ -306,7 +317,12 @@ paths:
         text, with one percent-encoded key a line.
       security: [{ token: [client-read] }, {}]
       parameters:
-        - $ref: '#/components/parameters/acceptJson'
+        # OpenAPI leaves Accept to the client, but some generated clients send none, and then expect JSON.
+        - name: Accept
+          in: header
+          required: true
+          description: Chooses JSON or plain text.
+          schema: { type: string, default: application/json }
         - name: limit
           in: query
           description: The most keys in one page. The default is 1,000.
@@ -416,10 +432,15 @@ paths:
         - $ref: '#/components/parameters/wait'
       requestBody:
         required: true
-        description: The lines of an export, or your own. The node reads both types alike.
+        description: The lines of an export, or your own. The node also takes them as `application/x-ndjson`.
         content:
-          application/x-ndjson: { schema: { $ref: '#/components/schemas/ImportLine' } }
-          application/octet-stream: { schema: { $ref: '#/components/schemas/Bytes' } }
+          # With the type application/x-ndjson, a generated client would send the body as one JSON document.
+          application/octet-stream:
+            schema:
+              type: string
+              format: binary
+              contentMediaType: application/x-ndjson
+              contentSchema: { $ref: '#/components/schemas/ImportLine' }
       responses:
         '200':
           description: A line `progress` at most every second, then `done` or `failed`.
@@ -863,12 +884,6 @@ components:
         A name for this request, such as a random UUID. The write happens once, and a repeat on any node gets the
         first answer. Another request under the same name fails with `422`.
       schema: { type: string, minLength: 1, maxLength: 255 }
-    # OpenAPI leaves Accept to the client, but some generated clients send none, and then expect JSON.
-    acceptJson:
-      name: Accept
-      in: header
-      description: Chooses JSON or plain text.
-      schema: { type: string, default: application/json }
 
   headers:
     Position:
@@ -901,18 +916,6 @@ components:
     RetryAfter:
       description: The seconds after which a retry may succeed.
       schema: { type: integer }
-
-  requestBodies:
-    Value:
-      required: true
-      description: |
-        The value. `application/octet-stream` takes any bytes, and so does a request without a type. Text, JSON
-        and forms must be UTF-8. A JSON body is exactly one string.
-      content:
-        application/octet-stream: { schema: { $ref: '#/components/schemas/Bytes' } }
-        text/plain: { schema: { type: string } }
-        application/json: { schema: { type: string } }
-        application/x-www-form-urlencoded: { schema: { $ref: '#/components/schemas/ValueForm' } }
 
   responses:
     Written:

@@ -71,6 +71,7 @@ describe('the package', () => {
       expect((await run('curl', ['-sf', `${replica}/console/client/console/chart.js`])).stdout).to.contain(
         "from '/console/uplot.js'",
       );
+      expect((await run('curl', ['-sf', `${replica}/openapi.json`])).stdout).to.contain('"openapi":"3.1.0"');
     });
   });
 

@@ -14,27 +14,28 @@ interface CallOptions {
   readonly token?: string;
   readonly headers?: Readonly<Record<string, string>>;
   /** An object is sent as JSON. */
-  readonly body?: string | Buffer<ArrayBuffer> | object;
+  readonly body?: string | Buffer | object;
   readonly type?: string;
 }
 
 const ADMIN = 'admin'.padEnd(43, 'x');
 const LIMITED = 'limited'.padEnd(43, 'x');
+/** Only the outsider knows this token. */
 const UNKNOWN = 'unknown'.padEnd(43, 'x');
-const NDJSON = 'application/x-ndjson';
 const AS_JSON = { headers: { accept: 'application/json' } };
 const BINARY = Buffer.from([0xff, 0x00]);
 const FUTURE = '2999-01-01T00:00:00Z';
 
 /** What a call needs beyond its path in order to be valid. */
 const REQUIRED: Readonly<Record<string, CallOptions & { readonly query?: string }>> = {
-  'PUT /set/': { body: 'text' },
+  'PUT /set/': { body: BINARY },
   'POST /set/': { body: 'text' },
   'POST /touch/': { query: 'ttl=1h' },
   'POST /batch': { body: { operations: [{ del: 'k' }] } },
   'POST /mget': { body: { keys: ['k'] } },
+  'GET /keys': AS_JSON,
   'DELETE /keys': { query: 'prefix=k' },
-  'POST /import': { body: '{"del":"k"}\n', type: NDJSON },
+  'POST /import': { body: Buffer.from('{"del":"k"}\n') },
   'GET /import': { query: 'id=none' },
   'POST /undo': { query: 'key=k&to=1s+ago' },
 };
@@ -63,9 +64,10 @@ describe('real answers and the OpenAPI description', function () {
   before(async () => {
     cluster = await TestCluster.create();
     const tokens = { 'token-file': await tokenFile('tokens', ADMIN) };
-    const peer = async (name: string, token: string, writes: string): Promise<NodeProcess> =>
-      await cluster.spawn(name, { 'token-file': token, follow: primary.url, 'replica-writes': writes });
+    const peer = async (name: string, file: string, writes: string): Promise<NodeProcess> =>
+      await cluster.spawn(name, { 'token-file': file, follow: primary.url, 'replica-writes': writes });
     primary = await cluster.start('primary', { ...tokens, 'ack-default': 'step' });
+    primary.accessToken = ADMIN;
     replica = await peer('replica', tokens['token-file'], 'redirect');
     outsider = await peer('outsider', await tokenFile('other-tokens', UNKNOWN), 'reject');
     await replica.healthy();
@@ -80,12 +82,12 @@ describe('real answers and the OpenAPI description', function () {
   });
 
   it('agree on writes and reads of one key', async () => {
-    for (const method of ['PUT', 'POST']) {
-      await call(200, `${method} /set/one?ttl=1h&ack=1&timeout=60s`, { body: 'text' });
-      await call(412, `${method} /set/one`, { body: 'text', headers: { 'if-none-match': '*' } });
+    for (const [method, body] of Object.entries({ PUT: BINARY, POST: 'text' })) {
+      await call(200, `${method} /set/one?ttl=1h&ack=1&timeout=60s`, { body });
+      await call(412, `${method} /set/one`, { body, headers: { 'if-none-match': '*' } });
     }
-    await call(200, 'PUT /set/one?ttl=keep', { body: '"text"', type: 'application/json' });
-    await call(200, 'PUT /set/form?ack=memory', {
+    await call(200, 'POST /set/one?ttl=keep', { body: '"text"', type: 'application/json' });
+    await call(200, 'POST /set/form?ack=memory', {
       body: 'value=a',
       type: 'application/x-www-form-urlencoded',
     });
@@ -109,7 +111,7 @@ describe('real answers and the OpenAPI description', function () {
     await call(200, 'POST /incr/count?by=-1&ttl=1h', AS_JSON);
     await call(429, 'POST /incr/count?max=1');
     await call(412, 'POST /incr/count', { headers: { 'if-none-match': '*' } });
-    await call(200, 'PUT /set/word', { body: 'text' });
+    await call(200, 'POST /set/word', { body: 'text' });
     await call(409, 'POST /incr/word');
   });
 
@@ -126,7 +128,7 @@ describe('real answers and the OpenAPI description', function () {
     await call(429, 'POST /batch', { body: { operations: [{ incr: 'many/n', max: 1, ifMatch: '*' }] } });
     await call(200, 'POST /batch?ack=memory', { body: { operations: [{ set: 'early', value: '' }] } });
     await call(200, 'POST /mget', { body: { keys: ['many/a', 'many/b/c', 'many/none'] } });
-    await call(200, 'GET /keys?prefix=many/&limit=1');
+    await call(200, 'GET /keys?prefix=many/&limit=1', { headers: { accept: 'text/plain' } });
     await call(200, 'GET /keys?prefix=many/&delimiter=/&values=true&reverse=true&limit=2', AS_JSON);
     await call(200, 'GET /keys?from=many/&before=n&count=true', AS_JSON);
     await call(200, 'DELETE /keys?prefix=many/');
@@ -153,13 +155,12 @@ describe('real answers and the OpenAPI description', function () {
 
   it('agree on imports, exports and snapshots', async () => {
     const lines = `{"key":"in/a","value":"1","ttl":"1h"}\n{"key":"in/b","base64":"/w=="}\n{"del":"in/c"}\n`;
-    await call(200, 'POST /import?id=first&skip=0', { body: lines, type: NDJSON });
+    await call(200, 'POST /import?id=first&skip=0', { body: Buffer.from(lines) });
     await call(200, 'GET /import?id=first');
     await call(404, 'GET /import?id=second');
     const exported = await call(200, 'GET /export?prefix=in/');
-    await call(200, 'POST /import', { body: exported.body, type: NDJSON });
     await call(200, 'POST /import', { body: Buffer.from(exported.body) });
-    await call(400, 'POST /import', { body: `${lines}nonsense\n`, type: NDJSON });
+    await call(400, 'POST /import', { body: Buffer.from(`${lines}nonsense\n`) });
 
     const etag = (await call(200, 'GET /snapshot')).headers.get('etag')!;
     await call(206, 'GET /snapshot', { headers: { 'if-range': etag, range: 'bytes=100-' } });
@@ -168,9 +169,9 @@ describe('real answers and the OpenAPI description', function () {
   });
 
   it('agree on watches, histories and undos', async () => {
-    await call(200, 'PUT /set/past/text?ttl=1h', { body: 'long'.repeat(100) });
+    await call(200, 'POST /set/past/text?ttl=1h', { body: 'long'.repeat(100) });
     const good = positionIn((await call(200, 'PUT /set/past/bytes', { body: BINARY })).headers);
-    await call(200, 'PUT /set/past/new?ttl=1h', { body: 'text' });
+    await call(200, 'POST /set/past/new?ttl=1h', { body: 'text' });
     await call(200, 'DELETE /del/past/text');
     await call(200, 'DELETE /del/past/bytes');
 
@@ -232,7 +233,7 @@ describe('real answers and the OpenAPI description', function () {
       for (const name of described) {
         // The node names the first parameter that it does not know, and carries nothing out.
         const target = `${operation.path.replace('{key}', 'k')}?${name}=1&sentinel=1`;
-        const { body } = await send(operation.method, target, REQUIRED[operation.route] ?? {});
+        const { body } = await primary.request(operation.method, target);
         expect(body, target).to.contain('unknown-parameter');
         if (body.includes('sentinel')) taken.push(name);
       }
@@ -242,7 +243,7 @@ describe('real answers and the OpenAPI description', function () {
 
   it('agree on a write that a replica does not confirm', async () => {
     replica.signal('SIGSTOP');
-    await call(504, 'PUT /set/late?ack=1&timeout=1ms', { body: 'text' });
+    await call(504, 'POST /set/late?ack=1&timeout=1ms', { body: 'text' });
     await call(504, 'POST /import?ack=1&timeout=1ms', REQUIRED['POST /import']);
   });
 

@@ -24,9 +24,11 @@ const FORMATS = {
   binary: true,
   int64: true,
 } as const;
-const forBodies = new Ajv2020({ formats: FORMATS, allowUnionTypes: true });
+/** The linter has checked the schemas, and few documents are validated, so compiling is made cheap. */
+const OPTIONS = { formats: FORMATS, validateSchema: false, code: { optimize: false } };
+const forBodies = new Ajv2020({ ...OPTIONS, allowUnionTypes: true });
 /** Headers and parameters are text, so this validator converts them to the type of their schema. */
-const forTexts = new Ajv2020({ formats: FORMATS, coerceTypes: 'array' });
+const forTexts = new Ajv2020({ ...OPTIONS, coerceTypes: 'array' });
 
 /** Asserts that the description allows a request. */
 export function checkRequest(operation: Operation, query: URLSearchParams, request: Message): void {
@@ -64,7 +66,7 @@ export function mediaTypeOf(headers: Headers): string | undefined {
 
 function checkText(name: string, text: string | null, schema: Schema, isRequired = false): void {
   if (text === null) expect(isRequired, `${name} is missing`).to.equal(false);
-  else expect(forTexts.validate(schema, text), `${name}: ${forTexts.errorsText()}`).to.equal(true);
+  else expect(forTexts.validate(closed(schema), text), `${name}: ${forTexts.errorsText()}`).to.equal(true);
 }
 
 function checkBody(content: Content | undefined, { headers, body }: Message): void {
@@ -74,8 +76,11 @@ function checkBody(content: Content | undefined, { headers, body }: Message): vo
   }
   const type = mediaTypeOf(headers) ?? 'none';
   expect(content, 'the media types').to.have.property(type);
-  const schema = closed(content[type]!.schema);
-  for (const document of documentsIn(type, body)) {
+  // The schema of a file may say what the file contains.
+  const { schema: outer } = content[type]!;
+  const { contentMediaType = type, contentSchema = outer } = outer;
+  const schema = closed(contentSchema as Schema);
+  for (const document of documentsIn(contentMediaType as string, body)) {
     const isValid = forBodies.validate(schema, document);
     const faults = JSON.stringify(
       forBodies.errors?.map(({ instancePath, params }) => [instancePath, params]),
