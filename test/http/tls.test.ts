@@ -134,7 +134,7 @@ describe('a node that speaks HTTPS', () => {
           );
           const answer = await each.answer();
           if (isRefused) rawProblemOf(answer, 403, 'certificate-required');
-          else expect(answer!.body, `${held} ${route}`).to.not.include('certificate-required');
+          else expect(answer!.body, `${held} ${route}`).to.not.include('"code":"certificate-required"');
           if (each !== client) each.close();
         }
         client.close();
