@@ -29,7 +29,7 @@ const (
 	firstSilence = 2 * time.Second
 	// A watch leaves a node after three missed heartbeats. This interval applies if the node announces none.
 	defaultHeartbeat = 5 * time.Second
-	// A holder trusts its lock for this share of the TTL, because the cluster's clock may run faster than its own.
+	// A holder trusts its lock for this share of the TTL, because the cluster's clock may run faster.
 	safeTTLPercent = 95
 
 	retryPause    = 100 * time.Millisecond
@@ -214,7 +214,7 @@ func readBatches(stream io.ReadCloser, handle BatchHandler) error {
 		if line.Key != "" {
 			changes = append(changes, line.entry())
 		}
-		// Only the last line of a batch has a position. After a break before it, the whole batch comes again.
+		// Only the last line of a batch has a position. After an earlier break, all lines come again.
 		if line.Position != "" {
 			if err := handle(line.Position, changes); err != nil {
 				return err
@@ -309,7 +309,7 @@ func (l *lock) keepRenewing(workEnded <-chan struct{}) error {
 }
 
 func (l *lock) write(ctx context.Context, condition fields, timeout time.Duration) error {
-	// The time counts from before the first attempt, because a retry may only repeat that attempt's answer.
+	// The time counts from before the first attempt, because a retry may get that attempt's answer.
 	sent := time.Now()
 	answer, err := l.client.call(ctx, request{
 		method:  "PUT",
@@ -595,7 +595,7 @@ func heartbeatOf(header http.Header) time.Duration {
 	return defaultHeartbeat
 }
 
-// fenceOf reads a position such as "2.9f31-1042". For "" it returns the zero Fence, which precedes all others.
+// fenceOf reads a position such as "2.9f31-1042". For "" it returns the earliest Fence.
 func fenceOf(position string) Fence {
 	var fence Fence
 	var epochID int

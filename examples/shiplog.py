@@ -231,7 +231,7 @@ class Lock:
             self._renewal_error = error
 
     def _write(self, condition, timeout=None):
-        # The time counts from before the first attempt, because a retry may only repeat that attempt's answer.
+        # The time counts from before the first attempt, because a retry may get that attempt's answer.
         sent = time.monotonic()
         query = {"ttl": _duration(self._ttl), "ack": self._ack}
         response = self._client._call("PUT", _path("set", self._key), query, b"held", condition, timeout)
@@ -301,7 +301,7 @@ def _batches_of(response):
                 raise _error_of(line["status"], text)
             if "key" in line:
                 changes.append((line["key"], _value_of(line)))
-            # Only the last line of a batch has a position. After a break before it, the whole batch comes again.
+            # Only the last line of a batch has a position. After an earlier break, all lines come again.
             if "position" in line:
                 # The announced interval holds from the first position on.
                 response.socket.settimeout(3 * heartbeat)

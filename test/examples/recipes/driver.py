@@ -22,8 +22,13 @@ def hex_of(value):
     return None if value is None else value.hex()
 
 
+def pairs_of(entries):
+    return [(key, hex_of(value)) for key, value in entries]
+
+
 def hold_lock(command):
-    with db.lock(command["key"], ttl=command["ttlMs"] / 1000, wait=command["waitMs"] / 1000, ack="step") as lock:
+    ttl, wait = command["ttlMs"] / 1000, command["waitMs"] / 1000
+    with db.lock(command["key"], ttl=ttl, wait=wait, ack="step") as lock:
         emit(command, event=lock.fence)
         while not release_requested.is_set():
             lock.check()
@@ -42,13 +47,13 @@ def execute(command):
     if call == "incr":
         return db.incr(key)
     if call == "list":
-        return [(name, hex_of(value)) for name, value in db.list(key)]
+        return pairs_of(db.list(key))
     if call == "lock":
         return hold_lock(command)
     if call == "release":
         return release_requested.set()
     for position, changes in db.watch(key, command.get("after")):
-        emit(command, event={"position": position, "changes": [(name, hex_of(value)) for name, value in changes]})
+        emit(command, event={"position": position, "changes": pairs_of(changes)})
 
 
 def answer(command):

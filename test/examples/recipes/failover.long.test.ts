@@ -1,4 +1,4 @@
-/** These tests run both recipes at once while the primary of a real pair fails, and its replica takes over. */
+/** These tests run both recipes at once while the primary of a real pair fails and is replaced. */
 import { expect } from 'chai';
 import { TestCluster, eventually } from '../../support/cluster.ts';
 import { requires } from '../../support/requires.ts';
