@@ -1,7 +1,7 @@
 import uPlot from 'uplot';
 
 const SPAN_S = 300;
-const NUMBER = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 });
+const NUMBER = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
 
 /**
  * A line chart over time. Each line has a caption: an HTML element that shows the line's latest value. The

@@ -1,13 +1,11 @@
-const LINE_BYTES = 16;
-
-/** Formats bytes in lines of an offset, 16 bytes in hex, and the same bytes in ASCII. */
-export function hexDump(bytes: Uint8Array): string {
+/** Formats bytes in lines of an offset, `lineBytes` bytes in hex, and the same bytes in ASCII. */
+export function hexDump(bytes: Uint8Array, lineBytes: number): string {
   const lines: string[] = [];
-  for (let offset = 0; offset < bytes.length; offset += LINE_BYTES) {
-    const line = [...bytes.subarray(offset, offset + LINE_BYTES)];
+  for (let offset = 0; offset < bytes.length; offset += lineBytes) {
+    const line = [...bytes.subarray(offset, offset + lineBytes)];
     const digits = line.map((byte) => hex(byte, 2)).join(' ');
     const characters = line.map(printable).join('');
-    lines.push(`${hex(offset, 4)}  ${digits.padEnd(3 * LINE_BYTES)} ${characters}`);
+    lines.push(`${hex(offset, 4)}  ${digits.padEnd(3 * lineBytes)} ${characters}`);
   }
   return lines.join('\n');
 }

@@ -73,7 +73,7 @@ export class ValueField {
 
   #storedText(isIndented: boolean): string {
     const stored = this.#stored;
-    if (typeof stored !== 'string') return hexDump(stored.subarray(0, SHOWN_BYTES_MAX));
+    if (typeof stored !== 'string') return hexDump(stored.subarray(0, SHOWN_BYTES_MAX), hexLineBytes());
     return isIndented ? indentJson(stored) : stored.slice(0, SHOWN_LENGTH_MAX);
   }
 
@@ -95,6 +95,11 @@ export class ValueField {
     colors.hidden = text.length > COLORED_LENGTH_MAX || !isJsonDocument(text);
     colors.replaceChildren(...(colors.hidden ? [] : coloredJson(text)));
   }
+}
+
+/** A narrow window has no room for the usual 16 bytes in a line. */
+function hexLineBytes(): number {
+  return matchMedia('(width < 48rem)').matches ? 8 : 16;
 }
 
 function obstacleOf(value: StoredValue): string {

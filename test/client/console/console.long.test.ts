@@ -301,9 +301,9 @@ describe('the console', () => {
     await visit(replica, { viewport: { width: 360, height: 900 } }, '#key=bytes/all.bin');
     await sees('5,000 bytes');
     const lines = (await field('Bytes').inputValue()).split('\n');
-    expect([lines.length, lines[7], await field('Bytes').isEditable()]).to.deep.equal([
-      256,
-      '0070  70 71 72 73 74 75 76 77 78 79 7a 7b 7c 7d 7e 7f  pqrstuvwxyz{|}~.',
+    expect([lines.length, lines[15], await field('Bytes').isEditable()]).to.deep.equal([
+      512,
+      '0078  78 79 7a 7b 7c 7d 7e 7f  xyz{|}~.',
       false,
     ]);
     const [download] = await Promise.all([page.waitForEvent('download'), button('Download').click()]);

@@ -43,7 +43,7 @@ try {
 }
 
 async function takePictures(browser: Browser, url: string, db: Client): Promise<void> {
-  const common = { deviceScaleFactor: 2, locale: 'en-GB' };
+  const common = { deviceScaleFactor: 1.5, locale: 'en-GB' };
   const wide = await browser.newPage({ ...common, viewport: { width: 1_360, height: 900 } });
   await wide.goto(`${url}/#key=${SHOWN_ORDER}`);
   await wide.getByText('Entries').waitFor();
@@ -53,9 +53,9 @@ async function takePictures(browser: Browser, url: string, db: Client): Promise<
   await runShop(db);
   await save(wide, 'console');
 
-  const viewport = { width: 390, height: 620 };
+  const viewport = { width: 400, height: 634 };
   const narrow = await browser.newPage({ ...common, viewport, colorScheme: 'dark' });
-  await narrow.goto(`${url}/#key=cache:page:/`);
+  await narrow.goto(`${url}/#key=cache:page:home`);
   await narrow.getByText('This value is not text').waitFor();
   await narrow.evaluate('document.activeElement.blur(); scrollTo(0, document.body.scrollHeight)');
   await save(narrow, 'console-narrow');
@@ -73,7 +73,7 @@ async function fillShop(db: Client): Promise<void> {
     ...numbers(3_150).map((id) => db.set(`session:${id}`, `customer/${id}`, { ttl: '30m' })),
     ...numbers(940).map((id) => db.set(`order/archive/${FIRST_ORDER - id}`, orderOf(id))),
     ...numbers(7).map((id) => db.set(`order/returns/${FIRST_ORDER - 31 * id}`, orderOf(id))),
-    db.set('cache:page:/', gzipSync(home), { ttl: '10m' }),
+    db.set('cache:page:home', gzipSync(home), { ttl: '10m' }),
   ]);
   for (const id of numbers(24)) {
     // An order that is not paid yet expires.
