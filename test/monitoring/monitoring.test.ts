@@ -34,6 +34,7 @@ describe('monitoring', () => {
       keyCount: 99,
     });
     expect(await primary.status()).not.to.have.property('keyCount');
+    expect((await primary.request('GET', '/status?t=1&t=2')).status).to.equal(200);
     expect(await valueOf('keys_expired_total')).to.equal(1);
     expect(
       await Promise.all(

@@ -34,7 +34,8 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
 
   /** Counting scans all keys, so the status has their number only if the caller asks for it. */
   async function fullStatus(ctx: HttpContext): Promise<NodeStatus> {
-    if (!new Query(ctx.state.target.search.slice(1)).flag('count')) return report.freshStatus();
+    // Unlike other routes, `/status` ignores whatever else its query holds, and callers may rely on that.
+    if (new URLSearchParams(ctx.state.target.search).get('count') !== 'true') return report.freshStatus();
     const [status, keyCount] = await Promise.all([report.freshStatus(), report.keyCount()]);
     return { ...status, keyCount };
   }
