@@ -731,6 +731,16 @@ paths:
             text/plain: { schema: { type: string } }
         4XX: { $ref: '#/components/responses/Refused' }
 
+  /livez:
+    get:
+      operationId: checkLiveness
+      tags: [node]
+      summary: Check that the process answers, whatever the state of its data
+      security: []
+      responses:
+        '200': { $ref: '#/components/responses/CheckPassed' }
+        4XX: { $ref: '#/components/responses/Refused' }
+
   /healthz:
     get:
       operationId: checkHealth

@@ -48,6 +48,12 @@ describe('the routes for people, monitors and load balancers', () => {
     }
   });
 
+  it('say that the process is alive also while the node is not healthy', async () => {
+    server.node.verdict = { ok: false, reason: 'this node is bootstrapping' };
+    const response = await server.fetch('/livez');
+    expect([response.status, await response.text()]).to.deep.equal([200, 'alive\n']);
+  });
+
   it('tell primary from replica', async () => {
     expect((await server.fetch('/primary')).status).to.equal(200);
     const replica = await server.fetch('/replica');

@@ -33,6 +33,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
 
   // The health checks need no token, because their callers may be unable to send one. A health check answers
   // only yes or no.
+  'GET /livez': 'open',
   'GET /healthz': 'open',
   'GET /readyz': 'open',
   'GET /primary': 'open',

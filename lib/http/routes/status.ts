@@ -21,6 +21,7 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
     ctx.body = `${JSON.stringify(status, null, 2)}\n`;
   });
 
+  router.get('/livez', (ctx: HttpContext) => showText(ctx, 200, 'alive\n'));
   router.get('/healthz', (ctx: HttpContext) => showVerdict(ctx, report.health()));
   router.get('/readyz', (ctx: HttpContext) => showVerdict(ctx, readiness(ctx)));
   router.get('/primary', (ctx: HttpContext) => showVerdict(ctx, roleVerdict('primary', primaryHealth())));

@@ -45,6 +45,7 @@ const LENIENT_ROUTES = new Set([
   'GET /openapi.json',
   'GET /status',
   'GET /metrics',
+  'GET /livez',
   'GET /healthz',
   'GET /primary',
   'GET /import',
@@ -189,6 +190,7 @@ describe('real answers and the OpenAPI description', function () {
     await call(200, 'GET /');
     await call(200, 'GET /', { headers: { accept: 'text/html' } });
     await call(200, 'GET /metrics');
+    await call(200, 'GET /livez', { node: outsider });
     await call(200, 'GET /status?count=true');
     await call(200, 'GET /status', { node: replica });
     await call(200, 'GET /status', { node: outsider, token: UNKNOWN });
