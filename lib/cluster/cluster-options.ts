@@ -18,6 +18,8 @@ export interface ClusterOptions {
   /** A replica, or a node without data, follows the node at this URL. */
   readonly follow: string | undefined;
   readonly peers: readonly string[];
+  /** The one of `peers` that may found the cluster. If it is set, a node without data waits for a cluster. */
+  readonly firstPrimary?: string | undefined;
   readonly segmentBytes: number;
   /**
    * The outside store that decides which node is the primary. It turns automatic failover on. The node

@@ -4,6 +4,7 @@
  */
 import { ShiplogError, messageOf, unreachable } from '../base/errors.ts';
 import { findCluster } from '../cluster/arbitration/find-cluster.ts';
+import { awaitCluster } from '../cluster/bootstrap/await-cluster.ts';
 import { findNodeId, findUpstream, findUpstreamOfFirst } from '../cluster/bootstrap/peer-search.ts';
 import type { CurrentGeneration } from '../cluster/current-generation.ts';
 import type { EpochChanges } from '../cluster/failover/epoch-changes.ts';
@@ -32,7 +33,7 @@ export interface RecoveryOptions {
   readonly directory: DataDirectory;
   readonly members: MemberList;
   readonly book: VoteBook;
-  readonly role: Pick<Role, 'failure' | 'failed'>;
+  readonly role: Pick<Role, 'state' | 'failure' | 'failed'>;
   readonly generation: Pick<CurrentGeneration, 'engine' | 'open'>;
   readonly upstreamAddress: UpstreamAddress;
   readonly fencing: Pick<Fencing, 'saveFence' | 'setRejoinAllowed'>;
@@ -72,7 +73,8 @@ export class Recovery {
   }
 
   async #begin(): Promise<RoleEvent> {
-    const { environment, logger, follow, peers, isNewCluster, advertiseUrl } = this.#options.node;
+    const { environment, logger, follow, peers, firstPrimary, isNewCluster, advertiseUrl } =
+      this.#options.node;
     const { identity, current } = this.#options.directory;
     const facts = {
       hasData: current !== undefined,
@@ -83,6 +85,7 @@ export class Recovery {
       follow,
       advertiseUrl,
       peers,
+      firstPrimary,
       isNewCluster,
     };
     const plan = planStart(facts);
@@ -116,6 +119,9 @@ export class Recovery {
         return this.#join(plan.upstreamUrl, this.#storedFollowsPrimary(plan.upstreamUrl));
       case 'ask-peers':
         return this.#join(await findUpstream(plan.peers, { ...environment, logger }, plan.knownUrl), true);
+      case 'await-cluster':
+        // The wait needs an open port, so it happens in `beginWithoutData`.
+        return 'recovered-without-data';
       default:
         return unreachable(plan);
     }
@@ -129,13 +135,19 @@ export class Recovery {
    * while its cluster lives on. So the primary founds a cluster only in one of these cases:
    * - The option `newCluster` is set.
    * - The peers report that no cluster exists.
+   *
+   * A node with the option `firstPrimary` has no node to follow yet, and waits until it finds one.
    * @throws ShiplogError `bad-config`, `no-primary`.
    */
   async beginWithoutData(): Promise<RoleEvent> {
-    const { node, directory, upstreamAddress } = this.#options;
+    const { node, directory, role, upstreamAddress } = this.#options;
+    const upstreamUrl = upstreamAddress.url;
+    if (upstreamUrl === null) {
+      const primaryUrl = await awaitCluster(node, () => role.state === 'starting');
+      return primaryUrl === undefined ? this.#foundInsteadOfJoining() : this.#join(primaryUrl, true);
+    }
     const { nodeId } = directory.identity;
     const { environment, logger, follow, peers, isNewCluster } = node;
-    const upstreamUrl = upstreamAddress.url!;
     if ((await findNodeId(upstreamUrl, environment)) !== nodeId) {
       if (isNewCluster && follow !== undefined) {
         throw new ShiplogError(
@@ -168,6 +180,12 @@ export class Recovery {
       const joinedUrl = await findUpstreamOfFirst(peers, { ...environment, logger }, nodeId);
       if (joinedUrl !== undefined) return this.#join(joinedUrl, true);
     }
+    return this.#foundInsteadOfJoining();
+  }
+
+  /** Founds a cluster on a node that may already have been saved as a replica. */
+  async #foundInsteadOfJoining(): Promise<RoleEvent> {
+    const { directory, upstreamAddress } = this.#options;
     await directory.setIdentity({ role: null, upstreamUrl: null, configuredFollow: null });
     upstreamAddress.clear();
     return this.#found();

@@ -15,6 +15,7 @@ export interface StartFacts {
   /** Other nodes reach this node at this URL. */
   readonly advertiseUrl: string;
   readonly peers: readonly string[];
+  readonly firstPrimary?: string | undefined;
   readonly isNewCluster: boolean;
 }
 
@@ -26,6 +27,8 @@ export type StartPlan =
   | { readonly kind: 'join'; readonly upstreamUrl: string }
   /** The node asks its peers for the primary. `knownUrl` is the upstream that an earlier start found. */
   | { readonly kind: 'ask-peers'; readonly peers: readonly string[]; readonly knownUrl?: string }
+  /** The node opens its port, and waits until it can join a primary or may found the cluster. */
+  | { readonly kind: 'await-cluster' }
   | { readonly kind: 'found' };
 
 /**
@@ -66,6 +69,7 @@ export function planStart(facts: StartFacts): StartPlan {
       "this data directory is a replica's, but no node to follow is configured: set follow (--follow URL)",
     );
   }
+  if (facts.firstPrimary !== undefined && !facts.isNewCluster) return { kind: 'await-cluster' };
   // Ask the peers for the primary even if an upstream URL is stored, because that URL may be out of date.
   if (facts.follow === undefined && facts.peers.length > 0 && !facts.isNewCluster) {
     return {

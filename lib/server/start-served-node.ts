@@ -60,6 +60,7 @@ export async function startServedNode({
     advertiseUrl,
     follow: config.follow,
     peers: config.peers,
+    firstPrimary: config.firstPrimary,
     isNewCluster: config.newCluster,
     arbiter,
     failoverAfterMs: config.failoverAfterMs,

@@ -88,13 +88,20 @@ async function upstreamAmong(
   const answers = all.filter(({ isMember }) => isMember);
   const primary = answers.find(({ isPrimary }) => isPrimary);
   if (primary !== undefined) return primary.url;
-  // No peer is the primary, so try the nodes that the peers follow. Request their status first, because such
-  // a node may be gone, or may be this very node.
-  const upstreamUrls = [
-    ...new Set(answers.flatMap(({ upstreamUrl }) => (upstreamUrl === null ? [] : [upstreamUrl]))),
-  ];
-  const upstreams = (await askPeers(upstreamUrls, env)).filter(({ isMember }) => isMember);
+  const upstreams = await askUpstreams(answers, env);
   return (upstreams.find(({ isPrimary }) => isPrimary) ?? upstreams[0] ?? answers[0])?.url;
+}
+
+/**
+ * Asks the nodes that the peers follow, and returns the answers of those that belong to a cluster. Such a node
+ * may be gone, or may be this very node.
+ */
+export async function askUpstreams(
+  peers: readonly PeerAnswer[],
+  env: SearchEnvironment,
+): Promise<readonly PeerAnswer[]> {
+  const urls = peers.flatMap(({ upstreamUrl }) => (upstreamUrl === null ? [] : [upstreamUrl]));
+  return (await askPeers(urls, env)).filter(({ isMember }) => isMember);
 }
 
 interface SearchEnvironment {
@@ -103,7 +110,7 @@ interface SearchEnvironment {
   readonly logger: Logger;
 }
 
-interface PeerAnswer {
+export interface PeerAnswer {
   readonly url: string;
   /** The peer's node id, or undefined if the peer did not answer. */
   readonly nodeId: string | undefined;
@@ -114,9 +121,11 @@ interface PeerAnswer {
   readonly isPrimary: boolean;
   /** The URL of the node that the peer follows. Null if the peer is a primary or reports no such node. */
   readonly upstreamUrl: string | null;
+  /** Says why the peer could not be asked. */
+  readonly failure?: string;
 }
 
-function askPeers(urls: readonly string[], env: SearchEnvironment): Promise<readonly PeerAnswer[]> {
+export function askPeers(urls: readonly string[], env: SearchEnvironment): Promise<readonly PeerAnswer[]> {
   return Promise.all([...new Set(urls)].map((url) => askPeer(url, env)));
 }
 
@@ -152,8 +161,17 @@ async function askPeer(url: string, env: SearchEnvironment): Promise<PeerAnswer>
       upstreamUrl: isPrimary ? null : (upstream?.url ?? null),
     };
   } catch (error) {
-    env.logger.warn('a peer can not be asked', { peer: url, reason: messageOf(error) });
-    return { url, nodeId: undefined, isMember: false, isNew: false, isPrimary: false, upstreamUrl: null };
+    const failure = messageOf(error);
+    env.logger.warn('a peer can not be asked', { peer: url, reason: failure });
+    return {
+      url,
+      nodeId: undefined,
+      isMember: false,
+      isNew: false,
+      isPrimary: false,
+      upstreamUrl: null,
+      failure,
+    };
   } finally {
     deadline.cancel();
   }

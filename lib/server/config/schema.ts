@@ -65,6 +65,11 @@ export const OPTIONS = {
     group: 'node',
     description: 'nodes to ask for a cluster to join, before founding one',
   }),
+  firstPrimary: optional({
+    type: nodeUrl(),
+    group: 'node',
+    description: 'the one of the peers that founds the cluster; nodes without data wait for a primary',
+  }),
   newCluster: option({
     type: flag(),
     fallback: false,
@@ -396,7 +401,7 @@ export function contradictions(config: Config): readonly (readonly [OptionName, 
         'expected https://',
     ]);
   }
-  found.push(...arbiterContradictions(config));
+  found.push(...firstPrimaryContradictions(config), ...arbiterContradictions(config));
   if (config.retentionBytesMin > config.retentionBytesMax) {
     found.push([
       'retentionBytesMin',
@@ -410,6 +415,18 @@ export function contradictions(config: Config): readonly (readonly [OptionName, 
     ]);
   }
   return found;
+}
+
+function firstPrimaryContradictions(config: Config): readonly [OptionName, string][] {
+  const { firstPrimary, follow, peers } = config;
+  if (firstPrimary === undefined) return [];
+  if (follow !== undefined) {
+    return [['firstPrimary', 'a node with this option finds the primary by itself: remove follow']];
+  }
+  if (!peers.includes(firstPrimary)) {
+    return [['firstPrimary', `${firstPrimary} is not one of the peers: list the URLs of all nodes in peers`]];
+  }
+  return [];
 }
 
 function arbiterContradictions(config: Config): readonly [OptionName, string][] {

@@ -309,6 +309,15 @@ describe('configuration', () => {
     });
   }
 
+  it('accepts firstPrimary only as one of the peers, and without follow', () => {
+    const [firstPrimary, other] = ['http://a:4455', 'http://b:4455'];
+    const load = (flags: object) => () =>
+      composeConfig({ ...nothing, flags: { firstPrimary, ...flags } }, undefined);
+    expect(load({ peers: [firstPrimary, other] })().values).to.include({ firstPrimary });
+    expect(load({ peers: [other] })).to.throw('http://a:4455 is not one of the peers');
+    expect(load({ peers: [firstPrimary], follow: other })).to.throw('remove follow');
+  });
+
   it('accepts one file for all nodes, in which the first node follows itself', () => {
     const follow = 'http://127.0.0.1:4455';
     expect(composeConfig({ ...nothing, flags: { follow, newCluster: true } }, undefined).values).to.include({
