@@ -1,0 +1,44 @@
+{{/* The name of most objects. Kubernetes allows a StatefulSet's name 52 characters. */}}
+{{- define "shiplog.name" -}}
+{{- $name := .Release.Name | replace "." "-" -}}
+{{- if not (contains "shiplog" $name) -}}
+{{- $name = printf "%s-shiplog" $name -}}
+{{- end -}}
+{{- $name | trunc 52 | trimSuffix "-" -}}
+{{- end }}
+
+{{- define "shiplog.headlessName" -}}
+{{ include "shiplog.name" . }}-headless
+{{- end }}
+
+{{- define "shiplog.tokensName" -}}
+{{ .Values.tokens.existingSecret | default (printf "%s-tokens" (include "shiplog.name" .)) }}
+{{- end }}
+
+{{- define "shiplog.scheme" -}}
+{{ if .Values.tls.existingSecret }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{/* The domain in which the namespace's Services have their names. */}}
+{{- define "shiplog.domain" -}}
+{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The URL of one pod. The argument is a list of the root context and the pod's name. */}}
+{{- define "shiplog.podUrl" -}}
+{{- $root := first . -}}
+{{- $host := printf "%s.%s.%s" (last .) (include "shiplog.headlessName" $root) (include "shiplog.domain" $root) -}}
+{{ include "shiplog.scheme" $root }}://{{ $host }}:{{ $root.Values.port }}
+{{- end }}
+
+{{- define "shiplog.selectorLabels" -}}
+app.kubernetes.io/name: shiplog
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "shiplog.labels" -}}
+{{ include "shiplog.selectorLabels" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
+{{- end }}

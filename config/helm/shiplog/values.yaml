@@ -1,0 +1,97 @@
+# docs/kubernetes.md explains how to install and operate this chart.
+
+# The number of nodes, with the primary. With three, writes have two copies also while one pod restarts.
+replicas: 3
+
+# No image is published: build one with config/docker/Dockerfile, and push it to your registry.
+image:
+  repository: shiplog
+  # The default is the chart's appVersion.
+  tag: ''
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Each pod gets one volume. Kubernetes does not let an upgrade change these two values.
+persistence:
+  size: 10Gi
+  # The default is the cluster's default class.
+  storageClass: ''
+
+resources:
+  requests:
+    cpu: 250m
+    memory: 512Mi
+
+# More options of the nodes, as in docs/reference.md. A change restarts the pods one at a time.
+config:
+  # A failover keeps only writes at this level or more.
+  ackDefault: step
+
+# More host names under which clients write, such as that of an Ingress. The chart adds those of its Services.
+allowedHosts: []
+
+tokens:
+  # A Secret whose key "tokens" holds the output of `shiplog token new`. Without one, the chart makes tokens.
+  # Argo CD and `helm template` need one, because they would make new tokens each time.
+  existingSecret: ''
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. With it, the nodes speak HTTPS. Decide before the first install.
+  existingSecret: ''
+
+archive:
+  # For example: s3://backups/shop?region=eu-west-1
+  url: ''
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  existingSecret: ''
+
+# A ServiceMonitor needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  # The labels by which your Prometheus selects ServiceMonitors.
+  labels: {}
+
+# If true, the pods run no node. They only keep their volumes mounted, for example for a restore.
+maintenance: false
+
+port: 4455
+# Use '::' in a cluster with IPv6.
+listenAddress: 0.0.0.0
+clusterDomain: cluster.local
+
+# A pod that is told to stop goes on serving for this long, until the Service has stopped sending it clients.
+shutdownDelaySeconds: 5
+# A rolling upgrade waits this long after each pod. Cluster DNS may cache a pod's old address for 30 s.
+minReadySeconds: 30
+
+# "required" gives each pod a machine of its own, and leaves a pod pending if there is none.
+# "preferred" lets pods share a machine then.
+antiAffinity: preferred
+nodeAffinity: {}
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ''
+
+podLabels: {}
+podAnnotations: {}
+
+# These two meet the Pod Security level "restricted".
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
