@@ -17,8 +17,10 @@ const packageOf = {
   fsfreeze: 'util-linux',
   go: 'golang-go',
   haproxy: 'haproxy',
+  helm: undefined,
   ip: 'iproute2',
   'kube-apiserver': undefined,
+  'kube-controller-manager': undefined,
   losetup: 'mount',
   minio: undefined,
   'mkfs.btrfs': 'btrfs-progs',
@@ -48,7 +50,9 @@ export type Requirement = keyof typeof packageOf;
 /** Debian 12 lacks these programs. Each comes with the named package of conda-forge. */
 const condaPackageOf: Partial<Record<Requirement, string>> = {
   actionlint: 'actionlint',
+  helm: 'kubernetes-helm',
   'kube-apiserver': 'kubernetes-server',
+  'kube-controller-manager': 'kubernetes-server',
   minio: 'minio-server',
 };
 
