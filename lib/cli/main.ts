@@ -63,6 +63,7 @@ async function run(): Promise<void> {
             : userDataDirectory(process.env),
           workingDirectory: process.cwd(),
         },
+        systemdDirectory: resolve(PROJECT_DIRECTORY, 'config/systemd'),
         results: process.stdout,
       },
       process.argv[2],

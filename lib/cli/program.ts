@@ -13,6 +13,8 @@ export interface ProgramOptions {
   /** Starts a node and its HTTP listener. */
   readonly start: ServeOptions['start'];
   readonly cluster: ClusterCommandOptions;
+  /** `shiplog init` copies the unit and the install script from this directory. */
+  readonly systemdDirectory: string;
   /** Commands write large results, such as exports, to this stream. */
   readonly results: Writable;
 }
@@ -52,6 +54,8 @@ export async function createProgram(
         (await import('./commands/serve.ts')).addServeCommand(program, context, options.start),
       cluster: async () =>
         (await import('./commands/cluster.ts')).addClusterCommand(program, context, options.cluster),
+      init: async () =>
+        (await import('./commands/init.ts')).addInitCommand(program, context, options.systemdDirectory),
       config: async () => (await import('./commands/config.ts')).addConfigCommand(program, context),
       token: async () => (await import('./commands/token.ts')).addTokenCommand(program, context),
       completion: async () =>

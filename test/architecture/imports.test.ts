@@ -42,7 +42,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'node:http': ['env', 'http'],
   'node:https': ['env', 'http'],
   'node:tls': ['env', 'http', 'server/config'],
-  'node:net': ['env', 'http', 'testing'],
+  'node:net': ['env', 'http', 'cli/init', 'testing'],
   'node:worker_threads': ['storage/sqlite'],
   'node:child_process': ['env', 'cli', 'testing'],
   'node:perf_hooks': ['env', 'cli/bench'],

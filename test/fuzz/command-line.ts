@@ -110,6 +110,7 @@ export const commandLine: FuzzTarget = {
       useClientFiles: () => {},
       start: understood,
       cluster: { self: ['/bin/false'], defaultDataDirectory: '/data', workingDirectory: '/' },
+      systemdDirectory: '/nowhere',
       results: nowhere,
     });
     program.hook('preAction', (_program, command) => {

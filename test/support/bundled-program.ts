@@ -51,8 +51,9 @@ export async function bundleProgram(): Promise<Readonly<Record<string, string>>>
   for (const name of Object.keys(ENTRIES)) {
     cpSync(join(import.meta.dirname, 'cached-script.ts'), join(outdir, `${name}.ts`));
   }
-  // Nodes serve the console from its sources, and the OpenAPI description from the docs.
-  for (const folder of ['lib/client', 'lib/protocol', 'lib/base', 'lib/env', 'docs']) {
+  // Nodes serve the console from its sources, and the OpenAPI description from the docs. `shiplog init`
+  // copies files from config.
+  for (const folder of ['lib/client', 'lib/protocol', 'lib/base', 'lib/env', 'docs', 'config']) {
     symlinkSync(join(ROOT, folder), join(directory, folder));
   }
 

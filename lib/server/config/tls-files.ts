@@ -106,6 +106,7 @@ function checkedCertificates(file: string, text: string): string {
   return text;
 }
 
-function certificatesIn(text: string): readonly string[] {
+/** Returns each certificate in a PEM text. */
+export function certificatesIn(text: string): readonly string[] {
   return text.match(/-----BEGIN CERTIFICATE-----[^]+?-----END CERTIFICATE-----/g) ?? [];
 }

@@ -1,0 +1,217 @@
+/**
+ * The folder that `shiplog init` writes. It stays with the operator, and each machine gets only its own part.
+ *
+ *   cluster.json                  the machines and the stores
+ *   ca.key, ca.pem                the CA
+ *   admin.token, monitor.token    for operators and Prometheus
+ *   client/                       for applications: ca.pem, write.token, read.token, urls
+ *   shared/                       what every node gets: tokens, credentials, the package
+ *   NAME/                         one machine's files, with install.sh
+ */
+import { X509Certificate } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ShiplogError } from '../../base/errors.ts';
+import { type AccessToken, SCOPES, type Scope } from '../../protocol/access-token.ts';
+import { formatToken, newToken, readTokens } from '../../server/config/token-file.ts';
+import type { CommandContext } from '../command-context.ts';
+import { CertificateAuthority, newPrivateKey } from './certificate-authority.ts';
+import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
+import { type MachineFacts, configurationOf, dropInOf, isWitness } from './machine-settings.ts';
+import { type Machine, urlOfMachine } from './machine.ts';
+import { type Files, createFiles, createFolder, jsonText, replaceFiles } from './private-files.ts';
+import { SHARED_FILES } from './shared-files.ts';
+
+export interface FolderOptions {
+  readonly directory: string;
+  /** This is the program's `config/systemd`. */
+  readonly systemdDirectory: string;
+  /** New certificates are valid for so many days. */
+  readonly days: number;
+  /** New nodes listen on this address instead of their own. */
+  readonly listenAddress: string | undefined;
+}
+
+export interface Renewal {
+  readonly until: Date;
+  readonly hasNewKey: boolean;
+}
+
+const SYSTEMD_FILES = ['install.sh', 'shiplog@.service', 'shiplog.sysusers.conf'];
+const DROP_IN_FILE = 'init.conf';
+
+export class ClusterFolder {
+  readonly #context: CommandContext;
+  readonly #options: FolderOptions;
+  readonly #authority: CertificateAuthority;
+
+  private constructor(context: CommandContext, options: FolderOptions, authority: CertificateAuthority) {
+    this.#context = context;
+    this.#options = options;
+    this.#authority = authority;
+  }
+
+  /**
+   * Writes the folder of a new cluster, completely or not at all.
+   * @throws ShiplogError `bad-flag` if the folder exists.
+   */
+  static async create(
+    context: CommandContext,
+    options: FolderOptions,
+    cluster: ClusterDescription,
+    userFiles: Files,
+  ): Promise<void> {
+    if (await context.environment.disk.exists(options.directory)) {
+      throw new ShiplogError(
+        'bad-flag',
+        `${options.directory} exists, and init overwrites no key: ` +
+          'use --add or --renew for that cluster, or name a new folder with --dir',
+      );
+    }
+    await createFolder(options.directory, async (directory) => {
+      await createFiles(directory, { '.gitignore': '*\n' });
+      const authority = await CertificateAuthority.create(context, directory);
+      await new ClusterFolder(context, { ...options, directory }, authority).#fill(cluster, userFiles);
+    });
+  }
+
+  static async open(context: CommandContext, options: FolderOptions): Promise<ClusterFolder> {
+    return new ClusterFolder(context, options, await CertificateAuthority.open(context, options.directory));
+  }
+
+  /**
+   * Writes the folders of new nodes, which `cluster` already lists.
+   * @throws ShiplogError `bad-flag` if one of them exists.
+   */
+  async add(cluster: ClusterDescription, added: readonly Machine[]): Promise<void> {
+    const { disk } = this.#context.environment;
+    for (const { name } of added) {
+      if (await disk.exists(this.#path(name))) {
+        throw new ShiplogError(
+          'bad-flag',
+          `${this.#path(name)} exists, and init overwrites no key: remove it, or choose another NAME=HOST`,
+        );
+      }
+    }
+    await readTokens(disk, this.#path('shared', SHARED_FILES.tokens));
+    const shared = await readFiles(this.#path('shared'), await disk.list(this.#path('shared')));
+    for (const machine of added) await this.#createMachine(cluster, machine, shared);
+    await replaceFiles(this.#path(), { [DESCRIPTION_FILE]: jsonText(cluster) });
+
+    await this.#update('client', { urls: urlsOf(cluster) });
+    // The drop-ins of the other machines have to let a public address of a new one through.
+    for (const machine of machinesOf(cluster)) {
+      const dropIn = dropInOf({ cluster, machine, sharedNames: Object.keys(shared) });
+      await this.#update(machine.name, { [DROP_IN_FILE]: dropIn });
+    }
+  }
+
+  /**
+   * Replaces a machine's certificate. The key stays, unless the operator has deleted it to get a new one.
+   * It also updates the unit, because install.sh installs it again, perhaps after an upgrade of the program.
+   */
+  async renew(cluster: ClusterDescription, machine: Machine): Promise<Renewal> {
+    const { name } = machine;
+    const keyFile = this.#path(name, `${name}.key`);
+    const hasNewKey = !(await this.#context.environment.disk.exists(keyFile));
+    if (hasNewKey) await createFiles(this.#path(name), { [`${name}.key`]: newPrivateKey() });
+    const certificate = await this.#certify({ cluster, machine }, keyFile);
+    await replaceFiles(this.#path(name), { [`${name}.pem`]: certificate, ...(await this.#systemdFiles()) });
+    return { until: new X509Certificate(certificate).validToDate, hasNewKey };
+  }
+
+  async #fill(cluster: ClusterDescription, userFiles: Files): Promise<void> {
+    const tokens = this.#newTokens();
+    const shared = { ...userFiles, [SHARED_FILES.tokens]: tokenFileOf(tokens) };
+    await createFiles(this.#path(), {
+      [DESCRIPTION_FILE]: jsonText(cluster),
+      'admin.token': secretOf(tokens, 'admin'),
+      'monitor.token': secretOf(tokens, 'monitor'),
+    });
+    await createFiles(this.#path('client'), {
+      'ca.pem': this.#authority.certificate,
+      'write.token': secretOf(tokens, 'client-write'),
+      'read.token': secretOf(tokens, 'client-read'),
+      urls: urlsOf(cluster),
+    });
+    const nodeFiles = { ...shared, ...(await this.#createWitness(cluster, userFiles)) };
+    await createFiles(this.#path('shared'), nodeFiles);
+    for (const node of cluster.nodes) await this.#createMachine(cluster, node, nodeFiles);
+  }
+
+  /**
+   * Writes the folder of the witness, if there is one, and returns the file with which nodes sign in there.
+   * The witness has tokens of its own and no key for a bucket, so its machine can't get at the data.
+   */
+  async #createWitness(cluster: ClusterDescription, userFiles: Files): Promise<Files> {
+    if (cluster.witness === undefined) return {};
+    const tokens = this.#newTokens();
+    const packageFile = userFiles[SHARED_FILES.package];
+    await this.#createMachine(cluster, cluster.witness, {
+      [SHARED_FILES.tokens]: tokenFileOf(tokens),
+      ...(packageFile !== undefined && { [SHARED_FILES.package]: packageFile }),
+    });
+    return { [SHARED_FILES.arbiterCredentials]: secretOf(tokens, 'client-write') };
+  }
+
+  async #createMachine(cluster: ClusterDescription, machine: Machine, shared: Files): Promise<void> {
+    const { name } = machine;
+    const facts = { cluster, machine, sharedNames: Object.keys(shared) };
+    await createFolder(this.#path(name), async (directory) => {
+      await createFiles(directory, { [`${name}.key`]: newPrivateKey() });
+      await createFiles(directory, {
+        ...shared,
+        ...(await this.#systemdFiles()),
+        [DROP_IN_FILE]: dropInOf(facts),
+        [`${name}.json`]: jsonText(configurationOf(facts, this.#options.listenAddress)),
+        [`${name}.pem`]: await this.#certify(facts, join(directory, `${name}.key`)),
+        'ca.pem': this.#authority.certificate,
+      });
+    });
+  }
+
+  #certify(facts: Pick<MachineFacts, 'cluster' | 'machine'>, keyFile: string): Promise<string> {
+    const { name, host } = facts.machine;
+    const request = { name, keyFile, days: this.#options.days };
+    if (isWitness(facts)) return this.#authority.issue({ ...request, hosts: [host], scopes: [] });
+    // HAProxy compares no IP addresses, so each certificate also has the node's name as a DNS name.
+    const hosts = [host, name, ...facts.cluster.aliases];
+    return this.#authority.issue({ ...request, hosts, scopes: ['replication', 'client-write'] });
+  }
+
+  /** Replaces files in a folder, unless the operator has removed that folder. */
+  async #update(folder: string, files: Files): Promise<void> {
+    const path = this.#path(folder);
+    if (await this.#context.environment.disk.exists(path)) await replaceFiles(path, files);
+  }
+
+  #newTokens(): readonly AccessToken[] {
+    return SCOPES.map((scope) => newToken(scope, this.#context.environment.random));
+  }
+
+  #systemdFiles(): Promise<Files> {
+    return readFiles(this.#options.systemdDirectory, SYSTEMD_FILES);
+  }
+
+  #path(...names: readonly string[]): string {
+    return join(this.#options.directory, ...names);
+  }
+}
+
+async function readFiles(directory: string, names: readonly string[]): Promise<Files> {
+  const files: Record<string, Uint8Array> = {};
+  for (const name of names) files[name] = await readFile(join(directory, name));
+  return files;
+}
+
+function tokenFileOf(tokens: readonly AccessToken[]): string {
+  return tokens.map((token) => `${formatToken(token)}\n`).join('');
+}
+
+function secretOf(tokens: readonly AccessToken[], scope: Scope): string {
+  return `${tokens.find((token) => token.scope === scope)!.secret}\n`;
+}
+
+function urlsOf({ nodes }: ClusterDescription): string {
+  return nodes.map((node) => `${urlOfMachine(node)}\n`).join('');
+}

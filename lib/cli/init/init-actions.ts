@@ -1,0 +1,155 @@
+/** The three things that `shiplog init` does: set up a cluster, add machines, and renew certificates. */
+import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { ShiplogError } from '../../base/errors.ts';
+import type { CommandContext } from '../command-context.ts';
+import { allowedNetworksOf } from './allowed-networks.ts';
+import { type ClusterDescription, machinesOf, readDescription } from './cluster-description.ts';
+import { ClusterFolder, type FolderOptions } from './cluster-folder.ts';
+import { type Machine, parseMachine } from './machine.ts';
+import { installCommands, statusCommand } from './next-commands.ts';
+import { type FileFlags, collectSharedFiles } from './shared-files.ts';
+import { type StoreFlags, isBucketUrl, storeUrlsFrom } from './store-urls.ts';
+
+export interface NewClusterFlags extends StoreFlags, FileFlags {
+  readonly witness?: string;
+  readonly alias?: readonly string[];
+  readonly allow?: readonly string[];
+}
+
+export async function setUpCluster(
+  context: CommandContext,
+  options: FolderOptions,
+  machineTexts: readonly string[],
+  flags: NewClusterFlags,
+): Promise<void> {
+  const { terminal } = context;
+  const { directory } = options;
+  const nodes = parseNodes(machineTexts, []);
+  const witness = flags.witness === undefined ? undefined : parseMachine(flags.witness, nodes, 'witness');
+  const stores = storeUrlsFrom(flags, witness);
+  const cluster = { nodes, witness, ...stores, aliases: flags.alias ?? [], networks: flags.allow ?? [] };
+  checkPlaceOfWitness(cluster);
+  await ClusterFolder.create(context, options, cluster, await collectSharedFiles(context, flags, stores));
+
+  terminal.success(`wrote ${directory}, with a folder for each machine and one for clients`);
+  terminal.note(
+    "Keep it private, and off the machines: it holds the CA's key, which --add and --renew need.",
+  );
+  if (cluster.arbiter === undefined) {
+    terminal.note('Without --bucket, --witness or --arbiter, no replica takes over by itself.');
+  }
+  if (cluster.archive !== undefined && !isBucketUrl(cluster.archive) && nodes.length > 1) {
+    terminal.note(
+      'Any node may write to the archive: mount the same network file system there on all nodes.',
+    );
+  }
+  warnOfOpenNetwork(context, cluster);
+  // The first node comes last, because it founds the cluster only when the others and the arbiter answer.
+  suggestInstalling(context, directory, cluster, machinesOf(cluster).toReversed());
+}
+
+export async function addMachines(
+  context: CommandContext,
+  options: FolderOptions,
+  machineTexts: readonly string[],
+): Promise<void> {
+  const { terminal, environment } = context;
+  const { directory } = options;
+  const before = await readDescription(environment.disk, directory);
+  const added = parseNodes(machineTexts, machinesOf(before));
+  const cluster = { ...before, nodes: [...before.nodes, ...added] };
+  checkPlaceOfWitness(cluster);
+  await (await ClusterFolder.open(context, options)).add(cluster, added);
+
+  for (const { name } of added) terminal.success(`wrote ${join(directory, name)}`);
+  terminal.note(
+    `New nodes get the tokens in ${join(directory, 'shared/tokens')}, which must be the cluster's.`,
+  );
+  terminal.note('Add the new URLs to `peers` on the other nodes. They need no restart for that.');
+  const isNetworkSame = isDeepStrictEqual(
+    allowedNetworksOf(before).networks,
+    allowedNetworksOf(cluster).networks,
+  );
+  if (!isNetworkSame) {
+    terminal.warn(
+      'The other machines drop packets from the new address. Install them again, and restart each.',
+    );
+    warnOfOpenNetwork(context, cluster);
+  }
+  suggestInstalling(context, directory, cluster, isNetworkSame ? added : [...machinesOf(before), ...added]);
+}
+
+/** Renews the certificates of the named machines, or of all if `names` is empty. */
+export async function renewCertificates(
+  context: CommandContext,
+  options: FolderOptions,
+  names: readonly string[],
+): Promise<void> {
+  const { terminal, environment } = context;
+  const { directory } = options;
+  const cluster = await readDescription(environment.disk, directory);
+  const all = machinesOf(cluster);
+  const machines = names.length === 0 ? all : [...new Set(names.map((name) => machineNamed(all, name)))];
+  for (const { name } of machines) {
+    if (!(await environment.disk.exists(join(directory, name)))) {
+      throw new ShiplogError(
+        'bad-config',
+        `${join(directory, name)} is missing: put it back, or name the other machines after --renew`,
+      );
+    }
+  }
+  const folder = await ClusterFolder.open(context, options);
+  for (const machine of machines) {
+    const { until, hasNewKey } = await folder.renew(cluster, machine);
+    terminal.success(`the new certificate of ${machine.name} is valid until ${until.toISOString()}`);
+    if (hasNewKey) terminal.warn(`${machine.name} has a new key. Run its install.sh with --replace.`);
+  }
+  suggestInstalling(context, directory, cluster, machines);
+}
+
+function parseNodes(texts: readonly string[], existing: readonly Machine[]): readonly Machine[] {
+  if (texts.length === 0) {
+    throw new ShiplogError('bad-flag', 'no machine is named, expected addresses such as 10.0.0.1 10.0.0.2');
+  }
+  const nodes: Machine[] = [];
+  for (const text of texts) nodes.push(parseMachine(text, [...existing, ...nodes]));
+  return nodes;
+}
+
+function checkPlaceOfWitness({ nodes, witness }: ClusterDescription): void {
+  const neighbour = nodes.find(({ host }) => host === witness?.host);
+  if (neighbour === undefined) return;
+  throw new ShiplogError(
+    'bad-flag',
+    `the witness and ${neighbour.name} are both on ${neighbour.host}, and would fail together: ` +
+      'give the witness a machine of its own',
+  );
+}
+
+function machineNamed(machines: readonly Machine[], name: string): Machine {
+  const machine = machines.find((each) => each.name === name);
+  if (machine !== undefined) return machine;
+  const known = machines.map((each) => each.name).join(', ');
+  throw new ShiplogError('bad-flag', `there is no machine ${JSON.stringify(name)}, expected one of ${known}`);
+}
+
+function warnOfOpenNetwork({ terminal }: CommandContext, cluster: ClusterDescription): void {
+  const { openedFor } = allowedNetworksOf(cluster);
+  if (openedFor === undefined) return;
+  terminal.warn(
+    `${openedFor} may have any address, so the systemd unit lets all networks through. ` +
+      'Limit them with a firewall, or with --allow for a new cluster.',
+  );
+}
+
+function suggestInstalling(
+  { terminal }: CommandContext,
+  directory: string,
+  cluster: ClusterDescription,
+  machines: readonly Machine[],
+): void {
+  const commands = machines.flatMap((machine) => installCommands(directory, machine));
+  terminal.note('\nNext:');
+  for (const command of [...commands, statusCommand(directory, cluster)]) terminal.write(`${command}\n`);
+}
