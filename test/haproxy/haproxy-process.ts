@@ -1,4 +1,4 @@
-/** Debian's haproxy with the shipped configuration, on free ports of the loopback. */
+/** Debian's haproxy with a shipped configuration, on free ports of the loopback. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -23,6 +23,16 @@ export interface HaproxyOptions {
   readonly nodePorts: readonly [number, number];
   /** Of nodes with certificates: their name there, and who signed them. */
   readonly tls?: { readonly name: string; readonly caFile: string };
+}
+
+export interface LaunchOptions {
+  readonly directory: string;
+  /** The text of the configuration. */
+  readonly config: string;
+  /** The port that `url` names. */
+  readonly port: number;
+  /** The proxy is ready when exactly one server is up in each of these backends. */
+  readonly backends: readonly string[];
 }
 
 /** What one server of a backend did so far. */
@@ -50,11 +60,21 @@ export class HaproxyProcess {
 
   /** Resolves when its checks have found the one primary and the one replica. */
   static async start({ directory, port, nodePorts, tls }: HaproxyOptions): Promise<HaproxyProcess> {
+    const config = withPorts(CONFIG, { [FRONT]: port, [NODES[0]]: nodePorts[0], [NODES[1]]: nodePorts[1] });
+    return await HaproxyProcess.launch({
+      directory,
+      config: tls === undefined ? config : withCertificates(config, tls),
+      port,
+      backends: ['primary', 'replicas'],
+    });
+  }
+
+  /** Runs any configuration. */
+  static async launch({ directory, config, port, backends }: LaunchOptions): Promise<HaproxyProcess> {
     const configPath = join(directory, 'haproxy.cfg');
     const watchPath = join(directory, 'watch.cfg');
     const socketPath = join(directory, 'haproxy.sock');
-    const config = withAddresses(readFileSync(CONFIG, 'utf8'), port, nodePorts);
-    writeFileSync(configPath, tls === undefined ? config : withCertificates(config, tls));
+    writeFileSync(configPath, config);
     // Beside the shipped file, so that this is all that differs: a way to ask what it did.
     writeFileSync(watchPath, `global\n    stats socket ${socketPath} level user\n`);
     const child = spawn('haproxy', ['-db', '-f', configPath, '-f', watchPath], {
@@ -68,11 +88,11 @@ export class HaproxyProcess {
           throw new Error(`haproxy ended with ${child.exitCode}: ${haproxy.output}`);
         }
         // Until its first check a server counts as up.
-        const counts = await Promise.all(
-          ['primary', 'replicas'].map((backend) => haproxy.countsOf(backend)),
-        ).catch(() => []);
+        const counts = await Promise.all(backends.map((backend) => haproxy.countsOf(backend))).catch(
+          () => [],
+        );
         return (
-          counts.length === 2 &&
+          counts.length === backends.length &&
           counts.every((servers) => Object.values(servers).filter(({ isUp }) => isUp).length === 1)
         );
       });
@@ -125,17 +145,19 @@ export class HaproxyProcess {
   }
 }
 
-/** @throws Error where the shipped file no longer names the addresses that are to be replaced. */
-function withAddresses(config: string, port: number, nodePorts: readonly [number, number]): string {
-  const replacements = [
-    [FRONT, port],
-    [NODES[0], nodePorts[0]],
-    [NODES[1], nodePorts[1]],
-  ] as const;
-  return replacements.reduce((changed, [address, to]) => {
-    if (!changed.includes(address)) throw new Error(`${CONFIG} does not name ${address}`);
-    return changed.replaceAll(address, `127.0.0.1:${to}`);
-  }, config);
+/**
+ * Reads a shipped file, and gives each of its addresses the port that `ports` has for it.
+ * @throws Error if the file does not name one of these addresses.
+ */
+export function withPorts(path: string, ports: Readonly<Record<string, number>>): string {
+  const config = readFileSync(path, 'utf8');
+  const missing = Object.keys(ports).find((address) => !config.includes(address));
+  if (missing !== undefined) throw new Error(`${path} does not name ${missing}`);
+  return config.replaceAll(/127\.0\.0\.1:\d+/g, (address) => {
+    const port = ports[address];
+    if (port === undefined) throw new Error(`${path} names ${address}, for which the test has no port`);
+    return `127.0.0.1:${port}`;
+  });
 }
 
 /** As the shipped file says how. */
