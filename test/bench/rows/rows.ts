@@ -5,6 +5,7 @@ import { archiveCost } from './archive-cost.ts';
 import { bootstrap } from './bootstrap.ts';
 import { calls } from './calls.ts';
 import { catchUp } from './catch-up.ts';
+import { chainedReplicas } from './chained-replicas.ts';
 import { client } from './client.ts';
 import { consoles } from './consoles.ts';
 import { deletedKeys } from './deleted-keys.ts';
@@ -17,6 +18,7 @@ import { inStep } from './in-step.ts';
 import { keyRanges } from './key-ranges.ts';
 import { largeTable } from './large-table.ts';
 import { limitedToken } from './limited-token.ts';
+import { manyReplicas } from './many-replicas.ts';
 import { massExpiry } from './mass-expiry.ts';
 import { memory } from './memory.ts';
 import { replicaGet } from './replica-get.ts';
@@ -48,6 +50,8 @@ export const ROWS: readonly Row[] = [
   catchUp,
   bootstrap,
   followerCost,
+  manyReplicas,
+  chainedReplicas,
   memory,
   start,
   slowClients,
