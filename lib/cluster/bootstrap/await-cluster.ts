@@ -47,7 +47,7 @@ function reasonToWait(answers: readonly PeerAnswer[], firstPrimary: string): str
   const member = answers.find(({ failure, isNew }) => failure === undefined && !isNew);
   const reason =
     member === undefined
-      ? `${firstPrimary} founds a cluster once all peers say that they belong to none`
+      ? `the node that advertises ${firstPrimary} founds a cluster once all peers say that they have none`
       : `${member.url} belongs to a cluster, but no primary answers`;
   const failures = answers
     .filter(({ failure }) => failure !== undefined)

@@ -1,10 +1,13 @@
-{{/* The name of most objects. Kubernetes allows a StatefulSet's name 52 characters. */}}
+{{/* The name of most objects. Kubernetes allows a StatefulSet 52 characters, and wants a letter first in a Service's name. */}}
 {{- define "shiplog.name" -}}
 {{- $name := .Release.Name | replace "." "-" -}}
 {{- if not (contains "shiplog" $name) -}}
 {{- $name = printf "%s-shiplog" $name -}}
 {{- end -}}
-{{- $name | trunc 52 | trimSuffix "-" -}}
+{{- if regexMatch "^[0-9]" $name -}}
+{{- $name = printf "shiplog-%s" $name -}}
+{{- end -}}
+{{- $name | trunc 52 | trimAll "-" -}}
 {{- end }}
 
 {{- define "shiplog.headlessName" -}}
