@@ -1,0 +1,93 @@
+# Two Shiplog nodes with automatic failover, and a witness as their arbiter; docs/containers.md describes them.
+#
+#   cd config/docker && docker compose up --build --wait
+name: shiplog
+
+x-container: &container
+  image: shiplog
+  # The service `tokens` builds the image. It is in no registry.
+  pull_policy: never
+  read_only: true
+  tmpfs: [/tmp]
+  cap_drop: [ALL]
+  security_opt: ['no-new-privileges:true']
+
+x-server: &server
+  <<: *container
+  restart: unless-stopped
+  # A primary takes at most 4 s to hand over, and at most 10 s to stop.
+  stop_grace_period: 15s
+
+x-member: &member
+  <<: *server
+  # Compose stops the witness last, so a primary that stops can still hand over.
+  depends_on:
+    witness: { condition: service_healthy }
+
+x-member-options: &member-options
+  SHIPLOG_PEERS: http://node1:4455,http://node2:4455
+  SHIPLOG_FIRST_PRIMARY: http://node1:4455
+  SHIPLOG_TOKEN_FILE: /etc/shiplog/tokens
+  SHIPLOG_ARBITER: http://witness:4455/shiplog
+  SHIPLOG_ARBITER_CREDENTIALS_FILE: /etc/shiplog/witness-token
+  SHIPLOG_ACK_DEFAULT: step
+
+services:
+  # This service makes the access tokens at the first start, and ends.
+  tokens:
+    <<: *container
+    build:
+      context: ../..
+      dockerfile: config/docker/Dockerfile
+    network_mode: none
+    healthcheck: { disable: true }
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        umask 077
+        test -s /etc/shiplog/tokens || shiplog token new >/etc/shiplog/tokens
+        test -s /etc/shiplog/witness-token || shiplog token new client-write >/etc/shiplog/witness-token
+    volumes:
+      - tokens:/etc/shiplog
+
+  witness:
+    <<: *server
+    depends_on:
+      tokens: { condition: service_completed_successfully }
+    environment:
+      SHIPLOG_NAME: witness
+      SHIPLOG_ADVERTISE: http://witness:4455
+      SHIPLOG_TOKEN_FILE: /etc/shiplog/witness-token
+    volumes:
+      - witness:/var/lib/shiplog
+      - tokens:/etc/shiplog:ro
+
+  node1:
+    <<: *member
+    environment:
+      <<: *member-options
+      SHIPLOG_NAME: node1
+      SHIPLOG_ADVERTISE: http://node1:4455
+    ports:
+      - 127.0.0.1:4455:4455
+    volumes:
+      - node1:/var/lib/shiplog
+      - tokens:/etc/shiplog:ro
+
+  node2:
+    <<: *member
+    environment:
+      <<: *member-options
+      SHIPLOG_NAME: node2
+      SHIPLOG_ADVERTISE: http://node2:4455
+    ports:
+      - 127.0.0.1:4466:4455
+    volumes:
+      - node2:/var/lib/shiplog
+      - tokens:/etc/shiplog:ro
+
+volumes:
+  tokens:
+  witness:
+  node1:
+  node2:
