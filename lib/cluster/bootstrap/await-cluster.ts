@@ -1,6 +1,6 @@
 /**
- * Lets a node without data wait for its cluster, if the option `firstPrimary` is set. All nodes can then share
- * one configuration, and start in any order and before their names resolve.
+ * Lets a node without data wait for its cluster, if the option `firstPrimary` is set. All nodes can then
+ * share one configuration, and start in any order and before their names resolve.
  *
  * The node's port is open while it waits, because the first primary needs an answer from every other node.
  */
@@ -14,9 +14,9 @@ import { type PeerAnswer, askPeers, askUpstreams } from './peer-search.ts';
 const RETRY_MS = 500;
 
 /**
- * Resolves with the URL of the primary to join, or with undefined if this node may found the cluster. It never
- * names a replica, because a node that follows a replica is no member. The wait has no time limit, and each
- * new reason for it is logged.
+ * Resolves with the URL of the primary to join, or with undefined if this node may found the cluster. It
+ * never names a replica, because a node that follows a replica is no member. The wait has no time limit, and
+ * each new reason for it is logged.
  * @throws ShiplogError `stopping` once `isStarting` returns false.
  */
 export async function awaitCluster(
@@ -30,8 +30,7 @@ export async function awaitCluster(
   for (;;) {
     const answers = await askPeers(others, quietly);
     const primary = answers.find(isPrimary) ?? (await askUpstreams(answers, quietly)).find(isPrimary);
-    if (!isStarting())
-      throw new ShiplogError('stopping', 'this node stopped while it waited for its cluster');
+    if (!isStarting()) throw new ShiplogError('stopping', 'this node stopped before it found a cluster');
     if (primary !== undefined) return primary.url;
     if (firstPrimary === advertiseUrl && answers.every(({ isNew }) => isNew)) return undefined;
     waiting.note(reasonToWait(answers, firstPrimary!));

@@ -93,8 +93,8 @@ async function upstreamAmong(
 }
 
 /**
- * Asks the nodes that the peers follow, and returns the answers of those that belong to a cluster. Such a node
- * may be gone, or may be this very node.
+ * Asks the nodes that the peers follow, and returns the answers of those that belong to a cluster. Such a
+ * node may be gone, or may be this very node.
  */
 export async function askUpstreams(
   peers: readonly PeerAnswer[],
