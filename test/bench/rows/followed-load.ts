@@ -21,6 +21,8 @@ import type { RowReport, RowsOptions } from './row.ts';
 /** The load is this share of `writesPerS`, because every follower applies every write on the same cores. */
 const RATE_SHARE = 0.1;
 const POLL_MS = 50;
+const ROUNDS_WANTED = 3;
+const SECONDS_WANTED = 2;
 
 interface FollowedRound {
   readonly writesPerS: number;
@@ -143,6 +145,12 @@ export function renderFollowed(figures: readonly FollowedFigures[], options: Row
       atLeast: null,
       aim: null,
     })),
+    conditions: {
+      text:
+        `Medians of ${options.runs} rounds of ${options.seconds} s, after one to warm up. ` +
+        `Values of ${options.valueBytes} bytes`,
+      isShort: options.runs < ROUNDS_WANTED || options.seconds < SECONDS_WANTED,
+    },
     text: [...method, '', ...table(head, figures.map(cellsOf))].join('\n'),
   };
 }
