@@ -11,13 +11,24 @@ import { jsonOf, requestWhole } from '../../lib/env/network/whole-response.ts';
 import { RealClock } from '../../lib/env/time/real-clock.ts';
 import { EtcdServer } from './etcd-server.ts';
 import { freePort } from './free-port.ts';
-import { ServerProcess } from './server-process.ts';
+import { ServerProcess, type ServerProcessOptions } from './server-process.ts';
 import { TestCa } from './test-ca.ts';
 
 const ADMIN_TOKEN = 'test-admin-token';
 
+export interface KubernetesServerOptions {
+  /** The IPv4 address on which the API server listens. Default: 127.0.0.1. */
+  readonly host?: string;
+  /** A prefix for the servers' commands, such as one that enters a network namespace. */
+  readonly launcher?: readonly string[];
+  /** See `ServerProcessOptions`. */
+  readonly onSpawn?: ServerProcessOptions['onSpawn'];
+}
+
 export class KubernetesServer {
   readonly caFile: string;
+  /** With this file, a program such as helm acts as the administrator. */
+  readonly kubeconfigFile: string;
   /** The variables that Kubernetes would set in a pod. */
   readonly variables: Readonly<Record<string, string>>;
   readonly origin: string;
@@ -26,31 +37,35 @@ export class KubernetesServer {
   readonly #transport: RealTransport;
   #process: ServerProcess | undefined;
 
-  private constructor(port: number, directory: string, etcd: EtcdServer, ca: TestCa) {
+  private constructor(host: string, port: number, directory: string, etcd: EtcdServer, ca: TestCa) {
     this.caFile = ca.certFile;
-    this.variables = { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: String(port) };
-    this.origin = `https://127.0.0.1:${port}`;
+    this.kubeconfigFile = join(directory, 'kubeconfig');
+    this.variables = { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: String(port) };
+    this.origin = `https://${host}:${port}`;
     this.#directory = directory;
     this.#etcd = etcd;
     const tls = { ...NO_TLS, serverCas: ca.certificate };
     this.#transport = new RealTransport({ clock: new RealClock(), tls: () => tls });
   }
 
-  static async start(): Promise<KubernetesServer> {
+  static async start(options: KubernetesServerOptions = {}): Promise<KubernetesServer> {
+    const { host = '127.0.0.1', launcher = [], onSpawn } = options;
     const directory = await mkdtemp(join(tmpdir(), 'shiplog-kubernetes-'));
     const ca = new TestCa(directory);
-    const { certFile, keyFile } = ca.issue('api-server');
+    const { certFile, keyFile } = ca.issue('api-server', { altNames: `IP:${host}` });
     await writeFile(`${directory}/tokens.csv`, `${ADMIN_TOKEN},admin,admin,system:masters\n`);
     const port = await freePort();
-    const etcd = await EtcdServer.start();
-    const server = new KubernetesServer(port, directory, etcd, ca);
+    const etcd = await EtcdServer.start({ launcher, onSpawn });
+    const server = new KubernetesServer(host, port, directory, etcd, ca);
     try {
+      await server.#writeKubeconfig();
       server.#process = await ServerProcess.start({
         command: [
+          ...launcher,
           'kube-apiserver',
           `--etcd-servers=${etcd.url}`,
-          '--bind-address=127.0.0.1',
-          '--advertise-address=127.0.0.1',
+          `--bind-address=${host}`,
+          `--advertise-address=${host}`,
           `--secure-port=${port}`,
           '--endpoint-reconciler-type=none',
           '--service-cluster-ip-range=10.0.0.0/24',
@@ -65,6 +80,7 @@ export class KubernetesServer {
           '--enable-priority-and-fairness=false',
           '--watch-cache=false',
         ],
+        onSpawn,
         isReady: async () => (await server.request('GET', '/api/v1/namespaces/default')) !== undefined,
       });
     } catch (error) {
@@ -108,5 +124,17 @@ export class KubernetesServer {
     await this.#process?.kill();
     await this.#etcd.close();
     await rm(this.#directory, { recursive: true, force: true });
+  }
+
+  async #writeKubeconfig(): Promise<void> {
+    const kubeconfig = {
+      apiVersion: 'v1',
+      kind: 'Config',
+      clusters: [{ name: 'test', cluster: { server: this.origin, 'certificate-authority': this.caFile } }],
+      users: [{ name: 'admin', user: { token: ADMIN_TOKEN } }],
+      contexts: [{ name: 'test', context: { cluster: 'test', user: 'admin' } }],
+      'current-context': 'test',
+    };
+    await writeFile(this.kubeconfigFile, JSON.stringify(kubeconfig), { mode: 0o600 });
   }
 }
