@@ -28,7 +28,7 @@ const SLOW =
  * These files mostly wait, for npm, HAProxy's health checks or timeouts. They run one after another in an
  * extra worker.
  */
-const MOSTLY_IDLE = /\/(package|suites|haproxy|slow-followers)\.long\.test\./;
+const MOSTLY_IDLE = /\/(package|suites|haproxy|installed-chart|slow-followers)\.long\.test\./;
 /**
  * These campaigns take a minute or more. They start first, longest first, so that the run does not end
  * waiting for one of them.

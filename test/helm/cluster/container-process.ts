@@ -1,0 +1,103 @@
+/**
+ * A command in namespaces of its own, as in a container: it is process 1, has no capabilities, and sees only
+ * its root directory and its mounts. The mounts end with the process, and the machine never sees them.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { lstatSync, mkdirSync, readlinkSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+
+export interface Mount {
+  readonly source: string;
+  readonly target: string;
+  readonly isReadOnly: boolean;
+}
+
+export interface ContainerOptions {
+  /** The container's root directory. Files that are already there stay. */
+  readonly root: string;
+  readonly isRootReadOnly: boolean;
+  readonly mounts: readonly Mount[];
+  /** The prefix that makes a command run in the pod's network namespace. */
+  readonly launcher: readonly string[];
+  readonly hostname: string;
+  readonly user: number;
+  /** The first group is the primary one. */
+  readonly groups: readonly number[];
+  readonly command: readonly string[];
+  readonly variables: Readonly<Record<string, string>>;
+  readonly onOutput: (text: string) => void;
+}
+
+/** The machine's own programs and libraries stand in for a base image. */
+const SYSTEM_PATHS = ['/usr', '/bin', '/sbin', '/lib', '/lib64', '/dev'];
+const SET_UP = 'mount --all --fstab "$1" && echo "$2" >/proc/sys/kernel/hostname && shift 2 && exec "$@"';
+
+export class ContainerProcess {
+  /** Resolves with the exit code, or with null if a signal has killed the process. */
+  readonly exited: Promise<number | null>;
+  readonly #child: ChildProcess;
+
+  constructor(options: ContainerOptions) {
+    const { root, launcher, hostname, user, groups, command, variables } = options;
+    const fstabFile = `${root}.fstab`;
+    writeFileSync(fstabFile, prepareMounts(options));
+
+    const identity = [`--reuid=${user}`, `--regid=${groups[0]}`, `--groups=${groups.join(',')}`];
+    // Each of these programs executes the next. The kernel kills the container if the test's process ends.
+    const programs = [
+      launcher,
+      ['unshare', '--mount', '--uts', '--pid', '--fork', '--kill-child'],
+      ['sh', '-c', SET_UP, 'sh', fstabFile, hostname],
+      ['unshare', `--root=${root}`],
+      ['setpriv', ...identity, '--bounding-set=-all', '--no-new-privs', '--pdeathsig=keep'],
+      ['env', '-i', ...Object.entries(variables).map(([name, value]) => `${name}=${value}`)],
+      command,
+    ];
+    this.#child = spawn('setpriv', ['--pdeathsig=KILL', ...programs.flat()], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+      detached: true,
+    });
+    for (const stream of [this.#child.stdout!, this.#child.stderr!]) {
+      stream.setEncoding('utf8').on('data', options.onOutput);
+    }
+    this.exited = new Promise((resolve) => this.#child.once('close', resolve));
+  }
+
+  /** Signals the whole process group, because `unshare` does not pass signals on. */
+  signal(signal: 'SIGTERM' | 'SIGKILL'): void {
+    const { pid, exitCode, signalCode } = this.#child;
+    if (exitCode === null && signalCode === null) process.kill(-pid!, signal);
+  }
+}
+
+/** Creates the mount points under the root, and returns the text of an fstab file. */
+function prepareMounts({ root, isRootReadOnly, mounts }: ContainerOptions): string {
+  const systemMounts: Mount[] = [];
+  for (const path of SYSTEM_PATHS) {
+    const stats = lstatSync(path, { throwIfNoEntry: false });
+    if (stats?.isDirectory()) systemMounts.push({ source: path, target: path, isReadOnly: true });
+    if (stats?.isSymbolicLink() && !lstatSync(join(root, path), { throwIfNoEntry: false })) {
+      symlinkSync(readlinkSync(path), join(root, path));
+    }
+  }
+
+  const entries = [[root, root, 'none', bindOptions(isRootReadOnly)]];
+  for (const { source, target, isReadOnly } of [...systemMounts, ...mounts]) {
+    const mountPoint = join(root, target);
+    mkdirSync(dirname(mountPoint), { recursive: true });
+    if (statSync(source).isDirectory()) mkdirSync(mountPoint, { recursive: true });
+    else writeFileSync(mountPoint, '');
+    entries.push([source, mountPoint, 'none', bindOptions(isReadOnly)]);
+  }
+  mkdirSync(join(root, 'proc'), { recursive: true });
+  entries.push(['proc', join(root, 'proc'), 'proc', 'defaults']);
+  return entries.map((fields) => `${fields.map(escapeSpaces).join(' ')}\n`).join('');
+}
+
+function bindOptions(isReadOnly: boolean): string {
+  return isReadOnly ? 'bind,ro' : 'bind';
+}
+
+function escapeSpaces(field: string): string {
+  return field.replaceAll(' ', '\\040');
+}

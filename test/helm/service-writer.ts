@@ -1,0 +1,67 @@
+/** An application that keeps writing new keys through a Service, and remembers which were acknowledged. */
+import { type IncomingMessage, request } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const PAUSE_MS = 20;
+const TIMEOUT_MS = 10_000;
+
+export interface ServiceWriterOptions {
+  /** The name under which an application reaches the Service. */
+  readonly host: string;
+  /** Returns the `ADDRESS:PORT` of each pod behind the Service. The writes go to them in turn. */
+  readonly backends: () => readonly string[];
+  readonly token: string;
+}
+
+export class ServiceWriter {
+  /** The acknowledged keys and their values. */
+  readonly acknowledged = new Map<string, string>();
+  /** Says for each write that was not acknowledged what happened. The writer repeats none. */
+  readonly failures: string[] = [];
+  readonly #options: ServiceWriterOptions;
+  readonly #writing: Promise<void>;
+  #isStopped = false;
+
+  constructor(options: ServiceWriterOptions) {
+    this.#options = options;
+    this.#writing = this.#run();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#writing;
+  }
+
+  async #run(): Promise<void> {
+    for (let index = 0; !this.#isStopped; index += 1) {
+      const key = `key-${index}`;
+      const value = `value-${index}`;
+      try {
+        await this.#write(index, key, value);
+        this.acknowledged.set(key, value);
+      } catch (error) {
+        this.failures.push(`${key}: ${String(error)}`);
+      }
+      await sleep(PAUSE_MS);
+    }
+  }
+
+  /** The write names no ack level, so it gets the chart's default. */
+  async #write(index: number, key: string, value: string): Promise<void> {
+    const { host, token } = this.#options;
+    const backends = this.#options.backends();
+    if (backends.length === 0) throw new Error('the Service has no ready pod');
+    const outgoing = request(`http://${backends[index % backends.length]}/set/${key}`, {
+      method: 'POST',
+      headers: { host, authorization: `Bearer ${token}`, 'content-type': 'application/json' },
+      agent: false,
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+    });
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      outgoing.on('response', resolve).on('error', reject).end(JSON.stringify(value));
+    });
+    const answer = await text(response);
+    if (response.statusCode !== 200) throw new Error(`${response.statusCode} ${answer}`);
+  }
+}
