@@ -20,6 +20,8 @@ export interface ClusterOptions {
   readonly peers: readonly string[];
   /** The one of `peers` that may found the cluster. If it is set, a node without data waits for a cluster. */
   readonly firstPrimary?: string | undefined;
+  /** The node calls this once, when it begins to wait for its cluster. */
+  readonly onWaitForCluster?: (() => void) | undefined;
   readonly segmentBytes: number;
   /**
    * The outside store that decides which node is the primary. It turns automatic failover on. The node

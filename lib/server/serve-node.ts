@@ -102,6 +102,9 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
       environment,
       logger,
       variables: context.variables,
+      // The wait has no limit, and `systemctl start` must return so that the operator can start the other
+      // nodes. A node without data has no disk to check for the watchdog.
+      onWaitForCluster: () => void systemd.ready('waits for its cluster', () => Promise.resolve()),
     });
     const started = await Promise.race([starting, stopRequest]);
     if (typeof started === 'string') {

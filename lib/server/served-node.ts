@@ -47,4 +47,6 @@ export interface ServeInput {
   readonly variables: Variables;
   /** If true, the node never becomes the primary by an automatic failover. */
   readonly neverTakesOver?: boolean;
+  /** A node without data calls this once, when it begins to wait for its cluster. */
+  readonly onWaitForCluster?: () => void;
 }

@@ -31,6 +31,7 @@ export async function startServedNode({
   logger,
   variables,
   neverTakesOver,
+  onWaitForCluster,
 }: ServeInput): Promise<ServedNode & { readonly node: Node }> {
   const { clock } = environment;
   // Arbiter and archive open no connection before the node uses them, so a failed start has nothing to close.
@@ -61,6 +62,7 @@ export async function startServedNode({
     follow: config.follow,
     peers: config.peers,
     firstPrimary: config.firstPrimary,
+    onWaitForCluster,
     isNewCluster: config.newCluster,
     arbiter,
     failoverAfterMs: config.failoverAfterMs,

@@ -95,6 +95,16 @@ describe('a node under systemd', () => {
     for (const { pid } of messages) expect(pid).to.equal(child!.pid);
   });
 
+  it('says READY=1 and feeds the watchdog while it waits for its cluster, so that systemctl start returns', async () => {
+    const [own, absent] = [port, await freePort()].map((each) => `http://127.0.0.1:${each}`);
+    start({ SHIPLOG_PEERS: `${own},${absent}`, SHIPLOG_FIRST_PRIMARY: own! });
+    await until(() => sent('WATCHDOG=1').length >= 3);
+    expect(sent('READY=1').map(({ assignments }) => assignments)).to.deep.equal([
+      ['READY=1', 'STATUS=waits for its cluster'],
+    ]);
+    expect(await stop()).to.equal(EXIT_CODES.ok.code);
+  });
+
   it('takes the connection that OpenFile= makes, without Perl', async () => {
     child = spawn(
       'python3',

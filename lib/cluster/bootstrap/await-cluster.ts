@@ -27,13 +27,14 @@ export async function awaitCluster(
   const quietly = { ...environment, logger: SILENT_LOGGER };
   const others = peers.filter((url) => url !== advertiseUrl);
   const waiting = new LogOnce(logger, 'this node has no data, and waits for its cluster');
-  for (;;) {
+  for (let attempt = 0; ; attempt += 1) {
     const answers = await askPeers(others, quietly);
     const primary = answers.find(isPrimary) ?? (await askUpstreams(answers, quietly)).find(isPrimary);
     if (!isStarting()) throw new ShiplogError('stopping', 'this node stopped before it found a cluster');
     if (primary !== undefined) return primary.url;
     if (firstPrimary === advertiseUrl && answers.every(({ isNew }) => isNew)) return undefined;
     waiting.note(reasonToWait(answers, firstPrimary!));
+    if (attempt === 0) node.onWaitForCluster?.();
     await sleep(environment.clock, RETRY_MS);
   }
 }

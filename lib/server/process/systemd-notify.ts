@@ -47,12 +47,14 @@ export class SystemdNotify {
   }
 
   /**
-   * Tells systemd that the service is up, and starts the watchdog pings.
+   * Tells systemd that the service is up, and starts the watchdog pings. A later call replaces the status
+   * and the check.
    * @param prove a liveness check that runs before each ping. The ping is sent only if the check resolves.
    */
   async ready(status: string, prove: () => Promise<void>): Promise<void> {
     await this.#send('READY=1', `STATUS=${status}`);
     if (this.#isAsked && !this.#isStopping && this.#watchdogIntervalMs !== undefined) {
+      this.#timer?.cancel();
       this.#feed(this.#watchdogIntervalMs, prove);
     }
   }
