@@ -41,6 +41,7 @@ const packageOf = {
   ss: 'iproute2',
   strace: 'strace',
   'systemd-analyze': 'systemd',
+  'systemd-sysusers': 'systemd',
   wrk: 'wrk',
   zsh: 'zsh',
 } as const;

@@ -1,0 +1,167 @@
+/**
+ * The life of a cluster that `shiplog init` has made, with the commands of docs/production.md. Each test goes
+ * on from the one before. The machines already have the program, so `init` gets no `--package`.
+ */
+import { spawn } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout } from 'node:timers/promises';
+import { expect } from 'chai';
+import type { StatusDocument } from '../../lib/client/admin/status-document.ts';
+import { requires } from '../support/requires.ts';
+import { linesUnder, withSiteBucket } from './init/production-page.ts';
+import { startBucket } from './init/site-bucket.ts';
+import { SITE_REQUIREMENTS, Site } from './init/site.ts';
+
+const [FIRST, SECOND, THIRD] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
+const CURL = 'curl -sS --max-time 10 --cacert shiplog-cluster/ca.pem';
+const AS_ADMIN = '-H "Authorization: Bearer $(cat shiplog-cluster/admin.token)"';
+const [PACK, ...SET_UP] = linesUnder('Set up the nodes');
+
+describe('a cluster that shiplog init has made', function () {
+  this.bail(true);
+  let site: Site;
+  /** The keys whose writes the application has seen acknowledged. */
+  const acknowledged: string[] = [];
+
+  before(async function () {
+    requires(this, ...SITE_REQUIREMENTS, 'minio');
+    site = await Site.open();
+    await Promise.all([startBucket(site), site.boot(FIRST), site.boot(SECOND)]);
+  });
+  afterEach(function () {
+    if (this.currentTest?.isFailed()) console.log(site.journals());
+  });
+  after(() => site?.close());
+
+  it('is ready to fail over after at most eight commands', async () => {
+    expect([PACK!, ...SET_UP].flatMap((line) => line.split(' && '))).to.have.length.at.most(8);
+    await type(SET_UP.slice(0, -1));
+    await untilReadyToFailOver(FIRST);
+    // The replica learns of the arbiter's record a moment after the primary.
+    const status = `${SET_UP.at(-1)} 2>&1`;
+    await eventually(async () => (await type([status])).includes('automatic failover is ready'));
+  });
+
+  it('serves clients that have a token, and keeps the key of the CA off the machines', async () => {
+    expect(await type(linesUnder('Connect a client'))).to.match(/^blue$/m);
+    const withoutToken = `${CURL} -o /dev/null -w '%{http_code}' https://${SECOND}:4455/get/color`;
+    expect(await site.type(withoutToken)).to.equal('401');
+
+    const filesWith = async (keyFile: string): Promise<string> =>
+      site.type(`ssh root@${FIRST} grep -rlF -e "$(sed -n 3p ${keyFile})" /root /etc/shiplog || true`);
+    expect(await filesWith('shiplog-cluster/node1/node1.key')).to.include('/etc/shiplog/node1.key');
+    expect(await filesWith('shiplog-cluster/ca.key')).to.equal('');
+  });
+
+  it('fails no write and loses none when the machine of the primary dies', async () => {
+    await whileWriting('failover/', async () => {
+      await site.kill(FIRST);
+      await eventually(async () => (await statusOf(SECOND)).role === 'primary');
+    });
+    await type([linesUnder('Connect a client')[0]!, ...linesUnder('Try a failover')]);
+    await expectAllWritesOn(SECOND);
+  });
+
+  it('takes that machine back as a replica when it boots', async () => {
+    await site.boot(FIRST);
+    await untilReadyToFailOver(SECOND);
+    await expectAllWritesOn(FIRST);
+  });
+
+  it('adds a machine while the first one is not the primary', async () => {
+    await site.boot(THIRD);
+    await type(linesUnder('Add a machine'));
+    await eventually(async () => (await statusOf(SECOND)).failover?.record?.holders.length === 3);
+    await expectAllWritesOn(THIRD);
+  });
+
+  it('serves a renewed certificate without a restart', async () => {
+    const mainPid = `ssh root@${FIRST} systemctl show --property MainPID --value shiplog@node1`;
+    const [pidBefore, serialBefore] = [await site.type(mainPid), await servedSerialOf(FIRST)];
+    await type(linesUnder('Renew the certificates'));
+
+    const renewed = new X509Certificate(readFileSync(join(site.home, 'shiplog-cluster/node1/node1.pem')));
+    expect(renewed.serialNumber).not.to.equal(serialBefore);
+    await eventually(async () => (await servedSerialOf(FIRST)) === renewed.serialNumber);
+    expect(await site.type(mainPid)).to.equal(pidBefore);
+    await expectAllWritesOn(FIRST);
+  });
+
+  it('comes back from the bucket on new machines, and is ready to fail over again', async () => {
+    await eventually(async () => (await statusOf(SECOND)).archive?.ageMs === 0);
+    for (const address of [FIRST, THIRD, SECOND]) await site.destroy(address);
+    await Promise.all([site.boot(FIRST), site.boot(SECOND)]);
+
+    await type(SET_UP.filter((line) => line.includes(`root@${FIRST}`)));
+    await type(linesUnder('Restore from the bucket'));
+    await type(SET_UP.filter((line) => line.includes(`root@${SECOND}`)));
+    await untilReadyToFailOver(FIRST);
+    await expectAllWritesOn(SECOND);
+  });
+
+  /** Types lines of the page into one shell, which stops at the first failure. */
+  function type(lines: readonly string[]): Promise<string> {
+    const adapted = lines.map((line) => withSiteBucket(line).replace(' --package shiplog-VERSION.tgz', ''));
+    return site.type(['set -e', ...adapted].join('\n'));
+  }
+
+  /** Runs the application from before `action` until after it. */
+  async function whileWriting(prefix: string, action: () => Promise<void>): Promise<void> {
+    const script = join(import.meta.dirname, 'init/application.ts');
+    const [program, ...args] = [...site.workstation.launcher, process.execPath, script];
+    const folder = join(site.home, 'shiplog-cluster/client');
+    const application = spawn(program, [...args, folder, prefix], { stdio: ['pipe', 'pipe', 'inherit'] });
+    site.workbench.addProcess(application);
+    const closed = once(application, 'close');
+    createInterface(application.stdout).on('line', (key) => acknowledged.push(key));
+    const untilMoreWrites = (): Promise<void> => {
+      const count = acknowledged.length + 10;
+      return eventually(() => acknowledged.length >= count);
+    };
+
+    await untilMoreWrites();
+    await action();
+    await untilMoreWrites();
+    application.stdin.end();
+    expect(await closed).to.deep.equal([0, null]);
+  }
+
+  async function expectAllWritesOn(address: string): Promise<void> {
+    const urls = [...acknowledged, 'color'].map((key) => `https://${address}:4455/get/${key}`);
+    const values = await site.type(`${CURL} ${AS_ADMIN} -w '\\n' ${urls.join(' ')}`);
+    expect(values.trim().split('\n')).to.deep.equal([...acknowledged.map(() => 'written'), 'green']);
+  }
+
+  function untilReadyToFailOver(primary: string): Promise<void> {
+    return eventually(async () => (await statusOf(primary)).failover?.isPossible === true);
+  }
+
+  async function statusOf(address: string): Promise<StatusDocument> {
+    const text = await site.type(`${CURL} --fail ${AS_ADMIN} https://${address}:4455/status`);
+    return JSON.parse(text) as StatusDocument;
+  }
+
+  async function servedSerialOf(address: string): Promise<string> {
+    const handshake = await site.type(`openssl s_client -connect ${address}:4455 </dev/null`);
+    return new X509Certificate(handshake).serialNumber;
+  }
+});
+
+/** Waits for a condition. A rejection counts as false, because a node may not listen yet. */
+async function eventually(condition: () => boolean | Promise<boolean>): Promise<void> {
+  const deadlineMs = performance.now() + 60_000;
+  let cause: unknown;
+  while (performance.now() < deadlineMs) {
+    try {
+      if (await condition()) return;
+    } catch (error) {
+      cause = error;
+    }
+    await setTimeout(250);
+  }
+  throw new Error(`this did not come true: ${String(condition)}`, { cause });
+}

@@ -1,0 +1,23 @@
+/** Reads the commands of docs/production.md, and adapts them to a test's site. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { PROJECT } from '../../package/user-machine.ts';
+import { BUCKET_ORIGIN, bucketRequest } from './site-bucket.ts';
+
+const SECTIONS = readFileSync(join(PROJECT, 'docs/production.md'), 'utf8').split(/^#{2,} /m);
+
+/** Returns the lines that the operator types under a heading, as they stand there. */
+export function linesUnder(heading: string): readonly string[] {
+  const section = SECTIONS.find((text) => text.startsWith(`${heading}\n`)) ?? '';
+  const lines = [...section.matchAll(/^ *\$ (.+)$/gm)].map(([, line]) => line!);
+  if (lines.length === 0) throw new Error(`docs/production.md has no commands under "${heading}"`);
+  return lines;
+}
+
+/** Replaces Amazon S3 by the site's MinIO, whose CA is private, and Amazon's command by a request. */
+export function withSiteBucket(line: string): string {
+  return line
+    .replace('region=eu-west-1', `endpoint=${BUCKET_ORIGIN}`)
+    .replace('shiplog restore', 'AWS_CA_BUNDLE=/etc/shiplog/bucket-ca.pem $&')
+    .replace(/^aws s3 rm s3:\/\/(.+)$/, (_, path: string) => bucketRequest('DELETE', path));
+}

@@ -1,0 +1,140 @@
+/**
+ * The network 10.0.0.0/24 with an operator's workstation and machines, all in namespaces of their own. No
+ * packet leaves it. On the workstation, `ssh` and `scp` are stand-ins that reach the machines.
+ */
+import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { PROJECT } from '../../package/user-machine.ts';
+import type { Requirement } from '../../support/requires.ts';
+import { NetworkNamespace } from '../../torture/network-namespace.ts';
+import { Workbench } from '../../torture/workbench.ts';
+
+export const SITE_REQUIREMENTS: readonly Requirement[] = [
+  'root',
+  'curl',
+  'ip',
+  'mount',
+  'openssl',
+  'perl',
+  'python3',
+  'systemd-sysusers',
+];
+export const WORKSTATION_ADDRESS = '10.0.0.100';
+
+const run = promisify(execFile);
+const BRIDGE = 'switch';
+const NEW_NAMESPACES = ['--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
+
+export class Site {
+  readonly workbench: Workbench;
+  readonly workstation: NetworkNamespace;
+  /** The operator's working directory. Like a checkout, it has `bin/shiplog`. */
+  readonly home: string;
+  /** The environment of the operator's commands. */
+  readonly variables: Record<string, string>;
+  readonly #machines = new Map<string, ChildProcess>();
+
+  private constructor(workbench: Workbench, workstation: NetworkNamespace) {
+    this.workbench = workbench;
+    this.workstation = workstation;
+    this.home = workbench.path('home');
+    this.variables = {
+      PATH: `${join(import.meta.dirname, 'bin')}:${process.env['PATH']}`,
+      HOME: this.home,
+      TEST_MACHINES: workbench.path('machines'),
+    };
+  }
+
+  static async open(): Promise<Site> {
+    const workbench = Workbench.open();
+    const workstation = await NetworkNamespace.open(workbench);
+    workstation.run('ip', 'link', 'add', BRIDGE, 'address', macOf(WORKSTATION_ADDRESS), 'type', 'bridge');
+    workstation.run('ip', 'address', 'add', `${WORKSTATION_ADDRESS}/24`, 'dev', BRIDGE);
+    workstation.run('ip', 'link', 'set', BRIDGE, 'up');
+
+    for (const name of ['home', 'layers', 'cache']) mkdirSync(workbench.path(name));
+    symlinkSync(join(PROJECT, 'bin'), workbench.path('home/bin'));
+    // All users of all machines share one compile cache, which halves the time of each start.
+    chmodSync(workbench.path('cache'), 0o1777);
+    // An overlay can't keep its changes on another overlay, such as a container's root. Data is not kept here.
+    execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', workbench.path('layers')]);
+    workbench.addMount(workbench.path('layers'));
+    return new Site(workbench, workstation);
+  }
+
+  /** Runs a shell command on the workstation, and returns its output. Rejects if the command fails. */
+  async type(command: string): Promise<string> {
+    const [program, ...args] = [...this.workstation.launcher, 'sh', '-c', command];
+    try {
+      return (await run(program, args, { cwd: this.home, env: this.variables })).stdout;
+    } catch (error) {
+      const { stdout, stderr } = error as { readonly stdout: string; readonly stderr: string };
+      throw new Error(`${command} failed:\n${stdout}${stderr}`, { cause: error });
+    }
+  }
+
+  /**
+   * Starts a machine and its enabled units. A machine that has run before still has its files.
+   * @param hasCheckout whether this checkout is installed at /opt/shiplog.
+   */
+  async boot(address: string, { hasCheckout = true } = {}): Promise<void> {
+    const directories = [`machines/${address}`, `layers/${address}`, 'cache'].map((name) =>
+      this.workbench.path(name),
+    );
+    const script = ['sh', join(import.meta.dirname, 'boot.sh'), ...directories, hasCheckout ? PROJECT : ''];
+    const machine = spawn('unshare', [...NEW_NAMESPACES, ...script], { stdio: ['pipe', 'pipe', 'inherit'] });
+    this.workbench.addProcess(machine);
+    // The stand-in for ssh finds a machine by its pid file, so no command runs before all mounts are in place.
+    await new Promise((resolve, reject) => {
+      machine.stdout.once('data', resolve);
+      machine.once('exit', (code) => reject(new Error(`${address} did not boot: exit code ${code}`)));
+    });
+    this.#machines.set(address, machine);
+    writeFileSync(this.workbench.path(`machines/${address}/pid`), String(machine.pid));
+
+    const peer = `peer name eth0 address ${macOf(address)} netns ${machine.pid}`;
+    await this.type(`ip link add ${address} up master ${BRIDGE} type veth ${peer}`);
+    const network = `ip link set lo up && ip address add ${address}/24 dev eth0 && ip link set eth0 up`;
+    await this.type(`ssh root@${address} '${network} && systemctl boot'`);
+  }
+
+  /** Ends a machine at once. Its cable goes first, so that no other machine sees a connection close. */
+  async kill(address: string): Promise<void> {
+    const machine = this.#machines.get(address)!;
+    this.#machines.delete(address);
+    rmSync(this.workbench.path(`machines/${address}/pid`));
+    this.workstation.run('ip', 'link', 'delete', address);
+    // The kernel kills all processes of a PID namespace when its first process ends.
+    machine.stdin!.end();
+    await once(machine, 'close');
+  }
+
+  /** Ends a machine, and deletes all that was installed or stored on it. */
+  async destroy(address: string): Promise<void> {
+    await this.kill(address);
+    for (const folder of ['machines', 'layers']) {
+      rmSync(this.workbench.path(`${folder}/${address}`), { recursive: true });
+    }
+  }
+
+  /** Returns the last messages of each unit, to explain a failure. */
+  journals(): string {
+    const lastLines = (file: string): string => readFileSync(file, 'utf8').split('\n').slice(-15).join('\n');
+    return globSync(this.workbench.path('machines/*/var/log/*.service'))
+      .map((file) => `${file}:\n${lastLines(file)}`)
+      .join('\n');
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#machines.keys()].map((address) => this.kill(address)));
+    this.workbench.close();
+  }
+}
+
+/** A machine keeps its hardware address over a restart, because the others have cached it. */
+function macOf(address: string): string {
+  return `02:00:00:00:00:${Number(address.split('.')[3]).toString(16).padStart(2, '0')}`;
+}

@@ -1,0 +1,159 @@
+#!/usr/bin/python3
+"""
+Stands in for systemctl on a test's machine, where systemd is not the first process.
+
+It runs an instance of a template unit as the installed unit and its drop-ins say: command line, user, environment, state
+directory, readiness, reload, and restart after a failure. It applies neither the sandbox nor the watchdog.
+`systemctl boot` is its own command, and starts the enabled units.
+"""
+import os
+import select
+import shlex
+import signal
+import socket
+import subprocess
+import sys
+import time
+from pathlib import Path
+from shutil import chown
+
+UNITS = Path('/etc/systemd/system')
+ENABLED = UNITS / 'multi-user.target.wants'
+POLL_INTERVAL_S = 0.02
+
+
+class Unit:
+    def __init__(self, name):
+        self.name = name.removesuffix('.service') + '.service'
+        prefix, self.instance = name.removesuffix('.service').split('@')
+        self.template = UNITS / f'{prefix}@.service'
+        self.runtime = Path('/run/units', self.name)
+        self.runtime.mkdir(parents=True, exist_ok=True)
+        self.process = None
+        self.is_stopping = False
+
+    def values(self, setting):
+        drop_ins = [*UNITS.glob(f'{self.template.name}.d/*.conf'), *UNITS.glob(f'{self.name}.d/*.conf')]
+        lines = [line for file in [self.template, *drop_ins] for line in file.read_text().splitlines()]
+        values = [line.split('=', 1)[1] for line in lines if line.startswith(f'{setting}=')]
+        return [value.replace('%i', self.instance).replace('%S', '/var/lib') for value in values]
+
+    def value(self, setting):
+        return self.values(setting)[-1]
+
+    def read(self, field):
+        file = self.runtime / field
+        return file.read_text() if file.exists() else ''
+
+    def write(self, field, value):
+        (self.runtime / 'new').write_text(str(value))
+        (self.runtime / 'new').rename(self.runtime / field)
+
+    def is_active(self):
+        return self.read('state') == 'active'
+
+    def is_supervised(self):
+        return self.read('state') not in ('', 'inactive')
+
+    def enable(self):
+        ENABLED.mkdir(exist_ok=True)
+        (ENABLED / self.name).unlink(missing_ok=True)
+        (ENABLED / self.name).symlink_to(self.template)
+        return True
+
+    def start(self):
+        """Returns whether the service became ready at its first attempt."""
+        if self.is_active():
+            return True
+        self.stop()
+        self.write('state', 'activating')
+        with open(f'/var/log/{self.name}', 'a') as journal:
+            command = [sys.argv[0], 'supervise', self.name]
+            subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=journal, stderr=journal, start_new_session=True)
+        while self.read('state') == 'activating':
+            time.sleep(POLL_INTERVAL_S)
+        return self.is_active()
+
+    def stop(self):
+        if self.is_supervised():
+            os.kill(int(self.read('supervisor')), signal.SIGTERM)
+        while self.is_supervised():
+            time.sleep(POLL_INTERVAL_S)
+        return True
+
+    def restart(self):
+        return self.stop() and self.start()
+
+    def reload(self):
+        command = self.value('ExecReload').replace('$MAINPID', self.read('MainPID'))
+        return self.is_active() and subprocess.call(command, shell=True) == 0
+
+    def supervise(self):
+        self.write('supervisor', os.getpid())
+        signal.signal(signal.SIGTERM, self.on_stop)
+        final_statuses = [0, *map(int, self.value('RestartPreventExitStatus').split())]
+        try:
+            while not self.is_stopping and self.run_once() not in final_statuses:
+                self.write('state', 'auto-restart')
+                restart_at = time.monotonic() + int(self.value('RestartSec').removesuffix('s'))
+                while not self.is_stopping and time.monotonic() < restart_at:
+                    time.sleep(POLL_INTERVAL_S)
+        finally:
+            self.write('state', 'inactive')
+        return True
+
+    def on_stop(self, *_):
+        self.is_stopping = True
+        if self.process is not None:
+            self.process.terminate()
+
+    def run_once(self):
+        """Runs the service until it ends, and returns its exit status."""
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notifications:
+            notifications.bind(f'\0{self.name}')
+            self.process = self.spawn()
+            self.write('MainPID', self.process.pid)
+            while self.process.poll() is None:
+                has_message, _, _ = select.select([notifications], [], [], POLL_INTERVAL_S)
+                if has_message and b'READY=1' in notifications.recv(4096):
+                    self.write('state', 'active')
+        self.write('ExecMainStatus', self.process.returncode)
+        return self.process.returncode
+
+    def spawn(self):
+        user, group = self.value('User'), self.value('Group')
+        for name in self.values('StateDirectory'):
+            directory = Path('/var/lib', name)
+            directory.mkdir(int(self.value('StateDirectoryMode'), 8), parents=True, exist_ok=True)
+            chown(directory, user, group)
+        variables = dict(word.split('=', 1) for value in self.values('Environment') for word in shlex.split(value))
+        inherited = {name: os.environ[name] for name in ('PATH', 'NODE_COMPILE_CACHE')}
+        return subprocess.Popen(
+            shlex.split(self.value('ExecStart')),
+            cwd=self.value('WorkingDirectory'),
+            env={**inherited, **variables, 'NOTIFY_SOCKET': f'@{self.name}'},
+            user=user,
+            group=group,
+            extra_groups=[],
+            umask=int(self.value('UMask'), 8),
+        )
+
+
+def succeeds(arguments):
+    os.umask(0o022)
+    match [word for word in arguments if word not in ('--quiet', '--value')]:
+        case ['daemon-reload']:
+            return True
+        case ['boot']:
+            return all(Unit(link.name).start() for link in ENABLED.glob('shiplog@*'))
+        case ['show', '--property', 'MainPID' | 'ExecMainStatus' as field, name]:
+            print(Unit(name).read(field))
+            return True
+        case ['is-active', name]:
+            return Unit(name).is_active()
+        case ['enable' | 'start' | 'stop' | 'restart' | 'reload' | 'supervise' as verb, name]:
+            return getattr(Unit(name), verb)()
+    sys.exit(f'the stand-in for systemctl does not know: {shlex.join(arguments)}')
+
+
+sys.exit(0 if succeeds(sys.argv[1:]) else 1)
