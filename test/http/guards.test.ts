@@ -8,7 +8,7 @@ describe('writes that a web page might have sent', () => {
 
   before(async () => {
     server = await TestServer.start({
-      app: { allowedHosts: ['Kv.Example.com', '10.0.0.5', 'other.example:4455'] },
+      app: { allowedHosts: ['Kv.Example.com', '10.0.0.5', 'other.example:4455', 'fd00::9'] },
     });
   });
 
@@ -23,6 +23,7 @@ describe('writes that a web page might have sent', () => {
   for (const host of [
     'localhost',
     'LOCALHOST:1',
+    '[fd00::9]:4400',
     '127.0.0.1:4455',
     '127.1.2.3',
     '[::1]',

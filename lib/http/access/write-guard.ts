@@ -7,6 +7,7 @@
  *   own domain at this node's address.
  */
 import type { IncomingHttpHeaders } from 'node:http';
+import { isIPv6 } from 'node:net';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { parseHostName } from '../request/host-name.ts';
@@ -19,7 +20,8 @@ export class WriteGuard {
    * names are always allowed.
    */
   constructor(allowedHosts: readonly string[]) {
-    this.#allowed = new Set(allowedHosts.map((host) => host.toLowerCase()));
+    // A Host header has an IPv6 address in brackets, and the configuration has it without them.
+    this.#allowed = new Set(allowedHosts.map((host) => (isIPv6(host) ? `[${host}]` : host).toLowerCase()));
   }
 
   /**
