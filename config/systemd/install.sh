@@ -69,8 +69,9 @@ for file in ca.pem "$name.key" "$name.pem" "$name.json" tokens aws-credentials b
     install_file "$file"
   fi
 done
-# The check gets none of root's variables, which the node would read as options.
-(cd / && runuser -u shiplog -- env -i PATH="$PATH" $program config check "/etc/shiplog/$name.json" >/dev/null)
+# The check gets systemd's PATH and none of root's variables, so that it fails where the node would.
+unit_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+(cd / && runuser -u shiplog -- env -i PATH=$unit_path $program config check "/etc/shiplog/$name.json" >/dev/null)
 
 archive=$(sed -n 's/^ReadWritePaths=-//p' init.conf)
 if [ -n "$archive" ] && [ ! -e "$archive" ]; then

@@ -16,7 +16,7 @@ export interface AllowedNetworks {
 }
 
 /** `shiplog@.service` allows these networks. */
-const PRIVATE_NETWORKS = [
+export const PRIVATE_NETWORKS = [
   '127.0.0.0/8',
   '169.254.0.0/16',
   '10.0.0.0/8',

@@ -45,7 +45,7 @@ export async function setUpCluster(
     );
   }
   warnOfOpenNetwork(context, cluster);
-  // The first node comes last, because it founds the cluster only when the others and the arbiter answer.
+  // The first node comes last. It founds the cluster when the others answer, so it then need not wait.
   suggestInstalling(context, directory, cluster, machinesOf(cluster).toReversed());
 }
 

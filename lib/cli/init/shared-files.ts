@@ -83,6 +83,8 @@ async function bucketCredentials(
         'or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
     );
   }
+  if (file === undefined)
+    terminal.note("The nodes get the key for the bucket that this shell's AWS variables name.");
   const readKey = await findS3Credentials(environment.disk, variables, file);
   const { accessKeyId, secretAccessKey, sessionToken } = await readKey();
   const lines = [

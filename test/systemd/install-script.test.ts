@@ -1,0 +1,129 @@
+/** `config/systemd/install.sh`, in a mount namespace whose changes stay in a temporary directory. */
+import { type SpawnSyncReturns, spawnSync } from 'node:child_process';
+import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { InitFolder, PROJECT } from '../cli/init/init-folder.ts';
+import { requires } from '../support/requires.ts';
+
+const IN_NAMESPACE = `
+set -e
+for directory in /etc /usr /opt /srv; do
+  mkdir -p "$SCRATCH$directory" "$SCRATCH$directory.work"
+  mount -t overlay -o "lowerdir=$directory,upperdir=$SCRATCH$directory,workdir=$SCRATCH$directory.work" overlay $directory
+done
+mkdir -p /opt/shiplog
+mount --bind -o ro "$CHECKOUT" /opt/shiplog
+PATH=$SCRATCH:$PATH exec sh "$@"`;
+
+/** The stand-in records its calls. STATE is `active`, or the exit code of a node that is started. */
+const SYSTEMCTL = `#!/bin/sh
+echo "$*" >>"$SCRATCH/calls"
+case $1 in
+  is-active) [ "$STATE" = active ] ;;
+  start) [ "$STATE" = 0 ] ;;
+  show) echo "$STATE" ;;
+esac`;
+
+describe('config/systemd/install.sh', () => {
+  let folder: InitFolder;
+  /** The machine has this directory at /opt/shiplog. */
+  let checkout: string;
+
+  before(function () {
+    requires(this, 'root', 'mount', 'openssl', 'systemd-analyze');
+  });
+  beforeEach(async () => {
+    folder = new InitFolder();
+    chmodSync(folder.userFile('systemctl', SYSTEMCTL), 0o755);
+    // Most tests don't need the real `config check`, which takes a second.
+    checkout = onMachine('program');
+    mkdirSync(join(checkout, 'bin'), { recursive: true });
+    chmodSync(folder.userFile('program/bin/shiplog', '#!/bin/sh\n'), 0o755);
+    await folder.init('10.0.0.1', '10.0.0.2', '--archive', '/srv/archive');
+  });
+  afterEach(() => folder.remove());
+
+  function install(state: string, args: readonly string[] = []): SpawnSyncReturns<string> {
+    rmSync(onMachine('calls'), { force: true });
+    return spawnSync(
+      'unshare',
+      ['--mount', 'sh', '-c', IN_NAMESPACE, 'sh', folder.path('node1/install.sh'), ...args],
+      {
+        // A node would refuse the last variable as an unknown option.
+        env: {
+          ...process.env,
+          SCRATCH: folder.scratch,
+          CHECKOUT: checkout,
+          STATE: state,
+          SHIPLOG_OF_ROOT: '1',
+        },
+        encoding: 'utf8',
+      },
+    );
+  }
+
+  const onMachine = (path: string): string => join(folder.scratch, path);
+  const read = (path: string): string => readFileSync(onMachine(path), 'utf8');
+
+  it("installs the files for the node's account alone, and starts the node", () => {
+    checkout = PROJECT;
+    const { status, stdout, stderr } = install('0');
+    expect(status, stderr).to.equal(0);
+    expect(stdout).to.include('shiplog@node1 runs');
+    const [, userId, groupId] = /^shiplog:x:(\d+):(\d+):/m.exec(read('etc/passwd'))!.map(Number);
+    for (const name of ['node1.json', 'node1.key', 'node1.pem', 'ca.pem', 'tokens']) {
+      expect(statSync(onMachine(`etc/shiplog/${name}`)), name).to.include({
+        mode: 0o100640,
+        uid: 0,
+        gid: groupId,
+      });
+    }
+    expect(statSync(onMachine('srv/archive'))).to.include({ mode: 0o40700, uid: userId });
+    expect(read('etc/systemd/system/shiplog@node1.service.d/init.conf')).to.include('/srv/archive');
+    expect(read('calls')).to.match(/^daemon-reload\nenable shiplog@node1\n.*\nstart shiplog@node1\n$/);
+  });
+
+  it('installs a renewed certificate without a restart, and keeps tokens that were replaced', async () => {
+    install('0');
+    const tokens = `admin ${'x'.repeat(32)}\n`;
+    writeFileSync(onMachine('etc/shiplog/tokens'), tokens);
+    await folder.init('--renew');
+    expect(install('active').stdout).to.include('Kept /etc/shiplog/tokens').and.not.include('restart');
+    expect(read('etc/shiplog/tokens')).to.equal(tokens);
+    expect(read('etc/shiplog/node1.pem')).to.equal(folder.read('node1/node1.pem'));
+    expect(read('calls')).to.match(/\nreload shiplog@node1\n$/);
+  });
+
+  it('overwrites a key only with --replace', async () => {
+    install('0');
+    const [key, certificate] = [read('etc/shiplog/node1.key'), read('etc/shiplog/node1.pem')];
+    rmSync(folder.path('node1/node1.key'));
+    await folder.init('--renew');
+    expect(install('active').stderr).to.include('has another /etc/shiplog/node1.key');
+    expect([read('etc/shiplog/node1.key'), read('etc/shiplog/node1.pem')]).to.deep.equal([key, certificate]);
+
+    expect(install('active', ['--replace']).status).to.equal(0);
+    expect(read('etc/shiplog/node1.key')).to.equal(folder.read('node1/node1.key'));
+  });
+
+  it('fails if the node does not start, unless systemd tries again', () => {
+    expect(install('70')).to.include({ status: 1 });
+    expect(install('75').stdout).to.include('systemd keeps trying');
+  });
+
+  it('starts no node with a wrong configuration', () => {
+    checkout = PROJECT;
+    writeFileSync(folder.path('node1/node1.json'), '{"prot": 1}');
+    const { status, stderr } = install('0');
+    expect(stderr).to.include('prot is not a known option');
+    expect(status).to.equal(78);
+    expect(existsSync(onMachine('calls'))).to.equal(false);
+  });
+
+  it('installs nothing on a machine without the program', () => {
+    rmSync(join(checkout, 'bin/shiplog'));
+    expect(install('0').stderr).to.include('/opt/shiplog/bin/shiplog is missing');
+    expect(existsSync(onMachine('etc/shiplog'))).to.equal(false);
+  });
+});
