@@ -109,8 +109,7 @@ function parseAddress(text: string): string {
 
 function addAlias(text: string, earlier: readonly string[] = []): readonly string[] {
   const host = parseHost(text);
-  if (host === undefined)
-    throw new InvalidArgumentError('Expected a DNS name or an IP address, without a port.');
+  if (host === undefined) throw new InvalidArgumentError('Expected a name or an address, without a port.');
   return [...earlier, host];
 }
 

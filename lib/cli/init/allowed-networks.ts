@@ -1,6 +1,6 @@
 /**
- * The systemd unit drops all packets of public addresses. This module decides which exceptions a cluster needs
- * to reach its own machines and stores.
+ * The systemd unit drops all packets of public addresses. This module decides which exceptions a cluster
+ * needs to reach its own machines and stores.
  */
 import { BlockList, isIP } from 'node:net';
 import { parseArbiterUrl } from '../../arbiter/arbiter-location.ts';

@@ -75,7 +75,7 @@ export class CertificateAuthority {
     return new CertificateAuthority(context, directory, certificate);
   }
 
-  /** @throws ShiplogError `bad-config` if the key or the certificate is missing, or they don't belong together. */
+  /** @throws ShiplogError `bad-config` if key or certificate is missing, or they don't match. */
   static async open(context: CommandContext, directory: string): Promise<CertificateAuthority> {
     const { identity } = await readTls(context.environment.disk, {
       certFile: join(directory, 'ca.pem'),

@@ -1,4 +1,4 @@
-/** The file `cluster.json`, in which `shiplog init` keeps what it needs to add machines and renew certificates. */
+/** In `cluster.json`, `shiplog init` keeps what it needs to add machines and renew certificates. */
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { ShiplogError } from '../../base/errors.ts';

@@ -1,4 +1,4 @@
-/** Writes the files and folders of `shiplog init`. Most hold secrets, so only their owner may read any of them. */
+/** Writes the files and folders of `shiplog init`. Most hold secrets, so only their owner may read them. */
 import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 

@@ -73,7 +73,7 @@ async function bucketCredentials(
   { environment, variables, terminal }: CommandContext,
   file: string | undefined,
 ): Promise<string> {
-  // The key in ~/.aws/credentials is often a person's own, so it goes to the machines only if the user names it.
+  // The key in ~/.aws/credentials is often a person's own, so it is copied only if the user names it.
   const named =
     file ?? variable(variables, 'AWS_ACCESS_KEY_ID') ?? variable(variables, 'AWS_SHARED_CREDENTIALS_FILE');
   if (named === undefined) {
@@ -83,8 +83,7 @@ async function bucketCredentials(
         'or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
     );
   }
-  if (file === undefined)
-    terminal.note("The nodes get the key for the bucket that this shell's AWS variables name.");
+  if (file === undefined) terminal.note("The nodes get the bucket's key from this shell's AWS variables.");
   const readKey = await findS3Credentials(environment.disk, variables, file);
   const { accessKeyId, secretAccessKey, sessionToken } = await readKey();
   const lines = [
@@ -95,7 +94,8 @@ async function bucketCredentials(
   if (sessionToken !== undefined) {
     lines.push(`aws_session_token = ${sessionToken}`);
     terminal.warn(
-      `The key for the bucket is temporary. Before it expires, replace /etc/shiplog/${SHARED_FILES.bucketCredentials} on each node.`,
+      'The key for the bucket is temporary. ' +
+        `Before it expires, replace /etc/shiplog/${SHARED_FILES.bucketCredentials} on each node.`,
     );
   }
   return `${lines.join('\n')}\n`;
