@@ -17,10 +17,11 @@ COPY LICENSE ./
 COPY docs/openapi.yaml docs/
 COPY config/docker/healthcheck.js config/docker/
 COPY config/systemd config/systemd
-# The second `npm ci` drops the development tools; `npm prune` would keep TypeScript, as an optional peer.
+# `npm prune` keeps TypeScript, because it is an optional peer of Valibot.
 # The last command lets every user read the program, whatever umask the checkout was made with.
 RUN sh bin/build \
-    && npm ci --ignore-scripts --omit=dev --prefer-offline --no-audit --no-fund \
+    && npm prune --omit=dev --ignore-scripts --no-audit --no-fund \
+    && rm -rf node_modules/typescript node_modules/@typescript node_modules/.bin/tsc \
     && rm -r lib dist/commonjs tsconfig.json tsconfig.build.json \
     && chmod -R a+rX,go-w .
 
