@@ -3,7 +3,7 @@
  * to where the program begins: Node's own cache has only what is compiled while a module loads, and no
  * function that is called later.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { Script } from 'node:vm';
 
@@ -21,4 +21,10 @@ const script = new Script(
   import.meta.dirname,
 );
 // The first one has called most of what the others will.
-if (cachedData === undefined) process.once('exit', () => writeFileSync(cacheFile, script.createCachedData()));
+if (cachedData === undefined) process.once('exit', writeCache);
+
+function writeCache(): void {
+  writeFileSync(cacheFile, script.createCachedData());
+  // A node's umask would close the file to the tests that run the program as another user.
+  chmodSync(cacheFile, 0o644);
+}

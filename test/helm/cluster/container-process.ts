@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { lstatSync, mkdirSync, readlinkSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 
 export interface Mount {
   readonly source: string;
@@ -82,16 +82,27 @@ function prepareMounts({ root, isRootReadOnly, mounts }: ContainerOptions): stri
   }
 
   const entries = [[root, root, 'none', bindOptions(isRootReadOnly)]];
-  for (const { source, target, isReadOnly } of [...systemMounts, ...mounts]) {
-    const mountPoint = join(root, target);
-    mkdirSync(dirname(mountPoint), { recursive: true });
-    if (statSync(source).isDirectory()) mkdirSync(mountPoint, { recursive: true });
-    else writeFileSync(mountPoint, '');
-    entries.push([source, mountPoint, 'none', bindOptions(isReadOnly)]);
+  // Outer mounts come first. Otherwise a volume at /tmp would hide a program that is mounted under /tmp.
+  const ordered = [...systemMounts, ...mounts].toSorted(
+    (one, other) => one.target.length - other.target.length,
+  );
+  for (const { source, target, isReadOnly } of ordered) {
+    const outer = mounts.find((each) => target.startsWith(`${each.target}/`)) ?? {
+      source: root,
+      target: '/',
+    };
+    createMountPoint(join(outer.source, relative(outer.target, target)), source);
+    entries.push([source, join(root, target), 'none', bindOptions(isReadOnly)]);
   }
   mkdirSync(join(root, 'proc'), { recursive: true });
   entries.push(['proc', join(root, 'proc'), 'proc', 'defaults']);
   return entries.map((fields) => `${fields.map(escapeSpaces).join(' ')}\n`).join('');
+}
+
+function createMountPoint(path: string, source: string): void {
+  mkdirSync(dirname(path), { recursive: true });
+  if (statSync(source).isDirectory()) mkdirSync(path, { recursive: true });
+  else writeFileSync(path, '', { flag: 'a' });
 }
 
 function bindOptions(isReadOnly: boolean): string {
