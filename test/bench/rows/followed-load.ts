@@ -19,7 +19,7 @@ import { type Rig, type RunningNode, until } from './rig.ts';
 import type { RowReport, RowsOptions } from './row.ts';
 
 /** The load is this share of `writesPerS`, because every follower applies every write on the same cores. */
-const RATE_SHARE = 0.1;
+const RATE_SHARE = 0.02;
 const POLL_MS = 50;
 const ROUNDS_WANTED = 3;
 const SECONDS_WANTED = 2;

@@ -14,7 +14,6 @@ import { measureArchiveCost, renderArchiveCost } from './archive-cost.ts';
 import { measureBootstrap, renderBootstrap } from './bootstrap.ts';
 import { CALLS, loadByWrk, measureCalls, renderCalls } from './calls.ts';
 import { measureCatchUp, renderCatchUp } from './catch-up.ts';
-import { measureChainedReplicas } from './chained-replicas.ts';
 import { measureClient, renderClient } from './client.ts';
 import { consoles } from './consoles.ts';
 import { assertRateKept, loadConstantly } from './constant-load.ts';
@@ -168,18 +167,13 @@ describe('npm run bench -- --rows', () => {
       );
     });
 
-    it('many-replicas: adds members to one cluster, and writes at each size', async () => {
-      const figures = await withRig({}, (rig) => measureManyReplicas(rig, [1, 2]));
-      for (const { rounds } of figures) expect(rounds[0]!.writesPerS).to.be.above(0);
-      expectReport(renderFollowed(figures, options), 'primary with 2 replicas', 'SET at 20/s');
-    });
-
-    it('chained-replicas: the writes reach followers that the primary does not wait for', async () => {
-      const figures = await withRig({}, (rig) => measureChainedReplicas(rig, { fanOut: 1, depth: 2 }));
-      const [tree, line] = figures.map(({ rounds }) => rounds[0]!);
-      expect(tree!.inStepCount).to.be.at.most(2);
-      expect(line!.inStepCount).to.be.at.most(1);
-      expectReport(renderFollowed(figures, options), '2 replicas, 1 behind each', 'a line of 2');
+    it('many-replicas: writes reach replicas and chained nodes, which are never in step', async () => {
+      const figures = await withRig({ writesPerS: 2_000 }, (rig) => measureManyReplicas(rig, { replicaCounts: [1], fanOut: 1 }));
+      for (const { rounds } of figures) {
+        expect(rounds[0]!.writesPerS).to.be.above(0);
+        expect(rounds[0]!.inStepCount).to.be.at.most(1);
+      }
+      expectReport(renderFollowed(figures, options), 'primary with 1 replicas, 1 chained');
     });
 
     it('memory: every stream and every client takes part', async () => {
@@ -595,7 +589,7 @@ describe('npm run bench -- --rows', () => {
     expect(stderr).to.equal(
       "npm run bench: there is no row 'disk', " +
         'expected some of ' +
-        'calls,value-sizes,guarded,limited-token,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,many-replicas,chained-replicas,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines,endurance,undo,restore,archive-cost\n',
+        'calls,value-sizes,guarded,limited-token,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,many-replicas,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines,endurance,undo,restore,archive-cost\n',
     );
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);

@@ -5,7 +5,6 @@ import { archiveCost } from './archive-cost.ts';
 import { bootstrap } from './bootstrap.ts';
 import { calls } from './calls.ts';
 import { catchUp } from './catch-up.ts';
-import { chainedReplicas } from './chained-replicas.ts';
 import { client } from './client.ts';
 import { consoles } from './consoles.ts';
 import { deletedKeys } from './deleted-keys.ts';
@@ -51,7 +50,6 @@ export const ROWS: readonly Row[] = [
   bootstrap,
   followerCost,
   manyReplicas,
-  chainedReplicas,
   memory,
   start,
   slowClients,
