@@ -168,7 +168,9 @@ describe('npm run bench -- --rows', () => {
     });
 
     it('many-replicas: writes reach replicas and chained nodes, which are never in step', async () => {
-      const figures = await withRig({ writesPerS: 2_000 }, (rig) => measureManyReplicas(rig, { replicaCounts: [1], fanOut: 1 }));
+      const figures = await withRig({ writesPerS: 2_000 }, (rig) =>
+        measureManyReplicas(rig, { replicaCounts: [1], fanOut: 1 }),
+      );
       for (const { rounds } of figures) {
         expect(rounds[0]!.writesPerS).to.be.above(0);
         expect(rounds[0]!.inStepCount).to.be.at.most(1);
