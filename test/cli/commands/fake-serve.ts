@@ -17,6 +17,7 @@ const { values } = parseArgs({
     port: { type: 'string' },
     follow: { type: 'string' },
     arbiter: { type: 'string' },
+    archive: { type: 'string' },
     'log-format': { type: 'string' },
     'exit-with-parent': { type: 'boolean' },
   },
