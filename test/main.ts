@@ -82,10 +82,7 @@ const sources: readonly Check[] =
         { name: 'types', command: ['tsc'] },
         { name: 'types of the console', command: ['tsc', '-p', 'lib/client/console'] },
         { name: 'lint', command: ['oxlint'] },
-        {
-          name: 'format',
-          command: ['prettier', '--experimental-cli', '--check', '{lib,test,examples}/**/*.{ts,js}'],
-        },
+        { name: 'format', command: ['oxfmt', '--check', '{lib,test,examples}/**/*.{ts,js}'] },
       ];
 const checks = [...sources, ...batchesOf(files).map(mochaOn)];
 const idle = checks.filter(({ name }) => MOSTLY_IDLE.test(name));

@@ -12,7 +12,8 @@ export interface StoredText {
 
 /** `conflict` means that the arbiter held another version, and that this call has changed nothing. */
 export type SwapResult =
-  { readonly kind: 'swapped'; readonly version: string } | { readonly kind: 'conflict' };
+  | { readonly kind: 'swapped'; readonly version: string }
+  | { readonly kind: 'conflict' };
 
 export interface Arbiter {
   /** The arbiter's URL in a normal form, without secrets. All nodes of a cluster must name the same arbiter. */

@@ -17,7 +17,8 @@ export function isText(bytes: Buffer, start: number, end: number): boolean {
 }
 
 export type Utf8Decoded =
-  { readonly ok: true; readonly text: string } | { readonly ok: false; readonly index: number };
+  | { readonly ok: true; readonly text: string }
+  | { readonly ok: false; readonly index: number };
 
 /**
  * Decodes UTF-8 strictly: for invalid input, it returns the index of the first invalid byte instead of a

@@ -71,7 +71,11 @@ export interface PromotionRefusal {
 }
 
 export type PromotionStep =
-  'collecting-promises' | 'stopping-writes' | 'catching-up' | 'opening' | 'announcing';
+  | 'collecting-promises'
+  | 'stopping-writes'
+  | 'catching-up'
+  | 'opening'
+  | 'announcing';
 
 export interface PromotionOutcome {
   readonly type: 'promoted';

@@ -33,7 +33,8 @@ export function isSameValue(one: Value | undefined, other: Value | undefined): b
 
 /** The members that hold a value in a JSON object: `value` for text, or `base64` for a binary value. */
 export type ValueDocument =
-  { readonly value: string; readonly base64?: never } | { readonly base64: string; readonly value?: never };
+  | { readonly value: string; readonly base64?: never }
+  | { readonly base64: string; readonly value?: never };
 
 export function valueDocumentOf(value: Value): ValueDocument {
   return isBinary(value) ? { base64: value.toString('base64') } : { value };

@@ -331,7 +331,12 @@ function yieldsTo(operation: DataOperation, earlier: DataOperation | undefined):
 }
 
 export type QueueEntry =
-  QueuedPuts | QueuedIdempotentPut | QueuedWrite | QueuedBatch | QueuedPutBatch | QueuedGuardedWrites;
+  | QueuedPuts
+  | QueuedIdempotentPut
+  | QueuedWrite
+  | QueuedBatch
+  | QueuedPutBatch
+  | QueuedGuardedWrites;
 
 export interface QueuedBatch extends Encoded {
   readonly kind: 'batch';

@@ -34,7 +34,8 @@ export interface WriteRecord {
 
 /** What became of a write for good, and where it is if it is anywhere. */
 export type Fate =
-  { readonly kind: 'survived' | 'set-aside'; readonly position: string } | { readonly kind: 'gone' };
+  | { readonly kind: 'survived' | 'set-aside'; readonly position: string }
+  | { readonly kind: 'gone' };
 
 export interface Answer {
   readonly outcome: Outcome;

@@ -18,7 +18,8 @@ export const NAMED_FORMATS = ['consul', 'etcd', 'dotenv'] as const;
 export type NamedFormat = (typeof NAMED_FORMATS)[number];
 
 export type RecordFormat =
-  Exclude<ImportFormat, { kind: 'lines' | 'foreign' }> | { readonly kind: NamedFormat };
+  | Exclude<ImportFormat, { kind: 'lines' | 'foreign' }>
+  | { readonly kind: NamedFormat };
 
 const DOTENV_LENGTH_MAX = 16 * MIB;
 

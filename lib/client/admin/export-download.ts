@@ -115,7 +115,8 @@ export class ExportDownload {
     const isWhole = this.#ending.at(-1) === NEWLINE;
     const last = this.#ending.subarray(this.#ending.lastIndexOf(NEWLINE, -2) + 1, -1);
     const frame = (isWhole ? parse(last) : undefined) as
-      { readonly type?: unknown; readonly count?: unknown; readonly message?: unknown } | undefined;
+      | { readonly type?: unknown; readonly count?: unknown; readonly message?: unknown }
+      | undefined;
     if (frame?.type === 'failed') {
       throw new ShiplogError('export-incomplete', `the export broke off: ${String(frame.message)}`);
     }

@@ -51,7 +51,8 @@ export interface Disk {
 }
 
 export type DiskEntry =
-  { readonly kind: 'file'; readonly sizeBytes: number } | { readonly kind: 'directory' | 'other' };
+  | { readonly kind: 'file'; readonly sizeBytes: number }
+  | { readonly kind: 'directory' | 'other' };
 
 export interface OpenOptions {
   /**

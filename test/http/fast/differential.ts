@@ -29,7 +29,13 @@ const BUDGET_BYTES = 1_000_000;
 
 /** What the node is like meanwhile. */
 type Circumstance =
-  'primary' | 'follower' | 'redirecting' | 'not ready' | 'no memory' | 'guarded' | 'client ends early';
+  | 'primary'
+  | 'follower'
+  | 'redirecting'
+  | 'not ready'
+  | 'no memory'
+  | 'guarded'
+  | 'client ends early';
 
 /** Hot requests, then an odd one: with that the connection leaves the fast path. */
 interface Case {
