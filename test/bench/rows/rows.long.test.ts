@@ -142,7 +142,7 @@ describe('npm run bench -- --rows', () => {
         options,
       );
       expect(slowDisk.findings[0]).to.deep.include({
-        measured: '50.00 [50.00–50.00] MB/s',
+        measured: '50.00 MB/s',
         atLeast: { text: '50 MB/s', isReached: true },
       });
       const fastDisk = renderBootstrap([{ snapshotBytes: 100e6, bootstrapMs: 2_000, diskMs: 100 }], options);
@@ -163,7 +163,7 @@ describe('npm run bench -- --rows', () => {
         perFrameAndFollowerUs: 100,
       };
       expect(renderFollowerCost([made], options).findings[0]!.measured).to.equal(
-        '100.00 [100.00–100.00] µs; 20.0 % of the core for 2 followers',
+        '100.00 µs; 20.0 % of the core for 2 followers',
       );
     });
 
@@ -381,7 +381,7 @@ describe('npm run bench -- --rows', () => {
       expect(
         renderShortDeadlines([{ ...run!, writesPerS: 100, samples }], options).findings[0],
       ).to.deep.include({
-        measured: '7.00 [7.00–7.00] s of writes',
+        measured: '7.00 s of writes',
         atLeast: { text: '≤ 5 s of writes', isReached: false },
       });
     });
