@@ -16,6 +16,7 @@ const UNMOUNT_ATTEMPTS_MAX = 50;
 
 const PIECE = Buffer.alloc(4_096, 'x');
 const PIECEWISE_BYTES = 1024 * 1024;
+const ALLOCATION_ATTEMPTS = 5;
 
 const MAKE = {
   // No space that only root may use: nodes here are root.
@@ -75,11 +76,7 @@ export class LoopDisk {
 
   /** Takes all space but `headroomBytes`, until `makeRoom`. */
   async fill(headroomBytes: number): Promise<void> {
-    await command('fallocate', [
-      '--length',
-      String(Math.max(1, this.freeBytes - headroomBytes - PIECEWISE_BYTES)),
-      this.#ballast,
-    ]);
+    await this.#allocateAllBut(headroomBytes + PIECEWISE_BYTES);
     // The rest piece by piece, since the file system needs some of it for itself.
     const ballast = openSync(this.#ballast, 'a');
     try {
@@ -88,6 +85,20 @@ export class LoopDisk {
       if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
     } finally {
       closeSync(ballast);
+    }
+  }
+
+  /** A running node may take some of the free space after it was measured. Then it is measured again. */
+  async #allocateAllBut(leftBytes: number): Promise<void> {
+    for (let attempt = 1; ; attempt += 1) {
+      const length = String(Math.max(1, this.freeBytes - leftBytes));
+      try {
+        await command('fallocate', ['--length', length, this.#ballast]);
+        return;
+      } catch (error) {
+        if (attempt === ALLOCATION_ATTEMPTS || !String(error).includes('No space left')) throw error;
+        await command('truncate', ['--size', '0', this.#ballast]);
+      }
     }
   }
 
