@@ -25,6 +25,8 @@ const COMMANDS = commandsOfManual();
 const PACK = 'npm ci && npm pack';
 const INSTALLS = COMMANDS.filter((command) => command.includes('npm install '));
 const FROM_GIT = INSTALLS.filter((command) => command.includes('git+'));
+/** Installing from git is slow, so each such command runs once: this one with npm 12, the others with the system's. */
+const WITH_NPM_12 = FROM_GIT.filter((command) => command.includes(' -g ')).slice(0, 1);
 const CLONE = COMMANDS.find((command) => command.startsWith('git clone '))!;
 /**
  * The manual's remaining commands. They run in the checkout that its `git clone` command makes. A command that
@@ -70,7 +72,7 @@ describe('the install commands of the manual', () => {
     expect(INSTALLS.some((command) => /^npm install -g .*git\+https:/.test(command))).to.equal(true);
   });
 
-  for (const command of INSTALLS.filter((each) => !INTO_PROJECT.includes(each))) {
+  for (const command of INSTALLS.filter((each) => ![...INTO_PROJECT, ...WITH_NPM_12].includes(each))) {
     it(`installs with: ${command}`, async () => {
       const machine = await newMachine();
       // The manual also uses its `--prefix` commands for upgrades, so run them over an installed package.
@@ -106,12 +108,11 @@ describe('the install commands of the manual', () => {
       environment['PATH'] = pathBefore;
     });
 
-    // Installing from git is slow. So only one such command runs, and the others are checked for the flag.
     it('would accept every git URL', () => {
       for (const command of FROM_GIT) expect(command).to.contain('--allow-git=root');
     });
 
-    for (const command of FROM_GIT.slice(0, 1)) {
+    for (const command of WITH_NPM_12) {
       it(`installs with: ${command}`, async () => {
         await install(command, await newMachine());
       });
