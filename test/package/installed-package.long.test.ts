@@ -25,7 +25,7 @@ const COMMANDS = commandsOfManual();
 const PACK = 'npm ci && npm pack';
 const INSTALLS = COMMANDS.filter((command) => command.includes('npm install '));
 const FROM_GIT = INSTALLS.filter((command) => command.includes('git+'));
-/** Installing from git is slow, so each such command runs once: this one with npm 12, the others with the system's. */
+/** Installing from git is slow, so this command runs only with npm 12, and the others only without it. */
 const WITH_NPM_12 = FROM_GIT.filter((command) => command.includes(' -g ')).slice(0, 1);
 const CLONE = COMMANDS.find((command) => command.startsWith('git clone '))!;
 /**

@@ -48,7 +48,7 @@ describe('pages of keys, in the simulation', () => {
 });
 
 describe('watchers, in the simulation', () => {
-  it('get each change once and in order on whatever nodes, or hear why not', async () => {
+  it('get each change once and in order on whatever nodes, or hear why not (slow)', async () => {
     const seen = noCounts();
     const isAllSeen = (): boolean =>
       seen.watchedBatches > 1_000 && seen.compactedWatches > 0 && seen.lostWatches > 0 && seen.promotions > 0;

@@ -97,7 +97,7 @@ describe('SqliteStore', () => {
     return mountPoint;
   }
 
-  it('applies a transaction that is large enough to be sorted, and prefetches from it', async () => {
+  it('applies a transaction that is large enough to be sorted, and prefetches from it (slow)', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const store = await openStore();
     const keyOf = (index: number): string => `key ${(index * 7_919) % 260_000}`;
