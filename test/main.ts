@@ -1,6 +1,7 @@
 /**
  * The test runner. `npm test` checks types, lint and format, and runs the regular tests. `npm run test:long`
- * runs the long ones: files that end in `.long.test.ts`, and tests with "(slow)" in their titles.
+ * runs the long ones: files that end in `.long.test.ts` or are listed in `HEAVY`, and tests with "(slow)" in
+ * their titles.
  *
  * Several mocha processes run at a time, because most tests spend their time waiting. The runner repeats
  * failures and skipped tests at the end, and prints the totals on the last line.
@@ -17,13 +18,30 @@ import { bundleProgram } from './support/bundled-program.ts';
 const ROOT = join(import.meta.dirname, '..');
 const PROGRAMS = join(ROOT, 'node_modules/.bin');
 const LONG = /\.long\.test\.ts$/;
+/** These files run in the long suite, because each starts many processes or whole clusters. */
+const HEAVY = [
+  'test/cli/commands/client-commands.test.ts',
+  'test/cli/commands/transfer-commands.test.ts',
+  'test/cli/init/witness-cluster.test.ts',
+  'test/cluster/failover/random-failovers.test.ts',
+  'test/examples/recipes/recipes.test.ts',
+  'test/fixtures/archives.test.ts',
+  'test/http/tls.test.ts',
+  'test/integration/access.test.ts',
+  'test/integration/binary-values.test.ts',
+  'test/integration/lifecycle.test.ts',
+  'test/integration/restored-twice.test.ts',
+  'test/simulation/simulation.test.ts',
+  'test/storage/sqlite/table-vacuum.test.ts',
+  'test/systemd/notify.test.ts',
+  'test/testing/test-store.test.ts',
+];
 const SLOW_TITLE = '(slow)';
 /**
  * These files start real nodes or simulate whole clusters. Each gets its own mocha process and starts early,
  * so that the run does not end waiting for one of them.
  */
-const SLOW =
-  /^test\/(integration|docs)\/|\/(simulation|sqlite-store|snapshot-service|notify|client-commands|transfer-commands)\.test\./;
+const SLOW = /^test\/(integration|docs)\/|\/(sqlite-store|snapshot-service)\.test\./;
 /**
  * These files mostly wait, for npm, HAProxy's health checks or timeouts. They run one after another in an
  * extra worker.
@@ -68,7 +86,7 @@ const files =
   named.length > 0
     ? named
     : globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] }).filter((file) =>
-        isLong ? LONG.test(file) || hasSlowTests(file) : !LONG.test(file),
+        isLong ? isLongFile(file) || hasSlowTests(file) : !isLongFile(file),
       );
 
 const isCoverage = Boolean(process.env['NODE_V8_COVERAGE']);
@@ -140,9 +158,7 @@ function batchesOf(all: readonly string[]): readonly (readonly string[])[] {
 
 function mochaOn(batch: readonly string[]): Check {
   const isWhole =
-    named.length > 0 ||
-    batch.every((file) => LONG.test(file)) ||
-    options.some((option) => /^(-[fg]|--f?grep)/.test(option));
+    named.length > 0 || batch.every(isLongFile) || options.some((option) => /^(-[fg]|--f?grep)/.test(option));
   const titles = isWhole ? [] : ['--fgrep', SLOW_TITLE, ...(isLong ? [] : ['--invert'])];
   const threads = isBundled ? ['--require', './test/support/bundled-threads.ts'] : [];
   return {
@@ -156,6 +172,10 @@ function mochaOn(batch: readonly string[]): Check {
       ...options,
     ],
   };
+}
+
+function isLongFile(file: string): boolean {
+  return LONG.test(file) || HEAVY.includes(file);
 }
 
 function hasSlowTests(file: string): boolean {
