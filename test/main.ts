@@ -1,12 +1,12 @@
 /**
  * The test runner. `npm test` checks types, lint and format, and runs the regular tests. `npm run test:long`
  * runs the long ones: files that end in `.long.test.ts` or are listed in `HEAVY`, and tests with "(slow)" in
- * their titles.
+ * their titles. `npm run test:release` runs the files in `BEFORE_RELEASE`, which neither of the two does.
  *
  * Several mocha processes run at a time, because most tests spend their time waiting. The runner repeats
  * failures and skipped tests at the end, and prints the totals on the last line.
  *
- *   node test/main.ts [--long] [FILE…] [mocha option…]      a named file runs with its slow tests
+ *   node test/main.ts [--long | --release] [FILE…] [mocha option…]      a named file runs with its slow tests
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -36,6 +36,8 @@ const HEAVY = [
   'test/systemd/notify.test.ts',
   'test/testing/test-store.test.ts',
 ];
+/** These files check the manual's installations, other runtimes and the benchmarks. CI has no time for them. */
+const BEFORE_RELEASE = /^test\/(bench\/.*|package\/(installed-package|runtimes))\.long\.test\.ts$/;
 const SLOW_TITLE = '(slow)';
 /**
  * These files start real nodes or simulate whole clusters. Each gets its own mocha process and starts early,
@@ -79,15 +81,14 @@ interface Result {
 }
 
 const given = process.argv.slice(2);
-const isLong = given.includes('--long');
+const isRelease = given.includes('--release');
+const isLong = isRelease || given.includes('--long');
 const named = given.filter((argument) => argument.endsWith('.ts'));
-const options = given.filter((argument) => argument !== '--long' && !argument.endsWith('.ts'));
+const options = given.filter((argument) => !/^--(long|release)$/.test(argument) && !argument.endsWith('.ts'));
 const files =
   named.length > 0
     ? named
-    : globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] }).filter((file) =>
-        isLong ? isLongFile(file) || hasSlowTests(file) : !isLongFile(file),
-      );
+    : globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] }).filter(isInSuite);
 
 const isCoverage = Boolean(process.env['NODE_V8_COVERAGE']);
 // Bundling does not pay off for a few files, and coverage has to see the files of lib/ themselves.
@@ -172,6 +173,11 @@ function mochaOn(batch: readonly string[]): Check {
       ...options,
     ],
   };
+}
+
+function isInSuite(file: string): boolean {
+  if (isRelease || BEFORE_RELEASE.test(file)) return isRelease && BEFORE_RELEASE.test(file);
+  return isLong ? isLongFile(file) || hasSlowTests(file) : !isLongFile(file);
 }
 
 function isLongFile(file: string): boolean {
