@@ -402,8 +402,9 @@ export const MUTANTS: readonly Mutant[] = [
         to: '    const verdict = judgePeer(own, { ...peer, clusterId: null });\n    const who',
       },
     ],
-    // Whoever never rests takes long to judge: with few machines, less so.
+    // The two primaries poll each other without a pause. On a slow network, that takes few requests.
     plan: {
+      networkMs: 50,
       nodeCount: 2,
       clientCount: 2,
       batchShare: 0,
@@ -413,7 +414,7 @@ export const MUTANTS: readonly Mutant[] = [
       actions: [['force', 1]],
     },
     mayNeverRest: true,
-    caughtAt: 16,
+    caughtAt: 2,
   },
   {
     name: 'promised-replicas-go-on-following',
