@@ -1,12 +1,11 @@
 /**
  * The test runner. `npm test` checks types, lint and format, and runs the regular tests. `npm run test:long`
- * runs the long ones: files that end in `.long.test.ts` or are listed in `HEAVY`, and tests with "(slow)" in
- * their titles. `npm run test:release` runs the files in `BEFORE_RELEASE`, which neither of the two does.
+ * runs the long ones: files that end in `.long.test.ts`, and tests with "(slow)" in their titles.
  *
  * Several mocha processes run at a time, because most tests spend their time waiting. The runner repeats
  * failures and skipped tests at the end, and prints the totals on the last line.
  *
- *   node test/main.ts [--long | --release] [FILE…] [mocha option…]      a named file runs with its slow tests
+ *   node test/main.ts [--long] [FILE…] [mocha option…]      a named file runs with its slow tests
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,27 +16,6 @@ import { bundleProgram } from './support/bundled-program.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const PROGRAMS = join(ROOT, 'node_modules/.bin');
-const LONG = /\.long\.test\.ts$/;
-/** These files run in the long suite, because each starts many processes or whole clusters. */
-const HEAVY = [
-  'test/cli/commands/client-commands.test.ts',
-  'test/cli/commands/transfer-commands.test.ts',
-  'test/cli/init/witness-cluster.test.ts',
-  'test/cluster/failover/random-failovers.test.ts',
-  'test/examples/recipes/recipes.test.ts',
-  'test/fixtures/archives.test.ts',
-  'test/http/tls.test.ts',
-  'test/integration/access.test.ts',
-  'test/integration/binary-values.test.ts',
-  'test/integration/lifecycle.test.ts',
-  'test/integration/restored-twice.test.ts',
-  'test/simulation/simulation.test.ts',
-  'test/storage/sqlite/table-vacuum.test.ts',
-  'test/systemd/notify.test.ts',
-  'test/testing/test-store.test.ts',
-];
-/** These files check the manual's installations, other runtimes and the benchmarks. CI has no time for them. */
-const BEFORE_RELEASE = /^test\/(bench\/.*|package\/(installed-package|runtimes))\.long\.test\.ts$/;
 const SLOW_TITLE = '(slow)';
 /**
  * These files start real nodes or simulate whole clusters. Each gets its own mocha process and starts early,
@@ -81,10 +59,9 @@ interface Result {
 }
 
 const given = process.argv.slice(2);
-const isRelease = given.includes('--release');
-const isLong = isRelease || given.includes('--long');
+const isLong = given.includes('--long');
 const named = given.filter((argument) => argument.endsWith('.ts'));
-const options = given.filter((argument) => !/^--(long|release)$/.test(argument) && !argument.endsWith('.ts'));
+const options = given.filter((argument) => argument !== '--long' && !argument.endsWith('.ts'));
 const files =
   named.length > 0
     ? named
@@ -176,12 +153,11 @@ function mochaOn(batch: readonly string[]): Check {
 }
 
 function isInSuite(file: string): boolean {
-  if (isRelease || BEFORE_RELEASE.test(file)) return isRelease && BEFORE_RELEASE.test(file);
   return isLong ? isLongFile(file) || hasSlowTests(file) : !isLongFile(file);
 }
 
 function isLongFile(file: string): boolean {
-  return LONG.test(file) || HEAVY.includes(file);
+  return file.endsWith('.long.test.ts');
 }
 
 function hasSlowTests(file: string): boolean {

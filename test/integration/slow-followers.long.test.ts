@@ -21,7 +21,7 @@ describe('followers that do not read', () => {
     await cluster.dispose();
   });
 
-  it('eight of them, frozen or never reading, cost the primary less than 8 MiB and no speed during 50 MB of writes (slow)', async () => {
+  it('eight of them, frozen or never reading, cost the primary less than 8 MiB and no speed during 50 MB of writes', async () => {
     const primary = await cluster.start('primary', { 'checkpoint-operations': 2_000 });
     const replica = await cluster.start('frozen', { follow: primary.url });
     // The runtime first grows to the size that such a load takes, snapshots for the replicas included.
@@ -62,7 +62,7 @@ describe('followers that do not read', () => {
     expect(slowdown).to.be.lessThan(5);
   });
 
-  it('are dropped after the time of silence when frozen, and come back when they thaw (slow)', async () => {
+  it('are dropped after the time of silence when frozen, and come back when they thaw', async () => {
     const primary = await cluster.start('primary-2');
     const replica = await cluster.start('replica-2', { follow: primary.url });
     const follower = async () => (await primary.status()).followers.find((each) => each.name === 'replica-2');

@@ -86,14 +86,14 @@ describe('a test store', () => {
     expect((await rejectionOf(db.get('key'))).message).to.equal("the test store's node ended with SIGKILL");
   });
 
-  it('closes although its node is frozen (slow)', async () => {
+  it('closes although its node is frozen', async () => {
     const db = await startTestStore({ execPath: wrapper() });
     process.kill(wrapperPid(), 'SIGSTOP');
     await db.close();
     expect(existsSync(db.dataDir)).to.equal(false);
   });
 
-  it('starts beside eleven others (slow)', async () => {
+  it('starts beside eleven others', async () => {
     const stores = await Promise.all(Array.from({ length: 12 }, () => startTestStore()));
     const counts = await Promise.all(stores.map((db) => db.incr('count')));
     await Promise.all(stores.map((db) => db.close()));

@@ -122,7 +122,7 @@ describe('a cluster with access tokens', () => {
     expect(await a.get('k')).to.equal(undefined);
   });
 
-  it('serves all commands, and says who may not (slow)', async () => {
+  it('serves all commands, and says who may not', async () => {
     const a = await start('a');
     const b = await start('b', { follow: a.url });
     const place = (name: string): string => join(cluster.directory, name);
@@ -196,7 +196,7 @@ describe('a cluster with access tokens', () => {
     }
   });
 
-  it('sets aside what a failover left behind, and writes it back (slow)', async () => {
+  it('sets aside what a failover left behind, and writes it back', async () => {
     const a = await start('a');
     const b = await start('b', { follow: a.url });
     await a.set('k', 'old');
@@ -215,7 +215,7 @@ describe('a cluster with access tokens', () => {
     expect(await b.get('k')).to.equal('only here');
   });
 
-  it('replaces its tokens while it runs (slow)', async () => {
+  it('replaces its tokens while it runs', async () => {
     const files = [
       await fileOf('a-tokens', Object.values(tokens)),
       await fileOf('b-tokens', Object.values(tokens)),
@@ -251,7 +251,7 @@ describe('a cluster with access tokens', () => {
     expect(await b.get('k1')).to.equal('v');
   });
 
-  it('begins with tokens one node after another, the primary last (slow)', async () => {
+  it('begins with tokens one node after another, the primary last', async () => {
     const a = await cluster.start('a');
     const b = await cluster.start('b', { follow: a.url });
     await b.caughtUpWith(a);

@@ -284,7 +284,7 @@ describe('shiplog export and import', () => {
       expect(await text(child.stderr)).to.match(/is a pipe.*give `-`/);
     });
 
-    it('report the confirmed lines even if the node is gone (slow)', async () => {
+    it('report the confirmed lines even if the node is gone', async () => {
       const node = await cluster.start('mortal');
       const proxy = await TcpProxy.to(node.port);
       let told = '';

@@ -583,7 +583,7 @@ describe('shiplog', () => {
       expect((await shiplog(flags)).code).to.equal(78);
     });
 
-    it('lists the names of the certificate, and warns before it expires (slow)', async function () {
+    it('lists the names of the certificate, and warns before it expires', async function () {
       requires(this, 'openssl');
       const directory = await mkdtemp(join(tmpdir(), 'shiplog-check-'));
       const ca = new TestCa(directory);
