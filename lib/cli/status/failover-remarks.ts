@@ -1,11 +1,12 @@
 /** Says whether an automatic failover could happen now, and if not, why not. */
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
-import type { NodeAnswer } from './status-survey.ts';
+import { type NodeAnswer, waitsForCluster } from './status-survey.ts';
 
 /** Returns one warning for each obstacle to an automatic failover. Without an arbiter there is none. */
 export function remarksOnFailover(answers: readonly NodeAnswer[]): readonly string[] {
-  const statuses = statusesWithArbiter(answers);
+  // A node that waits for its cluster has not asked the arbiter yet, so its obstacles mean nothing.
+  const statuses = statusesWithArbiter(answers).filter((status) => !waitsForCluster(status));
   const primary = statuses.find(takesWrites);
   const primaryObstacles = primary?.failover!.obstacles ?? [];
   const ofPrimary = primaryObstacles.map(({ reason }) => `no automatic failover now: ${reason}`);

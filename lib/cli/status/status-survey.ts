@@ -28,6 +28,11 @@ export function lacksAccess({ code }: NodeAnswer): boolean {
   return code === 'token-required' || code === 'certificate-required';
 }
 
+/** Returns true if the node has no data, and has not found a primary to join yet (option `firstPrimary`). */
+export function waitsForCluster({ state, clusterId }: StatusDocument): boolean {
+  return state === 'starting' && clusterId === null;
+}
+
 export function failedAnswer(url: string, error: unknown): NodeAnswer {
   return { url, status: null, error: messageOf(error), ...(isShiplogError(error) && { code: error.code }) };
 }

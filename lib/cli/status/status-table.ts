@@ -6,7 +6,7 @@ import type { StatusDocument } from '../../client/admin/status-document.ts';
 import { commandLine } from '../terminal/command-line.ts';
 import { archiveSummary, remarksOnArchive } from './archive-remarks.ts';
 import { expectsFailover, failoverReadiness, remarksOnFailover } from './failover-remarks.ts';
-import { type NodeAnswer, lacksAccess } from './status-survey.ts';
+import { type NodeAnswer, lacksAccess, waitsForCluster } from './status-survey.ts';
 import { readableDuration } from '../../base/readable-units.ts';
 
 export const STATUS_HEADING: readonly string[] = [
@@ -63,6 +63,9 @@ export function assurancesOn(answers: readonly NodeAnswer[]): readonly string[] 
 function remarksOf(url: string, status: StatusDocument): string[] {
   const { name, upstream, fence, promise, salvage, table } = status;
   const remarks: string[] = [];
+  if (waitsForCluster(status)) {
+    remarks.push(`${name} has no data, and waits for its cluster: its messages say which peer it waits for`);
+  }
   if (upstream !== null && upstream.lastError !== null && upstream.lastError !== fence?.reason) {
     remarks.push(
       `${name} ${upstream.connected ? 'stores nothing' : 'gets nothing'} from ${upstream.url}: ` +
@@ -188,9 +191,10 @@ function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): s
         'the later epoch is the valid one, and the other node steps down as soon as the two can connect',
     ];
   }
-  // Warn about a missing primary only if every member of the cluster was asked. A node that is still
-  // bootstrapping does not know the members. So if only such nodes answered, members may have been missed.
-  const isKnown = isWhole && statuses.some(({ state }) => state !== 'bootstrapping');
+  // Warn about a missing primary only if every member of the cluster was asked. A node without data
+  // does not know the members. So if only such nodes answered, members may have been missed.
+  const isKnown =
+    isWhole && statuses.some((status) => status.state !== 'bootstrapping' && !waitsForCluster(status));
   if (!isKnown || primaries.length > 0) return [];
   if (expectsFailover(answers)) {
     return [

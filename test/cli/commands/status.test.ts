@@ -382,6 +382,20 @@ describe('status', () => {
       .and.to.include('bin/promote');
   });
 
+  it('says that a node without data waits for its cluster, and does not suggest to promote it', async () => {
+    const status = {
+      role: 'replica',
+      state: 'starting',
+      clusterId: null,
+      epoch: null,
+      failover: failoverStatus({ kind: 'arbiter-down', reason: 'the arbiter has not answered yet' }),
+    };
+    await run(await start(tableRoute({ name: 'new', status })));
+    expect(context.said.stderr).to.equal(
+      'new has no data, and waits for its cluster: its messages say which peer it waits for\n',
+    );
+  });
+
   describe('with --watch', () => {
     it('adds lines with their time, until it is told to stop', async () => {
       const url = await start(tableRoute({ name: 'p' }));
