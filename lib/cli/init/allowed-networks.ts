@@ -11,8 +11,8 @@ import { type ClusterDescription, machinesOf } from './cluster-description.ts';
 export interface AllowedNetworks {
   /** These are the values for `IPAddressAllow=`. */
   readonly networks: readonly string[];
-  /** This DNS name may lead to any address, and is the reason why all are allowed. */
-  readonly openedFor?: string;
+  /** These DNS names may lead to any address. Unless the user names networks, they make the unit allow all. */
+  readonly publicNames: readonly string[];
 }
 
 /** `shiplog@.service` allows these networks. */
@@ -32,12 +32,10 @@ const PRIVATE_NAME = /^[^.]+$|\.(internal|local|localdomain|localhost|lan|home|h
 
 export function allowedNetworksOf(cluster: ClusterDescription): AllowedNetworks {
   const hosts = [...machinesOf(cluster).map(({ host }) => host), ...storeUrlsOf(cluster).map(hostOf)];
-  const publicName = hosts.find((host) => isIP(host) === 0 && !PRIVATE_NAME.test(host));
-  if (publicName !== undefined && cluster.networks.length === 0) {
-    return { networks: ['any'], openedFor: publicName };
-  }
+  const publicNames = [...new Set(hosts)].filter((host) => isIP(host) === 0 && !PRIVATE_NAME.test(host));
+  if (publicNames.length > 0 && cluster.networks.length === 0) return { networks: ['any'], publicNames };
   const publicAddresses = hosts.filter((host) => isIP(host) !== 0 && !isPrivateAddress(host));
-  return { networks: [...new Set([...cluster.networks, ...publicAddresses])] };
+  return { networks: [...new Set([...cluster.networks, ...publicAddresses])], publicNames };
 }
 
 /** Accepts `any`, an IP address, or an address and the length of a prefix, such as `203.0.113.0/24`. */

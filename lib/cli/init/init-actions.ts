@@ -44,7 +44,7 @@ export async function setUpCluster(
       'Any node may write to the archive: mount the same network file system there on all nodes.',
     );
   }
-  warnOfOpenNetwork(context, cluster);
+  warnOfPublicNames(context, cluster);
   // The first node comes last. It founds the cluster when the others answer, so it then need not wait.
   suggestInstalling(context, directory, cluster, machinesOf(cluster).toReversed());
 }
@@ -75,8 +75,8 @@ export async function addMachines(
     terminal.warn(
       'The other machines drop packets from the new address. Install them again, and restart each.',
     );
-    warnOfOpenNetwork(context, cluster);
   }
+  warnOfPublicNames(context, cluster);
   suggestInstalling(context, directory, cluster, isNetworkSame ? added : [...machinesOf(before), ...added]);
 }
 
@@ -134,13 +134,20 @@ function machineNamed(machines: readonly Machine[], name: string): Machine {
   throw new ShiplogError('bad-flag', `there is no machine ${JSON.stringify(name)}, expected one of ${known}`);
 }
 
-function warnOfOpenNetwork({ terminal }: CommandContext, cluster: ClusterDescription): void {
-  const { openedFor } = allowedNetworksOf(cluster);
-  if (openedFor === undefined) return;
-  terminal.warn(
-    `${openedFor} may have any address, so the systemd unit lets all networks through. ` +
-      'Limit them with a firewall, or with --allow for a new cluster.',
-  );
+function warnOfPublicNames({ terminal }: CommandContext, cluster: ClusterDescription): void {
+  const { publicNames } = allowedNetworksOf(cluster);
+  if (publicNames.length === 0 || cluster.networks.includes('any')) return;
+  if (cluster.networks.length === 0) {
+    terminal.warn(
+      `${publicNames[0]} may have any address, so the systemd unit lets all networks through. ` +
+        'Limit them with a firewall, or with --allow for a new cluster.',
+    );
+  } else {
+    terminal.warn(
+      `--allow has to cover all public addresses of ${publicNames.join(', ')}. ` +
+        'The systemd unit drops the packets of other public networks, so connections to them time out.',
+    );
+  }
 }
 
 function suggestInstalling(

@@ -223,6 +223,23 @@ describe('shiplog init', () => {
       });
     }
 
+    it('warns that --allow has to cover the addresses of public names', async () => {
+      folder.variables = BUCKET_KEY;
+      const bucket = 's3://backups/shop?region=eu-west-1';
+      const { stderr } = await folder.init(
+        'db1.example.com',
+        '--bucket',
+        bucket,
+        '--allow',
+        '203.0.113.0/24',
+      );
+      expect(stderr).to.match(
+        /--allow has to cover all public addresses of db1\.example\.com, \S+\.amazonaws\.com\./,
+      );
+      const added = await folder.init('--add', 'db2.example.com');
+      expect(added.stderr).to.include('all public addresses of db1.example.com, db2.example.com');
+    });
+
     it('takes as private exactly the networks that the unit names', () => {
       const unit = readFileSync(join(PROJECT, 'config/systemd/shiplog@.service'), 'utf8');
       const networks = /^IPAddressAllow=(.*)/m
