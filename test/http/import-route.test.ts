@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { type ClientRequest, type IncomingMessage, request } from 'node:http';
+import { spy } from 'sinon';
 
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { KIB, LIMITS, MIB } from '../../lib/base/limits.ts';
@@ -435,16 +436,20 @@ describe('the import route', () => {
     });
 
     it('and begun again under its name ends first: nothing of it comes later', async () => {
-      await start();
+      const requestBodies = new BodyBudget(64 * MIB);
+      await start({ app: { requestBodies } });
+      const supersede = spy(server.node.imports, 'supersede');
       const gate = Promise.withResolvers<void>();
       server.node.beforeWrite = () => gate.promise;
       const first = await upload('?id=same');
       first.sent.write(`${lines.slice(0, 20).join('\n')}\n`);
       await until(() => server.node.batches.length === 1);
+      const inFlightBytes = requestBodies.usedBytes;
       first.sent.write(`${lines.slice(20, 40).join('\n')}\n`);
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await until(() => requestBodies.usedBytes > inFlightBytes);
       const second = post(bytes, '?id=same');
-      await new Promise((resolve) => setTimeout(resolve, 30));
+      await until(() => supersede.callCount === 2);
+      await settled();
       expect(server.node.batches.length, 'the second waits').to.equal(1);
       gate.resolve();
       expect((await documents(await second)).at(-1)).to.include({ type: 'done', lines: 60 });
@@ -457,6 +462,7 @@ describe('the import route', () => {
 
     it('and begun again twice meanwhile goes on with the last', async () => {
       await start();
+      const supersede = spy(server.node.imports, 'supersede');
       const gate = Promise.withResolvers<void>();
       server.node.beforeWrite = () => gate.promise;
       const uploads = [await upload('?id=same')];
@@ -466,7 +472,7 @@ describe('the import route', () => {
         const next = await upload('?id=same');
         next.sent.write(`${line}\n`);
         uploads.push(next);
-        await settled();
+        await until(() => supersede.callCount === uploads.length);
       }
       gate.resolve();
       uploads[2]!.sent.end(`${lines[3]}\n`);
@@ -543,6 +549,8 @@ describe('the import route', () => {
       }
       await client.send('0\r\n\r\n');
     })();
+    await until(() => taken >= 1 && requestBodies.usedBytes >= MIB);
+    // A busy machine can only end this wait too early, which does not fail the test.
     let before = -1;
     while (taken !== before) {
       before = taken;
