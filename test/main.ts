@@ -13,35 +13,11 @@ import { globSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { bundleProgram } from './support/bundled-program.ts';
+import { type Batch, batchesOf } from './support/test-batches.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const PROGRAMS = join(ROOT, 'node_modules/.bin');
 const SLOW_TITLE = '(slow)';
-/**
- * These files start real nodes or simulate whole clusters. Each gets its own mocha process and starts early,
- * so that the run does not end waiting for one of them.
- */
-const SLOW = /^test\/(integration|docs)\/|\/(sqlite-store|snapshot-service)\.test\./;
-/**
- * These files mostly wait, for npm, HAProxy's health checks or timeouts. They run one after another in an
- * extra worker.
- */
-const MOSTLY_IDLE = /\/(package|suites|haproxy|installed-chart|slow-followers)\.long\.test\./;
-/**
- * These campaigns take a minute or more. They start first, longest first, so that the run does not end
- * waiting for one of them.
- */
-const LONGEST = [
-  'package/installed-package',
-  'torture/rows',
-  'simulation/mutants',
-  'cluster/failover/any-step',
-  'bench/rows',
-  'simulation/campaign',
-  'torture/instrument',
-  'fast/differential',
-];
-const FILES_AT_ONCE = 12;
 
 interface Check {
   readonly name: string;
@@ -80,9 +56,9 @@ const sources: readonly Check[] =
         { name: 'lint', command: ['oxlint'] },
         { name: 'format', command: ['oxfmt', '--check', '{lib,test,examples}/**/*.{ts,js}'] },
       ];
-const checks = [...sources, ...batchesOf(files).map(mochaOn)];
-const idle = checks.filter(({ name }) => MOSTLY_IDLE.test(name));
-const busy = checks.filter((check) => !idle.includes(check));
+const batches = batchesOf(files, { isLong });
+const idle = batches.idle.map(mochaOn);
+const busy = [...sources, ...batches.busy.map(mochaOn)];
 const startMs = performance.now();
 const results: Result[] = [];
 // V8 reports less precise coverage for code from the compile cache.
@@ -121,20 +97,7 @@ async function work(waiting: Check[]): Promise<void> {
   }
 }
 
-function batchesOf(all: readonly string[]): readonly (readonly string[])[] {
-  const rank = (file: string): number =>
-    (LONGEST.findIndex((name) => file.includes(name)) + LONGEST.length + 1) % (LONGEST.length + 1);
-  const slow = all
-    .filter((file) => isLong || SLOW.test(file))
-    .toSorted((one, other) => rank(one) - rank(other));
-  const quick = all.filter((file) => !slow.includes(file));
-  const batches = Array.from({ length: Math.ceil(quick.length / FILES_AT_ONCE) }, (_, index) =>
-    quick.slice(index * FILES_AT_ONCE, (index + 1) * FILES_AT_ONCE),
-  );
-  return [...slow.map((file) => [file]), ...batches];
-}
-
-function mochaOn(batch: readonly string[]): Check {
+function mochaOn(batch: Batch): Check {
   const isWhole =
     named.length > 0 || batch.every(isLongFile) || options.some((option) => /^(-[fg]|--f?grep)/.test(option));
   const titles = isWhole ? [] : ['--fgrep', SLOW_TITLE, ...(isLong ? [] : ['--invert'])];

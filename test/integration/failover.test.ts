@@ -3,9 +3,11 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
+import { PROMOTE } from '../support/program.ts';
 
-const PROMOTE = join(import.meta.dirname, '../../bin/promote');
+/** Without this pause, the writers take the processor from the command that promotes. */
+const WRITER_PAUSE_MS = 10;
 
 describe('failover between processes', () => {
   let cluster: TestCluster;
@@ -47,6 +49,7 @@ describe('failover between processes', () => {
         });
         if (status === 200) acknowledged.set(key, `value ${count}`);
         else expect(status).to.be.oneOf([503, 504]);
+        await pause(WRITER_PAUSE_MS);
       }
     };
     const writers = Array.from({ length: 8 }, (_, index) => writer(index));

@@ -101,6 +101,7 @@ describe('replication between processes', () => {
       while (!load.isOver) {
         await primary.fill(50, { prefix: `during${written}-` });
         written += 50;
+        await pause(100);
       }
     })();
     let cuts = 0;

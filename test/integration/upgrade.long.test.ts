@@ -4,9 +4,9 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
+import { PROMOTE } from '../support/program.ts';
 import { skipNaming } from '../support/requires.ts';
 
-const PROMOTE = join(import.meta.dirname, '../../bin/promote');
 const SMALL = { 'segment-bytes': '64KiB', 'checkpoint-operations': 100 } as const;
 
 /**

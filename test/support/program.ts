@@ -10,3 +10,4 @@ export const IS_BUNDLED = process.env[PROGRAM_VARIABLE] !== undefined;
 export const PROGRAM_DIRECTORY = process.env[PROGRAM_VARIABLE] ?? join(import.meta.dirname, '../..');
 
 export const LAUNCHER = join(PROGRAM_DIRECTORY, 'bin/shiplog');
+export const PROMOTE = join(PROGRAM_DIRECTORY, 'bin/promote');

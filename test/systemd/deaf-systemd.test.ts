@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { eventually } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
+import { LAUNCHER } from '../support/program.ts';
 import { requires } from '../support/requires.ts';
 
 /** Node has no datagram sockets of this kind. This one takes what fits its queue, and reads nothing. */
@@ -39,11 +40,10 @@ describe('a node under a systemd that reads no messages for a while', function (
     children.push(deaf);
     await once(deaf.stdout, 'data');
     const port = await freePort();
-    const node = spawn(
-      join(import.meta.dirname, '../../bin/shiplog'),
-      ['serve', '--data-dir', join(directory, 'data'), '--port', String(port)],
-      { env: { ...process.env, NOTIFY_SOCKET: socket }, stdio: 'ignore' },
-    );
+    const node = spawn(LAUNCHER, ['serve', '--data-dir', join(directory, 'data'), '--port', String(port)], {
+      env: { ...process.env, NOTIFY_SOCKET: socket },
+      stdio: 'ignore',
+    });
     children.push(node);
     await eventually(
       async () =>
