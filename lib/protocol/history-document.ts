@@ -3,7 +3,7 @@
  *
  *   {"type":"delete","position":"1.c04d-90","time":"2027-01-05T09:31:02.114Z"}
  *   {"type":"set","position":"1.c04d-42","time":"2027-01-05T09:12:40.007Z","value":"paid"}
- *   {"type":"done","count":2,"since":"2026-12-29T09:00:00.000Z","next":null}
+ *   {"type":"done","count":2,"since":"2026-12-29T09:00:00.000Z","next":null,"earliest":"1.c04d-7"}
  */
 import type { ValueDocument } from './value.ts';
 
@@ -46,6 +46,8 @@ export interface HistoryDone {
   readonly since: string | null;
   /** If `limit` has ended the list, this is the `until` that continues it. Otherwise it is null. */
   readonly next: string | null;
+  /** The earliest position that an undo can go back to, or null if there is none. Older nodes leave it out. */
+  readonly earliest?: string | null;
 }
 
 export interface HistoryFailed {

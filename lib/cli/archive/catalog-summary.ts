@@ -1,9 +1,9 @@
 /** Pure functions that describe what the archive of a cluster can restore, for programs and for people. */
 import type { Catalog, Problem } from '../../archive/catalog.ts';
 import { counted } from '../../base/counted.ts';
+import { readableBytes } from '../../base/readable-units.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { localTime } from '../terminal/local-time.ts';
-import { readableBytes } from '../../base/readable-units.ts';
 
 export interface CatalogSummary {
   readonly clusterId: string;

@@ -1,9 +1,11 @@
 import type { Writable } from 'node:stream';
 import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { historyLines } from '../../client/admin/past-calls.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { HistoryDone, HistoryEntry, HistoryFailed } from '../../protocol/history-document.ts';
+import { parsePosition } from '../../protocol/position.ts';
 import { valueInDocument } from '../../protocol/value.ts';
 import {
   CA_OPTION,
@@ -34,8 +36,14 @@ interface HistoryFlags extends ClientFiles {
   readonly json?: boolean;
 }
 
+interface Listing {
+  readonly key: string;
+  /** The entries in the table. There are none with `--json`. */
+  readonly listed: readonly HistoryEntry[];
+  readonly end: HistoryDone | HistoryFailed;
+}
+
 const LIMIT_DEFAULT = 20;
-const LIMIT_MAX = 10_000;
 /** The table shows this many characters of a value. `--json` has whole values. */
 const VALUE_LENGTH_MAX = 200;
 const HEADING = ['time', 'position', 'change', 'value'];
@@ -46,7 +54,7 @@ export function addHistoryCommand(program: Command, context: CommandContext, res
     .summary('show when a key had which value')
     .description('Lists the writes of a key, newest first, as far back as the archive and the log go.')
     .argument('<key>', 'the key, as it is (not percent-encoded)', parseText)
-    .option('--limit <count>', 'at most so many writes', integerIn(1, LIMIT_MAX), LIMIT_DEFAULT)
+    .option('--limit <count>', 'at most so many writes', integerIn(1, LIMITS.historyWritesMax), LIMIT_DEFAULT)
     .option('--until <moment>', 'only writes up to this moment', momentParser(context.environment.clock))
     .option(...URL_OPTION)
     .option(...TOKEN_OPTION)
@@ -77,7 +85,7 @@ async function showHistory(
   const { limit, url, json = false } = flags;
   const until = flags.until === undefined ? undefined : momentParameter(flags.until);
   const activity = terminal.activity();
-  const rows: (readonly string[])[] = [];
+  const listed: HistoryEntry[] = [];
   let end: HistoryDone | HistoryFailed | undefined;
 
   async function* entries(): AsyncGenerator<HistoryEntry, void> {
@@ -91,14 +99,14 @@ async function showHistory(
 
   try {
     if (json) await writeResults(results, asJsonLines(entries()));
-    else for await (const entry of entries()) rows.push(rowOf(entry));
+    else for await (const entry of entries()) listed.push(entry);
   } finally {
     activity.stop();
     // The writes that were found before a failure are worth showing.
-    if (rows.length > 0) terminal.table(HEADING, rows, ['time']);
+    if (listed.length > 0) terminal.table(HEADING, listed.map(rowOf), ['time']);
   }
   // There is no last line if the reader has closed the output.
-  if (end !== undefined) conclude(context, key, end, flags);
+  if (end !== undefined) conclude(context, { key, listed, end }, flags);
 }
 
 async function* asJsonLines(entries: AsyncIterable<HistoryEntry>): AsyncGenerator<string, void> {
@@ -120,12 +128,7 @@ function rowOf(entry: HistoryEntry): readonly string[] {
   return [time, position, 'set', expires === undefined ? shown : `${shown} (expires ${localTime(expires)})`];
 }
 
-function conclude(
-  { terminal }: CommandContext,
-  key: string,
-  end: HistoryDone | HistoryFailed,
-  flags: HistoryFlags,
-): void {
+function conclude({ terminal }: CommandContext, { key, listed, end }: Listing, flags: HistoryFlags): void {
   if (end.type === 'failed') throw reportedError(end, 'Older writes are not listed.');
   const nodeFlags = { url: flags.url, ...flagsOf(flags) };
   const since = end.since === null ? '' : ` since ${localTime(end.since)}`;
@@ -143,6 +146,20 @@ function conclude(
   } else if (since !== '') {
     terminal.note(`Writes are known${since}.`);
   }
+  const { earliest } = end;
+  if (earliest === null) {
+    terminal.note("An undo can't go back to these values: the node has no complete archive or log.");
+    return;
+  }
   const undo = commandLine(['shiplog', 'undo'], { key, to: 'POSITION', ...nodeFlags });
   terminal.note(printable(`To put one of these values back: ${undo}`));
+  if (earliest !== undefined && listed.some((entry) => isBefore(entry, earliest))) {
+    const limit = `An undo goes back no further than ${earliest}.`;
+    terminal.note(printable(`${limit} Use that position for the last value before it.`));
+  }
+}
+
+function isBefore(entry: HistoryEntry, position: string): boolean {
+  const lsnOf = (text: string): number => parsePosition(text)?.lsn ?? 0;
+  return entry.type !== 'gap' && lsnOf(entry.position) < lsnOf(position);
 }

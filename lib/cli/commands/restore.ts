@@ -2,11 +2,12 @@ import type { Command } from 'commander';
 import type { Catalog } from '../../archive/catalog.ts';
 import { findCatalog } from '../../archive/load-catalog.ts';
 import type { ObjectStore } from '../../archive/object-store.ts';
-import { type RestorePlan, planRestore } from '../../archive/restore-plan.ts';
+import { type RestorePlan, ambiguityOf, planRestore } from '../../archive/restore-plan.ts';
 import { resolveMoment } from '../../archive/restore/resolve-moment.ts';
 import { restoreArchive } from '../../archive/restore/restore-archive.ts';
 import { counted } from '../../base/counted.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import { readableBytes } from '../../base/readable-units.ts';
 import { SILENT_LOGGER } from '../../env/observe/logger.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { Moment } from '../../protocol/moment.ts';
@@ -19,7 +20,6 @@ import type { CommandContext } from '../command-context.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { commandLine } from '../terminal/command-line.ts';
 import { localTime } from '../terminal/local-time.ts';
-import { readableBytes } from '../../base/readable-units.ts';
 
 interface RestoreFlags {
   readonly from: string;
@@ -93,6 +93,8 @@ async function showPlan({ terminal, environment: { disk } }: CommandContext, job
   if ((await disk.exists(job.path)) && (await disk.list(job.path)).length > 0) {
     terminal.warn(`${job.path} is not empty: restore into an empty or missing directory`);
   }
+  const ambiguity = ambiguityOf(job.catalog, plan);
+  if (ambiguity !== undefined) terminal.warn(ambiguity);
   if (job.asJson) return terminal.json({ isDryRun: true, ...source });
   terminal.note(
     `This restores cluster ${source.fromClusterId} as of ${localTime(wallMs)} (position ${source.position}).`,

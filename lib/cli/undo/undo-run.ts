@@ -111,7 +111,10 @@ export class UndoRun {
     const { keys } = this.#options;
     terminal.note(printable(`Nothing to change for ${describeKeys(keys)} since ${describeTarget(report)}.`));
     this.#showCounts(report);
-    terminal.note(`Check the spelling, or give an earlier --to. ${this.#historyAdvice}`);
+    const { unchanged } = report.counts;
+    // The keys of a repeated undo are back already, and an earlier moment would take back too much.
+    if (unchanged > 0) terminal.note(`  ${unchanged} already as they were then`);
+    else terminal.note(`Check the spelling, or give an earlier --to. ${this.#historyAdvice}`);
   }
 
   #showDone(done: UndoDone): void {

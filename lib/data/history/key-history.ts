@@ -54,6 +54,7 @@ export class KeyHistory {
       count: this.#count,
       since: sinceMs === undefined ? null : new Date(sinceMs).toISOString(),
       next: lsn === undefined || this.#lastKnownLsn(lsn) === undefined ? null : this.#positionOf(lsn),
+      earliest: past.earliestLsn === undefined ? null : this.#positionOf(past.earliestLsn),
     };
   }
 

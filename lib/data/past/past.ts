@@ -116,6 +116,28 @@ export class Past {
   }
 
   /**
+   * Returns true if a clock was set back after the operation that follows `lsn`, to before that operation's
+   * time. It judges the archived log by the listing alone, and does not look behind a gap.
+   */
+  async wasClockSetBack(lsn: number): Promise<boolean> {
+    if (lsn < this.#completeAfterLsn || lsn >= this.headLsn) return false;
+    const nextMs = await this.#timeAfter(lsn);
+    const pieces = this.#options.archive?.pieces.filter(({ throughLsn }) => throughLsn > lsn) ?? [];
+    if (this.nowMs < nextMs || pieces.some(({ wallMs }) => wallMs < nextMs)) return true;
+    const archivedLsn = pieces.reduce((lastLsn, { throughLsn }) => Math.max(lastLsn, throughLsn), lsn);
+    for await (const { wallMs } of this.batches({ afterLsn: archivedLsn, throughLsn: this.headLsn })) {
+      if (wallMs < nextMs) return true;
+    }
+    return false;
+  }
+
+  /** Returns the time of the operation that follows `lsn`. */
+  async #timeAfter(lsn: number): Promise<number> {
+    for await (const { wallMs } of this.batches({ afterLsn: lsn, throughLsn: lsn + 1 })) return wallMs;
+    assert(false, `the log has no operation after ${lsn}`);
+  }
+
+  /**
    * Returns the snapshot from which the table at `lsn` can be computed, or undefined for the empty table.
    * @throws ShiplogError `not-archived` unless the log is complete from there to the head.
    */
@@ -125,6 +147,14 @@ export class Past {
     throw await this.#tooEarly(formatPosition(this.positionOf(lsn)));
   }
 
+  /** The earliest LSN that an undo can go back to, if there is one. */
+  get earliestLsn(): number | undefined {
+    const afterLsn = this.#completeAfterLsn;
+    return afterLsn === 0
+      ? Math.min(1, this.headLsn)
+      : this.snapshots.find(({ lsn }) => lsn >= afterLsn)?.lsn;
+  }
+
   /** The log has no gap from this LSN to the head. */
   get #completeAfterLsn(): number {
     return spanWith(this.spans, this.headLsn)?.afterLsn ?? this.headLsn;
@@ -132,20 +162,21 @@ export class Past {
 
   /** Builds the error for a moment that can't be reached. It names the earliest moment that can. */
   async #tooEarly(given: string): Promise<ShiplogError> {
-    const afterLsn = this.#completeAfterLsn;
-    const earliest =
-      afterLsn === 0
-        ? { lsn: 1, wallMs: (await this.beginningMs()) ?? this.nowMs }
-        : this.snapshots.find(({ lsn }) => lsn >= afterLsn);
-    if (earliest === undefined) {
+    const { earliestLsn } = this;
+    if (earliestLsn === undefined) {
       const reason =
         this.#options.archive === undefined
           ? 'this node has no archive, and its log no longer begins at the start; see the option archive'
           : 'the archive has no snapshot yet from which the log is complete; see `shiplog status`';
       return new ShiplogError('not-archived', `can not go back to ${given}: ${reason}`);
     }
-    const time = new Date(earliest.wallMs).toISOString();
-    const position = formatPosition(this.positionOf(earliest.lsn));
+    const afterLsn = this.#completeAfterLsn;
+    const earliestMs =
+      afterLsn === 0
+        ? await this.beginningMs()
+        : this.snapshots.find(({ lsn }) => lsn === earliestLsn)!.wallMs;
+    const time = new Date(earliestMs ?? this.nowMs).toISOString();
+    const position = formatPosition(this.positionOf(earliestLsn));
     const reason = this.snapshots.some(({ lsn }) => lsn < afterLsn)
       ? 'the archive has a gap, which only `shiplog restore` can go behind'
       : 'the known past does not reach that far';
@@ -160,10 +191,8 @@ export class Past {
   async beginningMs(): Promise<number | undefined> {
     const [snapshot] = this.snapshots;
     const [span] = this.spans;
-    if (span !== undefined && span.afterLsn < (snapshot?.lsn ?? Infinity)) {
-      for await (const { wallMs } of this.batches({ ...span, throughLsn: span.afterLsn + 1 })) return wallMs;
-    }
-    return snapshot?.wallMs;
+    const beginsWithLog = span !== undefined && span.afterLsn < (snapshot?.lsn ?? Infinity);
+    return beginsWithLog ? await this.#timeAfter(span.afterLsn) : snapshot?.wallMs;
   }
 
   /**

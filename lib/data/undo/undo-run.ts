@@ -19,7 +19,7 @@ import type { UndoCounts, UndoSample } from '../../protocol/undo-document.ts';
 import { type PastSnapshot, storedRowOf } from '../past/archived-past.ts';
 import type { LogSpan } from '../past/log-spans.ts';
 import { type LoggedWrite, visitWrites } from '../past/logged-writes.ts';
-import type { RunningUndo, UndoRequest } from '../past/past-api.ts';
+import type { RequestedMoment, RunningUndo, UndoRequest } from '../past/past-api.ts';
 import type { Past } from '../past/past.ts';
 import { ChangedKeys } from './changed-keys.ts';
 import { BATCH_KEYS, UndoWriter, type UndoWriterParts, type UndoneKey } from './undo-writer.ts';
@@ -71,8 +71,9 @@ export class UndoRun implements RunningUndo {
         `"to" is ${given}, expected a time in the past: it is now ${now}`,
       );
     }
-    const toLsn = await past.lsnOf('to', request.to);
-    const untilLsn = request.until === undefined ? past.headLsn : await past.lsnOf('until', request.until);
+    const toLsn = await unambiguousLsnOf(past, 'to', request.to);
+    const untilLsn =
+      request.until === undefined ? past.headLsn : await unambiguousLsnOf(past, 'until', request.until);
     if (untilLsn < toLsn) {
       const [until, to] = [untilLsn, toLsn].map((lsn) => formatPosition(past.positionOf(lsn)));
       throw new ShiplogError('bad-request', `"until" is at ${until}, expected it after "to", at ${to}`);
@@ -181,6 +182,21 @@ export class UndoRun implements RunningUndo {
     }
     if (batch.length > 0) await this.#writer.add(batch);
   }
+}
+
+/**
+ * A time stops before the first write that is dated later. If a wrong clock has dated that write, the undo
+ * could take back days in place of minutes. A warning would not stop it, so such a time is refused.
+ */
+async function unambiguousLsnOf(past: Past, name: string, moment: RequestedMoment): Promise<number> {
+  const lsn = await past.lsnOf(name, moment);
+  if (moment.kind === 'position' || !(await past.wasClockSetBack(lsn))) return lsn;
+  throw new ShiplogError(
+    'bad-request',
+    `"${name}" is an ambiguous time: a clock was set back, so the writes after ` +
+      `${formatPosition(past.positionOf(lsn))} may be older than their times say; ` +
+      'give a position instead, which `shiplog history KEY` shows',
+  );
 }
 
 /** Yields the keys whose old rows came from the log, and those that neither log nor snapshot has. */

@@ -15,7 +15,7 @@ const ENTRIES: readonly HistoryLine[] = [
   { type: 'gap', after: '1.c04d-9', through: '1.c04d-20' },
   { type: 'set', position: '1.c04d-7', time: null, value: 'new', expires: TIME },
 ];
-const DONE = { type: 'done', count: 3, since: TIME, next: null } as const;
+const DONE = { type: 'done', count: 3, since: TIME, next: null, earliest: '1.c04d-7' } as const;
 
 describe('shiplog history', () => {
   let node: FakeNode;
@@ -51,6 +51,19 @@ describe('shiplog history', () => {
       '',
     ]);
     expect(context.said.stderr).to.include('shiplog undo --key order/7 --to POSITION');
+    expect(context.said.stderr).not.to.include('no further');
+  });
+
+  it('names the position to use for a value that is older than an undo can go back', async () => {
+    lines = [...ENTRIES, { ...DONE, earliest: '1.c04d-20' }];
+    await history();
+    expect(context.said.stderr).to.include('An undo goes back no further than 1.c04d-20.');
+  });
+
+  it('suggests no undo if none is possible', async () => {
+    lines = [...ENTRIES, { ...DONE, earliest: null }];
+    await history();
+    expect(context.said.stderr).to.include("An undo can't go back").and.not.include('--to POSITION');
   });
 
   it('asks a node that knows only text without the parameter for bytes', async () => {

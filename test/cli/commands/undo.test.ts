@@ -98,6 +98,12 @@ describe('shiplog undo', () => {
     expect(context.said.stderr).to.include('give an earlier --to').and.not.include('[y/N]');
   });
 
+  it('suggests no earlier moment if the keys are back already, as after a repeated undo', async () => {
+    carryOut = (response) => response.end(lineOf({ ...DONE, counts: { ...NO_KEYS, unchanged: 13 } }));
+    await undo(...ORDERS, '--yes');
+    expect(context.said.stderr).to.include('13 already as they were then').and.not.include('earlier --to');
+  });
+
   it('prints a command that takes the undo back on the same node', async () => {
     await undo('--key', "it's", '--to', '1.c04d-10', '--yes', '--ack', '1', '--url', node.url);
     expect(node.requests).to.deep.equal(["POST /undo?key=it's&to=1.c04d-10&ack=1&bytes=base64"]);

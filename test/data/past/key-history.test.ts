@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import type { HistoryEntry } from '../../../lib/protocol/history-document.ts';
-import { ArchivingCluster, del, put } from './archiving-cluster.ts';
+import { parsePosition } from '../../../lib/protocol/position.ts';
+import { ArchivingCluster, at, del, put } from './archiving-cluster.ts';
 
 function summaryOf(entry: HistoryEntry): string {
   if (entry.type !== 'set') return entry.type;
@@ -17,8 +18,9 @@ describe('the history of a key', () => {
   it('is empty for a key that was never written', async () => {
     cluster = await ArchivingCluster.start();
     await cluster.write(put('key', 'v'), put('k\0', 'v'));
-    const { since, ...rest } = await cluster.history({ key: 'k' });
+    const { since, earliest, ...rest } = await cluster.history({ key: 'k' });
     expect(rest).to.deep.equal({ entries: [], count: 0, next: null });
+    expect(parsePosition(earliest!)).to.include({ lsn: 1 });
     expect(cluster.clock.wallMs() - Date.parse(since!)).to.be.within(2_000, 10_000);
   });
 
@@ -26,8 +28,9 @@ describe('the history of a key', () => {
     cluster = await ArchivingCluster.start({ archive: null });
     await cluster.write(put('k', 'first'), put('k', 'second'));
     await cluster.outgrowLog();
-    const { entries } = await cluster.history({ key: 'k' });
+    const { entries, earliest } = await cluster.history({ key: 'k' });
     expect(entries.map(summaryOf)).to.deep.equal(['second, without a time']);
+    expect(earliest).to.equal(null);
   });
 
   it('shows a gap in the archive, and the value that a snapshot has kept from it', async () => {
@@ -41,13 +44,15 @@ describe('the history of a key', () => {
     await cluster.write(del('k'));
     await cluster.outgrowLog();
     for (const name of lost) cluster.objectStore.objects.delete(name);
-    const { entries } = await cluster.history({ key: 'k' });
+    const { entries, earliest } = await cluster.history({ key: 'k' });
     expect(entries.map(summaryOf)).to.deep.equal([
       'delete',
       'in the snapshot, without a time',
       'gap',
       'before',
     ]);
+    await cluster.undo({ to: at(parsePosition(earliest!)!) });
+    expect(cluster.primary.get('k')).to.equal('in the snapshot');
   });
 
   it('skips the log after the last write of a key that exists', async () => {

@@ -105,6 +105,70 @@ describe('an undo', () => {
     expect(await countKeys()).to.equal(0);
   });
 
+  for (const successor of ['the same node', 'its replica'] as const) {
+    it(`whose primary is killed is finished by the same request on ${successor}`, async () => {
+      cluster = await ArchivingCluster.start({ node: { segmentBytes: 1 << 20 } });
+      const to = await loseKeys(1_100);
+      const killed = cluster.primary;
+      let first: RunningUndo | undefined;
+      engineOf(killed).throttle.waitForBulk = () =>
+        first!.counts.restored > 0 ? new Promise(() => {}) : undefined;
+      void cluster.undoing({ to, durability: { ack: 1 } }, (undo) => (first = undo));
+      await cluster.clock.untilTrue(() => (first?.counts.restored ?? 0) > 0);
+      const { until, counts } = first!;
+      killed.kill();
+      if (successor === 'the same node') await killed.start();
+      else await cluster.promote(true);
+      await cluster.clock.untilTrue(() => cluster.primary.node.report.health().ok);
+      expect(await countKeys()).to.equal(counts.restored);
+
+      await cluster.write(put('k1099', 'written since'));
+      expect((await cluster.undo({ to, until: at(until) })).counts).to.deep.equal({
+        ...NO_KEYS,
+        unchanged: counts.restored,
+        restored: 1_099 - counts.restored,
+        kept: 1,
+      });
+      expect(await countKeys()).to.equal(1_100);
+    });
+  }
+
+  for (const [source, archive] of [
+    ['the archive', {}],
+    ["the node's log", null],
+  ] as const) {
+    it(`refuses a time if ${source} shows that the clock was set back after it`, async () => {
+      cluster = await ArchivingCluster.start({ archive });
+      await cluster.replica.stop();
+      const restartAfterJump = async (byMs: number): Promise<void> => {
+        await cluster.primary.stop();
+        cluster.clock.jumpWall(byMs);
+        await cluster.primary.start();
+        await cluster.clock.advance(2_000);
+      };
+      await restartAfterJump(20_000);
+      await cluster.write(put('k1', 'dated in the future'));
+      await restartAfterJump(-20_000);
+      await cluster.write(put('k2', 'good'));
+      const good = cluster.now;
+      const time = { kind: 'time', wallMs: cluster.clock.wallMs() } as const;
+      await cluster.clock.advance(2_000);
+      await cluster.write(del('k2'));
+
+      // The first write is still in the future after the short wait, and no longer after the long one.
+      for (const waitMs of [2_000, 20_000]) {
+        await cluster.clock.advance(waitMs);
+        for (const asked of [{ to: time }, { to: good, until: time }]) {
+          const { code, message } = await failureOf(cluster.undo(asked));
+          expect(code).to.equal('bad-request');
+          expect(message).to.contain('a clock was set back');
+        }
+      }
+      await cluster.undo({ to: good });
+      expect(valuesOf('k1', 'k2')).to.deep.equal(['dated in the future', 'good']);
+    });
+  }
+
   it('ignores the archived writes that a failover has lost', async () => {
     cluster = await ArchivingCluster.start();
     await cluster.write(put('k', 'good'));
