@@ -12,8 +12,9 @@ import { TableDigester } from '../storage/table/table-digest.ts';
 import type { Catalog, Snapshot } from './catalog.ts';
 import { cutBatch } from './cut-batch.ts';
 import { decodeLogObject, type LogContent } from './format/log-object.ts';
+import { partsOf } from './format/manifest.ts';
 import { damagedObject, missingObject } from './format/object-errors.ts';
-import { logFolder, parseListing, partName } from './format/object-names.ts';
+import { logFolder, parseListing } from './format/object-names.ts';
 import { type ArchivedRow, decodePart } from './format/snapshot-part.ts';
 import { coverLog, type LineLogObject, logOnLine } from './log-cover.ts';
 import type { ListedObject, ObjectStore } from './object-store.ts';
@@ -129,13 +130,11 @@ export class ArchiveReader {
   }
 
   async *#parts(snapshot: Snapshot, bounds?: KeyBounds): AsyncGenerator<ArchivedRow[]> {
-    const { store, catalog, signal } = this.#options;
-    const parts = snapshot.manifest.parts
-      .map((entry, index) => ({ ...entry, name: partName(catalog.clusterId, snapshot, index) }))
-      .filter(
-        ({ firstKey, lastKey }) =>
-          bounds === undefined || overlaps(bounds, Buffer.from(firstKey), Buffer.from(lastKey)),
-      );
+    const { store, signal } = this.#options;
+    const parts = partsOf(snapshot.manifest).filter(
+      ({ firstKey, lastKey }) =>
+        bounds === undefined || overlaps(bounds, Buffer.from(firstKey), Buffer.from(lastKey)),
+    );
     for await (const { object, body } of readAhead(store, parts, signal)) {
       if (body === null) throw missingObject(object.name);
       await this.#beforeDecoding(object);

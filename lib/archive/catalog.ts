@@ -8,17 +8,18 @@
  * Only objects on the line of history count. That line is the ancestry of the latest epoch.
  */
 import type { EpochHistory, EpochRef } from '../protocol/epoch-history.ts';
-import type { Manifest } from './format/manifest.ts';
+import { type Manifest, partsOf } from './format/manifest.ts';
 import { damagedObject, missingObject } from './format/object-errors.ts';
 import {
   type ArchiveObject,
+  byLsnAndTime,
   type ManifestObject,
   type MarkObject,
-  partName,
   type SnapshotRef,
 } from './format/object-names.ts';
 import { FrameTimes } from './frame-times.ts';
 import { coverLog, type LineLogObject, logOnLine } from './log-cover.ts';
+import { totalBytes } from './object-store.ts';
 
 export interface CatalogSource {
   readonly clusterId: string;
@@ -103,7 +104,7 @@ export function buildCatalog({ clusterId, objects, history, manifests }: Catalog
     gaps: findGaps(spans, lastKnownLsn(source, log)),
     problems,
     rivalEpochs: findRivalEpochs(source),
-    sizeBytes: objects.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    sizeBytes: totalBytes(objects),
   };
 }
 
@@ -121,7 +122,7 @@ function holds(mark: MarkObject, history: EpochHistory): boolean {
 }
 
 function findSnapshots(
-  { clusterId, objects, history, manifests }: CatalogSource,
+  { objects, history, manifests }: CatalogSource,
   times: FrameTimes,
 ): Pick<Catalog, 'snapshots' | 'problems'> {
   const partSizes = new Map(
@@ -138,14 +139,13 @@ function findSnapshots(
       problems.push({ name: object.name, message: manifest.message });
       continue;
     }
-    const badParts = manifest.parts.flatMap(({ sizeBytes }, index) => {
-      const name = partName(clusterId, object, index);
-      return sizeProblem(name, partSizes.get(name), sizeBytes) ?? [];
-    });
+    const badParts = partsOf(manifest).flatMap(
+      ({ name, sizeBytes }) => sizeProblem(name, partSizes.get(name), sizeBytes) ?? [],
+    );
     if (badParts.length === 0) snapshots.push(snapshotOf(object, manifest, times));
     else problems.push(badParts[0]!);
   }
-  snapshots.sort((one, other) => one.lsn - other.lsn || one.wallMs - other.wallMs);
+  snapshots.sort(byLsnAndTime);
   return { snapshots, problems };
 }
 
@@ -160,7 +160,7 @@ function sizeProblem(name: string, foundBytes: number | undefined, sizeBytes: nu
 
 function snapshotOf(object: ManifestObject, manifest: Manifest, times: FrameTimes): Snapshot {
   const { name, epoch, lsn, wallMs } = object;
-  const sizeBytes = manifest.parts.reduce((sum, part) => sum + part.sizeBytes, object.sizeBytes);
+  const sizeBytes = object.sizeBytes + totalBytes(manifest.parts);
   const fromMs = Math.max(wallMs, times.latestMsThrough(lsn));
   return { name, epoch, lsn, wallMs, manifest, sizeBytes, fromMs };
 }

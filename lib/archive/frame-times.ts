@@ -1,4 +1,4 @@
-import type { LineLogObject } from './log-cover.ts';
+import { isUncut, type LineLogObject } from './log-cover.ts';
 
 /**
  * Tells from the names of log objects how late the frames up to an LSN are. A busy week has thousands of
@@ -10,7 +10,7 @@ export class FrameTimes {
   readonly #latestMs: number[] = [];
 
   constructor(log: readonly LineLogObject[]) {
-    const uncut = log.filter(({ lastLsn, throughLsn }) => lastLsn === throughLsn);
+    const uncut = log.filter(isUncut);
     for (const { lastLsn, wallMs } of uncut.sort((one, other) => one.lastLsn - other.lastLsn)) {
       this.#lastLsns.push(lastLsn);
       this.#latestMs.push(Math.max(wallMs, this.#latestMs.at(-1) ?? 0));

@@ -44,6 +44,11 @@ export async function loadCatalog(
   return catalogOf(store, clusterId, objects, options);
 }
 
+/** Gives the event loop a turn between two steps that each pass over `objects`, if those are many. */
+export async function turnIfLarge(clock: Clock, objects: readonly ArchiveObject[]): Promise<void> {
+  if (objects.length > NAMES_PER_TURN) await nextTurn(clock);
+}
+
 /**
  * Loads the catalogs of all clusters in a store, or of those whose id begins with `cluster`.
  * @throws ShiplogError `archive-damaged` if a latest epoch's history can't be read; the store's errors.

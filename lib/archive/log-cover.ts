@@ -8,6 +8,11 @@ export interface LineLogObject extends LogObject {
   readonly throughLsn: number;
 }
 
+/** Returns true if all frames of an object are on the line. Only then is the time in its name of the line. */
+export function isUncut({ lastLsn, throughLsn }: LineLogObject): boolean {
+  return lastLsn === throughLsn;
+}
+
 /** Returns the log objects that have frames in `history`, ordered by their first LSN. */
 export function logOnLine(objects: readonly ArchiveObject[], history: EpochHistory): LineLogObject[] {
   const epochs = new Map(history.epochs.map((epoch) => [epoch.id, epoch]));

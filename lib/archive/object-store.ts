@@ -25,3 +25,7 @@ export interface ObjectStore {
   /** Removes an object. An absent object is no error. */
   delete(name: string, signal: AbortSignal): Promise<void>;
 }
+
+export function totalBytes(objects: readonly { readonly sizeBytes: number }[]): number {
+  return objects.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+}

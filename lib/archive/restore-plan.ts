@@ -3,7 +3,8 @@ import { ShiplogError } from '../base/errors.ts';
 import type { Moment } from '../protocol/moment.ts';
 import { formatPosition } from '../protocol/position.ts';
 import type { Catalog, Snapshot, Span } from './catalog.ts';
-import { coverLog, type LineLogObject } from './log-cover.ts';
+import { coverLog, isUncut, type LineLogObject } from './log-cover.ts';
+import { totalBytes } from './object-store.ts';
 
 export interface RestorePlan {
   readonly snapshot: Snapshot;
@@ -28,17 +29,14 @@ export function planRestore(catalog: Catalog, moment?: Moment): RestorePlan {
   const throughMs = moment?.kind === 'time' ? moment.wallMs : undefined;
   const endLsn = moment?.kind === 'position' ? moment.position.lsn : span.throughLsn;
   const cover = coverLog(catalog.log, snapshot.lsn, endLsn);
-  // The time in the name of an object that a failover has cut may be that of a frame off the line.
-  const lastIndex = cover.findIndex(
-    ({ wallMs, lastLsn, throughLsn }) => wallMs > (throughMs ?? Infinity) && lastLsn === throughLsn,
-  );
+  const lastIndex = cover.findIndex((object) => object.wallMs > (throughMs ?? Infinity) && isUncut(object));
   const log = lastIndex === -1 ? cover : cover.slice(0, lastIndex + 1);
   return {
     snapshot,
     log,
     throughLsn: Math.min(endLsn, log.at(-1)?.throughLsn ?? snapshot.lsn),
     throughMs,
-    sizeBytes: log.reduce((sum, { sizeBytes }) => sum + sizeBytes, snapshot.sizeBytes),
+    sizeBytes: snapshot.sizeBytes + totalBytes(log),
   };
 }
 
@@ -62,7 +60,7 @@ export function spanOf({ spans, gaps, history }: Catalog, moment?: Moment): Span
  */
 export function ambiguityOf({ log, history }: Catalog, { throughMs }: RestorePlan): string | undefined {
   if (throughMs === undefined) return undefined;
-  const stop = log.find(({ wallMs, lastLsn, throughLsn }) => wallMs > throughMs && lastLsn === throughLsn);
+  const stop = log.find((object) => object.wallMs > throughMs && isUncut(object));
   const last = log.findLast(({ wallMs }) => wallMs <= throughMs);
   if (stop === undefined || last === undefined || last.firstLsn <= stop.lastLsn) return undefined;
   return (

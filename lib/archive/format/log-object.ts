@@ -30,6 +30,10 @@ export function contentBytesOf(batch: Batch): number {
   return FRAME_HEADER_BYTES + batch.payload.length;
 }
 
+export function contentBytesOfAll(batches: readonly Batch[]): number {
+  return batches.reduce((sum, batch) => sum + contentBytesOf(batch), 0);
+}
+
 /**
  * Encodes one or more consecutive batches of `epoch`.
  * @throws ShiplogError `log-damaged` if the batches don't continue `chainBefore`.
@@ -39,7 +43,7 @@ export function encodeLogObject(
   epoch: EpochRef,
   { chainBefore, batches }: LogContent,
 ): EncodedObject & LogObject {
-  const content = Buffer.allocUnsafe(batches.reduce((sum, each) => sum + contentBytesOf(each), CHAIN_BYTES));
+  const content = Buffer.allocUnsafe(CHAIN_BYTES + contentBytesOfAll(batches));
   let written = { end: content.writeUInt32LE(chainBefore), chain: chainBefore };
   for (const batch of batches) {
     const { firstLsn, epochNumber, wallMs, payload } = batch;

@@ -5,7 +5,7 @@ import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import { packDocument, unpackDocument } from './envelope.ts';
 import { HISTORY } from './epoch-object.ts';
 import { damagedObject } from './object-errors.ts';
-import { type EncodedObject, manifestName, type SnapshotRef } from './object-names.ts';
+import { type EncodedObject, manifestName, partName, type SnapshotRef } from './object-names.ts';
 
 /** The state of the table that a snapshot holds. */
 export interface SnapshotPoint extends LogPoint {
@@ -58,6 +58,15 @@ const MANIFEST: v.GenericSchema<unknown, Manifest> = v.object({
 export function snapshotRefOf({ history, lsn, wallMs }: SnapshotPoint): SnapshotRef {
   const { number, id } = history.current!;
   return { epoch: { number, id }, lsn, wallMs };
+}
+
+/** Returns the entries of a snapshot's parts, each with the name of its object. */
+export function partsOf(manifest: Manifest): (PartEntry & { readonly name: string })[] {
+  const snapshot = snapshotRefOf(manifest);
+  return manifest.parts.map((entry, index) => ({
+    ...entry,
+    name: partName(manifest.clusterId, snapshot, index),
+  }));
 }
 
 export function encodeManifest(manifest: Manifest): EncodedObject {

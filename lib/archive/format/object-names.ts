@@ -131,6 +131,11 @@ export function parseListing(listing: readonly ListedObject[]): ArchiveObject[] 
   return listing.map(parseObject).filter((object) => object !== undefined);
 }
 
+/** Orders snapshots, or marks, from the oldest to the newest. */
+export function byLsnAndTime(one: SnapshotRef, other: SnapshotRef): number {
+  return one.lsn - other.lsn || one.wallMs - other.wallMs;
+}
+
 function epochText({ number, id }: EpochRef): string {
   return `${padded(number, 6)}.${id}`;
 }

@@ -13,7 +13,7 @@ import { decodeEpochObject } from '../format/epoch-object.ts';
 import { damagedObject, missingObject } from '../format/object-errors.ts';
 import { epochName, logFolder } from '../format/object-names.ts';
 import { coverLog } from '../log-cover.ts';
-import type { ObjectStore } from '../object-store.ts';
+import { type ObjectStore, totalBytes } from '../object-store.ts';
 import { byteProgress, type ProgressListener } from './byte-progress.ts';
 import { applyLog, openSnapshotTable } from './restored-table.ts';
 
@@ -66,9 +66,12 @@ class ArchiveVerifier {
     this.#options = options;
     this.#directory = `${options.scratchPath}/table`;
     this.#stages = catalog.spans.flatMap(stagesOf);
-    this.#totalBytes = this.#stages
-      .flatMap(({ snapshot, throughLsn }) => [snapshot, ...coverLog(catalog.log, snapshot.lsn, throughLsn)])
-      .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    this.#totalBytes = totalBytes(
+      this.#stages.flatMap(({ snapshot, throughLsn }) => [
+        snapshot,
+        ...coverLog(catalog.log, snapshot.lsn, throughLsn),
+      ]),
+    );
     const onRead = byteProgress(this.#totalBytes, onProgress);
     this.#reader = new ArchiveReader({ store, catalog, signal, onRead });
     this.#problems = [...catalog.problems];

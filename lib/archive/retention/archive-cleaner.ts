@@ -14,7 +14,8 @@ import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { ArchiveOptions } from '../archive-options.ts';
 import { buildCatalog, type Catalog } from '../catalog.ts';
 import type { ArchiveObject } from '../format/object-names.ts';
-import { loadCatalog } from '../load-catalog.ts';
+import { loadCatalog, turnIfLarge } from '../load-catalog.ts';
+import { totalBytes } from '../object-store.ts';
 import { deleteObjects, type Deletion } from './delete-objects.ts';
 import { GracePeriod } from './grace-period.ts';
 import { joinLog } from './join-log.ts';
@@ -22,7 +23,7 @@ import { planJoins } from './join-plan.ts';
 import { ObjectChecker } from './object-checker.ts';
 import { planRetention, type RetentionPlan } from './retention-plan.ts';
 import { retentionTiming } from './retention-timing.ts';
-import { sizeBound, totalBytes } from './size-bound.ts';
+import { sizeBound } from './size-bound.ts';
 
 export interface CleanerOptions {
   readonly archive: ArchiveOptions;
@@ -65,7 +66,7 @@ export class ArchiveCleaner {
 
   /** @throws the store's errors; ShiplogError `archive-damaged` if the line of history can't be read. */
   async pass(signal: AbortSignal): Promise<PassResult> {
-    const { archive, epoch, logger } = this.#options;
+    const { archive, epoch, clock, logger } = this.#options;
     const listed = await this.#list(signal);
     await this.#checker.forgetMended(listed, signal);
     if (listed.history.current?.id !== epoch.id || listed.rivalEpochs.length > 0) {
@@ -80,7 +81,9 @@ export class ArchiveCleaner {
     const plan = await this.#planWithVerifiedBase(listed, signal);
     const manifests = plan.expired.filter(({ kind }) => kind === 'manifest');
     for (const { name } of manifests) await archive.store.delete(name, signal);
+    await turnIfLarge(clock, listed.objects);
     const { deleted, keptBytes, failure } = await this.#deleteObsolete(plan, listed, signal);
+    await turnIfLarge(clock, listed.objects);
     const removed = new Set([...manifests, ...deleted].map(({ name }) => name));
     const remaining = listed.objects.filter(({ name }) => !removed.has(name));
 
@@ -91,6 +94,7 @@ export class ArchiveCleaner {
     if (removed.size + joined.length > 0) {
       logger.debug('cleaned up the archive', { deletedCount: removed.size, joinedCount: joined.length });
     }
+    await turnIfLarge(clock, listed.objects);
     const catalog = buildCatalog({ ...listed, objects: [...remaining, ...joined] });
     // Joining may have found damage.
     const { needsSnapshot } = await this.#plan(catalog);

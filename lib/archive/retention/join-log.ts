@@ -1,7 +1,7 @@
 /** Joins small log objects into large ones. Every frame keeps its time, so no moment is lost. */
 import type { Batch } from '../../protocol/operation.ts';
 import { CONTENT_BYTES_TARGET } from '../format/envelope.ts';
-import { contentBytesOf, encodeLogObject, type LogContent } from '../format/log-object.ts';
+import { contentBytesOfAll, encodeLogObject, type LogContent } from '../format/log-object.ts';
 import type { EncodedObject, LogObject } from '../format/object-names.ts';
 
 export interface DecodedLogObject extends LogContent {
@@ -56,8 +56,4 @@ class JoinedLog {
     const { object, chainBefore } = this.#first;
     return encodeLogObject(object.clusterId, object.epoch, { chainBefore, batches: this.#batches });
   }
-}
-
-function contentBytesOfAll(batches: readonly Batch[]): number {
-  return batches.reduce((sum, batch) => sum + contentBytesOf(batch), 0);
 }

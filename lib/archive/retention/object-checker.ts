@@ -6,8 +6,9 @@ import { type Clock, nextTurn } from '../../env/time/clock.ts';
 import type { Catalog, Snapshot } from '../catalog.ts';
 import { sha256Of } from '../format/envelope.ts';
 import { decodeLogObject } from '../format/log-object.ts';
+import { partsOf } from '../format/manifest.ts';
 import { damagedObject, missingObject } from '../format/object-errors.ts';
-import { type LogObject, partName } from '../format/object-names.ts';
+import type { LogObject } from '../format/object-names.ts';
 import type { ObjectStore } from '../object-store.ts';
 import { readAhead } from '../read-ahead.ts';
 import type { DecodedLogObject } from './join-log.ts';
@@ -55,9 +56,7 @@ export class ObjectChecker {
   /** Returns whether every part of a snapshot has the SHA-256 that its manifest gives. */
   async verifySnapshot(snapshot: Snapshot, signal: AbortSignal): Promise<boolean> {
     if (snapshot.name === this.#verifiedSnapshotName) return true;
-    const { clusterId, parts } = snapshot.manifest;
-    const objects = parts.map((entry, index) => ({ ...entry, name: partName(clusterId, snapshot, index) }));
-    for await (const { object, body } of readAhead(this.#store, objects, signal)) {
+    for await (const { object, body } of readAhead(this.#store, partsOf(snapshot.manifest), signal)) {
       await nextTurn(this.#clock);
       const { name, sha256 } = object;
       if (hasSha256(body, sha256)) continue;

@@ -2,11 +2,12 @@
 import { type Catalog, isOnLine } from '../catalog.ts';
 import {
   type ArchiveObject,
+  byLsnAndTime,
   type LogObject,
   manifestName,
   type MarkObject,
-  type SnapshotRef,
 } from '../format/object-names.ts';
+import { isUncut } from '../log-cover.ts';
 import type { RetentionTiming } from './retention-timing.ts';
 
 /** A log object that no other one contains, with the smaller objects that it contains. */
@@ -24,7 +25,7 @@ export interface WidestLogObject {
  */
 export function widestLogObjects({ log }: Catalog, damaged: ReadonlySet<string>): WidestLogObject[] {
   const objects = log
-    .filter(({ name, lastLsn, throughLsn }) => lastLsn === throughLsn && !damaged.has(name))
+    .filter((object) => isUncut(object) && !damaged.has(object.name))
     .toSorted((one, other) => one.firstLsn - other.firstLsn || other.lastLsn - one.lastLsn);
   const widest: { object: LogObject; pieces: LogObject[] }[] = [];
   for (const object of objects) {
@@ -68,10 +69,6 @@ export function supersededMarks(
     const isSamePeriod = Math.floor(mark.wallMs / periodMs) === Math.floor(next.wallMs / periodMs);
     return isSamePeriod || next.wallMs <= nowMs - doubtMs;
   });
-}
-
-export function byLsnAndTime(one: SnapshotRef, other: SnapshotRef): number {
-  return one.lsn - other.lsn || one.wallMs - other.wallMs;
 }
 
 function isPieceOf(piece: LogObject, whole: LogObject): boolean {

@@ -8,16 +8,16 @@
  * dead branch nor a name or a time that sorts last can push the latest snapshot out.
  */
 import { type Catalog, isOnLine, type Snapshot } from '../catalog.ts';
-import type { ArchiveObject } from '../format/object-names.ts';
+import { type ArchiveObject, byLsnAndTime } from '../format/object-names.ts';
+import { totalBytes } from '../object-store.ts';
 import {
-  byLsnAndTime,
   orphanedParts,
   supersededMarks,
   type WidestLogObject,
   widestLogObjects,
 } from './redundant-objects.ts';
 import { retentionTiming } from './retention-timing.ts';
-import { sizeBound, totalBytes } from './size-bound.ts';
+import { sizeBound } from './size-bound.ts';
 
 export interface RetentionFacts {
   readonly catalog: Catalog;
@@ -48,11 +48,10 @@ export function planRetention(facts: RetentionFacts): RetentionPlan {
     ...orphanedParts(catalog),
     ...supersededMarks(catalog, nowMs, retentionTiming(retentionMs)),
   ];
-  const redundant = new Set([...leftovers, ...log.flatMap(({ pieces }) => pieces)].map(({ name }) => name));
-  const useful = catalog.objects.filter(({ name }) => !redundant.has(name));
+  const redundant = [...leftovers, ...log.flatMap(({ pieces }) => pieces)];
   const sound = catalog.snapshots.filter(({ name }) => !damaged.has(name));
 
-  const base = sound[Math.max(baseIndexByAge(sound, facts), baseIndexBySize(sound, useful, facts))];
+  const base = sound[Math.max(baseIndexByAge(sound, facts), baseIndexBySize(sound, redundant, facts))];
   const expired = base === undefined ? [] : catalog.objects.filter((each) => isBefore(each, base, catalog));
   const expiredNames = new Set(expired.map(({ name }) => name));
   return {
@@ -101,11 +100,13 @@ function trustedNowMs({ catalog, nowMs, retentionMs }: RetentionFacts): number {
  */
 function baseIndexBySize(
   snapshots: readonly Snapshot[],
-  useful: readonly ArchiveObject[],
+  redundant: readonly ArchiveObject[],
   { catalog, sizeBytesMax }: RetentionFacts,
 ): number {
   const { offeredBytes } = sizeBound(sizeBytesMax);
   if (sizeBytesMax === undefined || catalog.sizeBytes <= offeredBytes) return -1;
+  const redundantNames = new Set(redundant.map(({ name }) => name));
+  const useful = catalog.objects.filter(({ name }) => !redundantNames.has(name));
   let low = 0;
   let high = snapshots.length - 1;
   while (low < high) {

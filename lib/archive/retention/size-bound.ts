@@ -21,7 +21,3 @@ export function sizeBound(sizeBytesMax = Infinity): SizeBound {
     growthBytesPerPass: sizeBytesMax / 16,
   };
 }
-
-export function totalBytes(objects: readonly { readonly sizeBytes: number }[]): number {
-  return objects.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-}

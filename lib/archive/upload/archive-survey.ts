@@ -60,7 +60,7 @@ export class ArchiveSurvey {
     progress.resume(catalog, run, run?.base === undefined ? 0 : wal.bytesAfter(run.base.lsn));
     this.#isDue = false;
     this.#isContested = catalog.rivalEpochs.length > 0;
-    this.#checkedMs = source.environment.clock.monotonicMs();
+    this.#checkedMs = clock.monotonicMs();
     const fields = { url: store.url, afterLsn: progress.restorableLsn };
     if (run?.base === undefined && catalog.spans.length > 0) {
       source.logger.error("this node's log does not continue the archive: it goes on after a gap", fields);

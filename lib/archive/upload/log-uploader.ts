@@ -1,7 +1,7 @@
 /** Uploads the log in order, one object at a time. */
 import { KIB } from '../../base/limits.ts';
 import { CONTENT_BYTES_TARGET } from '../format/envelope.ts';
-import { contentBytesOf, encodeLogObject } from '../format/log-object.ts';
+import { contentBytesOfAll, encodeLogObject } from '../format/log-object.ts';
 import type { EncodedObject } from '../format/object-names.ts';
 import type { ArchiveTerm } from './archive-term.ts';
 import { readLog } from './read-log.ts';
@@ -86,8 +86,7 @@ export class LogUploader {
     if (content.batches.length === 0) return false;
     const object = encodeLogObject(source.clusterId, source.wal.history.epochAt(afterLsn + 1)!, content);
     await this.#put(object);
-    const contentBytes = content.batches.reduce((sum, batch) => sum + contentBytesOf(batch), 0);
-    progress.noteLog(afterLsn, object.lastLsn, contentBytes);
+    progress.noteLog(afterLsn, object.lastLsn, contentBytesOfAll(content.batches));
     return true;
   }
 
