@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
-import { cp, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
-import { join, relative } from 'node:path';
+import { cp, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { dirname, join, relative } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
 import { Command } from 'commander';
@@ -11,6 +11,7 @@ import { addRestoreCommand } from '../../../lib/cli/commands/restore.ts';
 import { addUndoCommand } from '../../../lib/cli/commands/undo.ts';
 import { exitCodeOf } from '../../../lib/cli/exit-codes.ts';
 import { messageOf } from '../../../lib/base/errors.ts';
+import { HOUR_MS, ScriptedPrimary } from '../../archive/retention/scripted-primary.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { createTestContext } from '../test-context.ts';
 
@@ -215,6 +216,22 @@ describe('the commands that go back, with a real node and its archive', () => {
       ]);
       expect(stderr).to.include(`(position ${beforeDeletion.position})`);
       expect(existsSync(path)).to.equal(false);
+    });
+
+    it('warns in a dry run if a clock was set back', async () => {
+      const primary = await ScriptedPrimary.found();
+      for (const jumpMs of [HOUR_MS, -HOUR_MS]) {
+        primary.clock.jumpWall(jumpMs);
+        primary.write();
+      }
+      const from = await newPath();
+      for (const [name, body] of primary.store.objects) {
+        await mkdir(dirname(join(from, name)), { recursive: true });
+        await writeFile(join(from, name), body);
+      }
+      const at = new Date(primary.clock.wallMs()).toISOString();
+      const { stderr } = await shiplog(['restore', '--from', from, '--at', at, '--dry-run', await newPath()]);
+      expect(stderr).to.include('a clock was set back');
     });
 
     it('says what it can restore if the moment is too early', async () => {
