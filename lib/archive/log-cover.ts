@@ -8,7 +8,7 @@ export interface LineLogObject extends LogObject {
   readonly throughLsn: number;
 }
 
-/** Returns true if all frames of an object are on the line. Only then is the time in its name of the line. */
+/** Returns true if all frames of an object are on the line. Otherwise its time may be that of a lost frame. */
 export function isUncut({ lastLsn, throughLsn }: LineLogObject): boolean {
   return lastLsn === throughLsn;
 }
