@@ -1,14 +1,13 @@
 /** Loads the packed package with the runtimes, test runners, compilers and bundlers that programs use. */
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readFile, readdir, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readFile, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { type BuildOptions, build } from 'esbuild';
 import packageJson from '../../package.json' with { type: 'json' };
 import { TestCluster, eventually } from '../support/cluster.ts';
-import { PROJECT, commitProjectTo, userEnvironment } from './user-machine.ts';
+import { PROJECT, type UserMachine } from './user-machine.ts';
 
 const run = promisify(execFile);
 const TOOLS = [
@@ -27,39 +26,26 @@ const ENTRIES = Object.keys(packageJson.exports)
   .filter((path) => path !== './package.json')
   .map((path) => path.replace('.', 'shiplog'));
 const NODE_24 = process.execPath;
-const JEST = ['node_modules/jest/bin/jest.js', '--no-watchman', '--cacheDirectory=jest-cache'];
+/** The test runners' default of 5 s is too short to start a node on a busy machine. */
+const TEST_TIMEOUT = '--testTimeout=120000';
+const JEST = ['node_modules/jest/bin/jest.js', '--no-watchman', '--cacheDirectory=jest-cache', TEST_TIMEOUT];
 
-describe('the packed package', () => {
-  let directory: string;
+export function testRuntimes(machine: UserMachine): void {
+  const { directory, environment } = machine;
   /** The directory of a user's project, in which the package is installed. */
-  let home: string;
+  const home = join(directory, 'runtimes');
   /** The test stores create their data directories here. */
-  let temporary: string;
-  let node20: string;
-  let environment: NodeJS.ProcessEnv;
+  const temporary = join(directory, 'tmp');
+  const node20 = join(home, 'node_modules/node20/bin/node');
 
   before(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'shiplog-runtimes-'));
-    const clone = join(directory, 'clone');
-    home = join(directory, 'home');
-    temporary = join(directory, 'tmp');
-    node20 = join(home, 'node_modules/node20/bin/node');
-    await Promise.all([mkdir(home), mkdir(temporary)]);
-    environment = await userEnvironment(directory);
-    await commitProjectTo(clone);
-    await symlink(join(PROJECT, 'node_modules'), join(clone, 'node_modules'));
-    await run('npm', ['pack', '--pack-destination', directory], { cwd: clone, env: environment });
-    await writeFile(join(home, 'package.json'), '{"private":true}');
-    const tarball = join(directory, `shiplog-${packageJson.version}.tgz`);
-    const flags = ['--no-audit', '--no-fund', '--prefer-offline', '--ignore-scripts'];
-    await run('npm', ['install', ...flags, tarball, ...TOOLS], { cwd: home, env: environment });
+    await mkdir(temporary);
+    await machine.copyProjectTo(home);
+    await machine.type(`npm install --ignore-scripts ${TOOLS.join(' ')}`, home);
   });
   afterEach(() =>
     eventually(async () => !(await readdir(temporary)).some((name) => name.startsWith('shiplog'))),
   );
-  after(async () => {
-    if (directory !== undefined) await rm(directory, { recursive: true, force: true });
-  });
 
   /** Runs Node.js in the user's project, and returns its output. A failure shows both of its streams. */
   async function outputOf(node: string, ...args: readonly string[]): Promise<string> {
@@ -156,7 +142,13 @@ describe('the packed package', () => {
   for (const pool of ['forks', 'threads']) {
     it(`runs the manual's example with Vitest, in ${pool}`, async () => {
       await save('manual.spec.mjs', (await exampleWith('node:test')).replace('node:test', 'vitest'));
-      const vitest = ['node_modules/vitest/vitest.mjs', 'run', `--pool=${pool}`, '--testTimeout=60000'];
+      const vitest = [
+        'node_modules/vitest/vitest.mjs',
+        'run',
+        `--pool=${pool}`,
+        TEST_TIMEOUT,
+        '--hookTimeout=120000',
+      ];
       expect(await outputOf(NODE_24, ...vitest, 'manual.spec')).to.match(/Tests +1 passed/);
     });
   }
@@ -194,7 +186,7 @@ describe('the packed package', () => {
           await (await startTestStore()).close();
         });`,
       );
-      const said = await outputOf(NODE_24, ...JEST, '--testTimeout=60000', 'entries.test');
+      const said = await outputOf(NODE_24, ...JEST, 'entries.test');
       expect(said).to.match(/Tests: +3 passed/);
     });
 
@@ -264,4 +256,4 @@ describe('the packed package', () => {
       expect(output!.exports).to.include('connect');
     });
   }
-});
+}

@@ -1,51 +1,31 @@
-/**
- * Tests the package as users get it: npm packs it, and installs it in an empty directory. No C compiler is
- * available there. The installed package uses nothing from this checkout except its Node.js.
- */
+/** Tests the package in a user's project, where it uses nothing from this checkout except its Node.js. */
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readFile, readdir, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
+import packageJson from '../../package.json' with { type: 'json' };
 import { CLUSTER_PORTS, freePort } from '../support/free-port.ts';
 import { withCluster } from './installed-cluster.ts';
-import { PROJECT, commitProjectTo, userEnvironment } from './user-machine.ts';
+import { COMMANDS } from './manual-commands.ts';
+import { PROJECT, type UserMachine } from './user-machine.ts';
 
 const run = promisify(execFile);
+/** npm 12 is the first major version that refuses git URLs without --allow-git. */
+const NPM_12 = 'npm@12.2.3';
 
-describe('the package', () => {
-  let directory: string;
-  /** The path of a git repository with this checkout's files, uncommitted changes included. */
-  let clone: string;
+export function testInProject(machine: UserMachine): void {
+  const { directory, environment } = machine;
   /** The directory of a user's project, in which the package is installed. */
-  let home: string;
-  let environment: NodeJS.ProcessEnv;
+  const home = join(directory, 'home');
 
-  before(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'shiplog-package-'));
-    [clone, home] = [join(directory, 'clone'), join(directory, 'home')];
-    await mkdir(home);
-    environment = await userEnvironment(directory);
-    await commitProjectTo(clone);
-    await symlink(join(PROJECT, 'node_modules'), join(clone, 'node_modules'));
-    await npm(clone, 'pack', '--pack-destination', directory);
-    await npm(home, 'init', '--yes');
-  });
-  after(async () => {
-    if (directory !== undefined) await rm(directory, { recursive: true, force: true });
-  });
+  before(() => machine.copyProjectTo(home));
 
-  const npm = async (cwd: string, ...args: readonly string[]): Promise<string> =>
-    (await run('npm', [...args, '--no-audit', '--no-fund', '--prefer-offline'], { cwd, env: environment }))
-      .stdout;
   const installed = (...path: readonly string[]): string => join(home, 'node_modules', ...path);
 
   it('has what users need, no tests, and nothing that publint finds', async () => {
-    const tarball = (await readdir(directory)).find((name) => name.endsWith('.tgz'))!;
-    await npm(home, 'install', join(directory, tarball));
     expect(await readdir(installed('shiplog'))).to.have.members([
       'ARCHITECTURE.md',
       'CHANGELOG.md',
@@ -93,9 +73,11 @@ describe('the package', () => {
     });
   });
 
-  it('is installed from a git URL, too, and keeps the data through that upgrade', async () => {
+  it(`is installed from a git URL by ${NPM_12}, and keeps the data through that upgrade`, async () => {
+    const tools = join(directory, 'npm-12');
+    await machine.type(`npm install --prefix ${tools} ${NPM_12}`);
     // npm clones the repository, which has no node_modules, and compiles the package in that clone.
-    await npm(home, 'install', '--allow-git=root', `git+file://${clone}`);
+    await machine.type(`PATH=${tools}/node_modules/.bin:$PATH ${COMMANDS.gitIntoProject}`, home);
     const { packages } = JSON.parse(await readFile(join(home, 'package-lock.json'), 'utf8')) as {
       readonly packages: Readonly<Record<string, { readonly resolved?: string }>>;
     };
@@ -116,12 +98,9 @@ describe('the package', () => {
     expect(failure.stderr).to.contain('Is a node running there?');
     const { stdout } = await run(installed('.bin/shiplog'), ['promote', '--help'], { env: environment });
     expect(stdout).to.contain('$ shiplog promote http').and.not.contain('bin/promote');
-    const { version } = JSON.parse(await readFile(join(PROJECT, 'package.json'), 'utf8')) as {
-      readonly version: string;
-    };
     expect(
       (await run(installed('shiplog/bin/promote'), ['--version'], { env: environment })).stdout,
-    ).to.equal(`${version}\n`);
+    ).to.equal(`${packageJson.version}\n`);
   });
 
   async function checkTypes(file: string, target: string): Promise<void> {
@@ -163,4 +142,4 @@ describe('the package', () => {
     const cwd = join(directory, 'no-compiler');
     return withCluster({ launcher: installed('.bin/shiplog'), cwd, environment }, use);
   }
-});
+}
