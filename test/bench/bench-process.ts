@@ -82,6 +82,11 @@ export class BenchProcess {
     }
   }
 
+  /** Waits for the end. The code is null if a signal ended the process. */
+  exitCode(): Promise<number | null> {
+    return this.#exited;
+  }
+
   /**
    * Waits for the end and for a line `RESULT {…}`.
    * @throws Error with what the process said.

@@ -17,7 +17,7 @@ describe('npm run bench', () => {
       const result = await runBench({
         runs: 1,
         warmUp: false,
-        seconds: 1,
+        seconds: 0.1,
         connections: 8,
         keys: 200,
         valueBytes: 32,

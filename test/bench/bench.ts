@@ -180,6 +180,9 @@ async function runRound(
   };
 }
 
+/** The probe is a new process each time. Until its code is compiled, it is the probe that is late. */
+const PROBE_WARM_UP_MS = 1_500;
+
 export async function measureLag(
   primaryUrl: string,
   replicaUrl: string,
@@ -187,7 +190,8 @@ export async function measureLag(
   options: BenchOptions,
 ): Promise<LagFigures> {
   const probe = async (): Promise<LagFigures> => {
-    const numbers = [writesPerS, options.seconds, options.keys, options.valueBytes].map(String);
+    const warmUpMs = options.warmUp ? PROBE_WARM_UP_MS : 0;
+    const numbers = [writesPerS, options.seconds, options.keys, options.valueBytes, warmUpMs].map(String);
     return new BenchProcess(
       [process.execPath, join(import.meta.dirname, 'lag-probe.ts'), primaryUrl, replicaUrl, ...numbers],
       undefined,

@@ -4,14 +4,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { requires } from '../support/requires.ts';
-import { renderHeadline, renderSummary, runHeadline } from './headline.ts';
+import { type HeadlineResult, renderHeadline, renderSummary, runHeadline } from './headline.ts';
 import { sectionOf } from './markdown.ts';
 import { BENCHMARKS_PAGE, README_HEADING, README_PAGE } from './pages.ts';
-import { storeLabel } from './peer.ts';
+import { PEER, storeLabel } from './peer.ts';
+import { expectReport } from './rows/expect-report.ts';
+import { renderReplicatedSet } from './rows/replicated-set.ts';
 import { COUNTS } from './rows/row.ts';
+import { renderValueSizes } from './rows/value-sizes.ts';
 
 describe('npm run bench -- --headline', () => {
-  it('measures every figure, for sections that the pages have', async function () {
+  it('measures every figure, for sections that the pages have and for the rows that it includes', async function () {
     requires(this, 'redis-server');
     this.timeout(300_000);
     const directory = mkdtempSync(join(tmpdir(), 'shiplog-headline-'));
@@ -20,7 +23,7 @@ describe('npm run bench -- --headline', () => {
         ...COUNTS,
         runs: 1,
         warmUp: false,
-        seconds: 0.3,
+        seconds: 0.1,
         connections: 4,
         keys: 50,
         valueBytes: 32,
@@ -38,6 +41,8 @@ describe('npm run bench -- --headline', () => {
       expect(result.peers.rounds[0]!.get.shiplog.cpuUsPerCall).to.be.above(0);
       expect([...sections.values(), renderSummary(result)].join('\n')).not.to.match(/NaN|Infinity|undefined/);
       expect(readdirSync(directory)).to.deep.equal([]);
+      expectValueSizesRow(result);
+      expectReplicatedSetRow(result);
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }
@@ -57,3 +62,16 @@ describe('npm run bench -- --headline', () => {
     }
   });
 });
+
+function expectValueSizesRow({ sizes, shortOptions }: HeadlineResult): void {
+  expect(sizes.map(({ bytes }) => bytes)).to.deep.equal([1_000, 10_000, 100_000]);
+  expectReport(renderValueSizes(sizes, shortOptions), 'GET of 1 KB', 'SET of 100 KB', `× ${PEER.name}`);
+}
+
+function expectReplicatedSetRow({ replicated, shortOptions }: HeadlineResult): void {
+  for (const { shiplog, peer } of replicated[0]!) {
+    for (const { load } of [shiplog, peer]) expect(load.answered).to.be.above(0);
+  }
+  const bounds = [`1.0 × ${PEER.name}`, `1.5 × ${PEER.name}`];
+  expectReport(renderReplicatedSet(replicated, shortOptions), '`ack=1`', 'WAIT 1', ...bounds);
+}

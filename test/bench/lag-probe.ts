@@ -1,5 +1,5 @@
 /**
- * lag-probe.ts PRIMARY REPLICA WRITES_PER_S SECONDS KEYS VALUE_BYTES
+ * lag-probe.ts PRIMARY REPLICA WRITES_PER_S SECONDS KEYS VALUE_BYTES WARM_UP_MS
  *
  * Writes to the primary at a fixed rate, and beside that measures how far the replica is behind.
  */
@@ -12,16 +12,21 @@ import { RealRandom } from '../../lib/env/real-random.ts';
 import { realRawConnect } from '../../lib/env/network/real-raw-connection.ts';
 
 const CONNECTIONS = 64;
-/** The generator is a new process each time: until its code is compiled, it is what is late. */
-const WARM_UP_MS = 1_500;
 
 const [url, replicaUrl, ...numbers] = process.argv.slice(2) as [string, string, ...string[]];
-const [writesPerS, seconds, keys, valueBytes] = numbers.map(Number) as [number, number, number, number];
+const [writesPerS, seconds, keys, valueBytes, warmUpMs] = numbers.map(Number) as [
+  number,
+  number,
+  number,
+  number,
+  number,
+];
 const clock = new RealClock();
 const connect = realRawConnect(clock);
 
 const lagsMs: number[] = [];
-const countsFromMs = clock.monotonicMs() + WARM_UP_MS;
+const countsFromMs = clock.monotonicMs() + warmUpMs;
+const firstLag = Promise.withResolvers<void>();
 const loadEnded = new AbortController();
 const probe = new LagProbe({ clock, connect, url, replicaUrl, index: 0, onLag: noteLag }).run(
   loadEnded.signal,
@@ -35,13 +40,15 @@ const generator = new LoadGenerator({
   plan: {
     connections: CONNECTIONS,
     pipeline: 1,
-    durationMs: WARM_UP_MS + seconds * 1_000,
+    durationMs: warmUpMs + seconds * 1_000,
     requestsPerS: writesPerS,
   },
   // The nodes need these cores, too, and latencies are not asked for.
   spinMs: 0,
 });
 const { requestsPerS, failed, gaveUp, errors } = await generator.run();
+// On a busy machine, a short load can be over before the first sample.
+await Promise.race([firstLag.promise, probe]);
 loadEnded.abort();
 const { error } = await probe;
 if (failed > 0 || gaveUp !== null || error !== null) {
@@ -50,5 +57,7 @@ if (failed > 0 || gaveUp !== null || error !== null) {
 console.log(`RESULT ${JSON.stringify({ lagsMs, writesPerS: requestsPerS })}`);
 
 function noteLag(lagMs: number): void {
-  if (clock.monotonicMs() >= countsFromMs) lagsMs.push(lagMs);
+  if (clock.monotonicMs() < countsFromMs) return;
+  lagsMs.push(lagMs);
+  firstLag.resolve();
 }

@@ -1,6 +1,7 @@
 /** Closed-loop load on one server: every connection sends its next request when it has its answer. */
 import { join } from 'node:path';
 import { BenchProcess, GENERATOR_CORE, isOnPath } from './bench-process.ts';
+import { runWrk } from './wrk.ts';
 
 export interface LoadOptions {
   readonly url: string;
@@ -19,6 +20,14 @@ export interface LoadFigures {
   readonly p99Ms: number;
 }
 
+interface GeneratorResult {
+  readonly requests: number;
+  readonly seconds: number;
+  readonly errors: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+}
+
 export type GeneratorName = 'wrk' | 'autocannon';
 
 /** wrk costs a tenth of autocannon per request, so more of what is measured is the server. */
@@ -28,58 +37,24 @@ export function chooseGenerator(): GeneratorName {
 
 /** @throws Error if any request failed: figures with errors in them mean nothing. */
 export async function runLoad(generator: GeneratorName, options: LoadOptions): Promise<LoadFigures> {
-  const child = new BenchProcess(commandOf(generator, options), GENERATOR_CORE);
-  const { requests, seconds, errors, p50Ms, p99Ms } = await child.result<{
-    requests: number;
-    seconds: number;
-    errors: number;
-    p50Ms: number;
-    p99Ms: number;
-  }>();
+  const { requests, seconds, errors, p50Ms, p99Ms } = await generate(generator, options);
   if (errors > 0 || requests === 0) {
     throw new Error(`${errors} of ${requests} ${options.method} requests to ${options.url} failed`);
   }
   return { requestsPerS: requests / seconds, p50Ms, p99Ms };
 }
 
-function commandOf(
+function generate(
   generator: GeneratorName,
   { url, method, connections, keys, valueBytes, seconds, pauseMs = 0 }: LoadOptions,
-): readonly string[] {
+): Promise<GeneratorResult> {
   const what = [method, String(keys), String(valueBytes)];
   if (generator === 'autocannon') {
-    return [
-      process.execPath,
-      join(import.meta.dirname, 'autocannon-load.ts'),
-      url,
-      ...what,
-      String(connections),
-      String(seconds),
-    ];
+    const program = join(import.meta.dirname, 'autocannon-load.ts');
+    const command = [process.execPath, program, url, ...what, String(connections), String(seconds)];
+    return new BenchProcess(command, GENERATOR_CORE).result();
   }
   const script = join(import.meta.dirname, 'wrk-load.lua');
-  return [
-    ...wrkFor(seconds),
-    '--threads=1',
-    `--connections=${connections}`,
-    '--timeout=10s',
-    `--script=${script}`,
-    url,
-    '--',
-    ...what,
-    String(pauseMs),
-  ];
-}
-
-/** wrk takes whole seconds only. Where it is interrupted, it ends as if its time were over. */
-export function wrkFor(seconds: number): readonly string[] {
-  if (Number.isInteger(seconds)) return ['wrk', `--duration=${seconds}s`];
-  return [
-    'timeout',
-    '--preserve-status',
-    '--signal=INT',
-    String(seconds),
-    'wrk',
-    `--duration=${Math.ceil(seconds) + 1}s`,
-  ];
+  const args = [`--connections=${connections}`, `--script=${script}`, url, '--', ...what, String(pauseMs)];
+  return runWrk(args, seconds);
 }

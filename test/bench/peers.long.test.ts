@@ -68,7 +68,7 @@ describe('the bench beside Valkey or Redis', () => {
       const result = await runPeers({
         runs: 2,
         warmUp: false,
-        seconds: 1,
+        seconds: 0.1,
         connections: 4,
         keys: 100,
         valueBytes: 32,

@@ -18,7 +18,7 @@ fsyncSync(descriptor);
 const tookMs: number[] = [];
 let offset = 0;
 const endMs = performance.now() + Number(secondsText) * 1_000;
-while (performance.now() < endMs) {
+while (tookMs.length === 0 || performance.now() < endMs) {
   const startMs = performance.now();
   writeSync(descriptor, block, 0, block.length, offset);
   fdatasyncSync(descriptor);

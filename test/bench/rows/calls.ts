@@ -4,13 +4,12 @@
  */
 import { join } from 'node:path';
 import { keyAt } from '../../../lib/cli/bench/protocol.ts';
-import { BenchProcess, GENERATOR_CORE } from '../bench-process.ts';
 import { fill } from '../generated-load.ts';
-import { wrkFor } from '../load.ts';
 import { table, whole } from '../markdown.ts';
 import { restAfterWrites } from '../rounds.ts';
 import { median } from '../statistics.ts';
 import { cpuSeconds } from '../process-figures.ts';
+import { runWrk } from '../wrk.ts';
 import type { Rig, RunningNode } from './rig.ts';
 import { type Row, type RowReport, type RowsOptions, ratioFinding } from './row.ts';
 
@@ -144,8 +143,6 @@ export const CALLS: readonly Call[] = [
   },
 ];
 
-const LONGEST_LOAD_S = 5;
-
 export interface CallFigures {
   readonly requestsPerS: number;
   /** Of the node, for each request. */
@@ -203,10 +200,7 @@ async function load({ url, process }: RunningNode, call: Call, options: RowsOpti
   return { requestsPerS: requests / seconds, cpuUs: ((cpuSeconds(process.pid) - before) / requests) * 1e6 };
 }
 
-/**
- * wrk alone can send any call. A load that was over before its first answer, since the disk or a handshake
- * held it up, lasts longer next time.
- */
+/** wrk alone can send any call. */
 export async function loadByWrk(
   url: string,
   call: Call,
@@ -215,11 +209,8 @@ export async function loadByWrk(
   const { method, path, body = '', headers = {} } = call;
   const { connections, seconds, keys } = options;
   const script = join(import.meta.dirname, '..', 'wrk-call.lua');
-  const command = [
-    ...wrkFor(seconds),
-    '--threads=1',
+  const args = [
     `--connections=${connections}`,
-    '--timeout=10s',
     `--script=${script}`,
     url,
     '--',
@@ -229,17 +220,11 @@ export async function loadByWrk(
     body,
     ...Object.entries(headers).flat(),
   ];
-  const figures = await new BenchProcess(command, GENERATOR_CORE).result<{
-    requests: number;
-    seconds: number;
-    errors: number;
-  }>();
+  const figures = await runWrk(args, seconds);
   if (figures.errors > 0) {
     throw new Error(`${figures.errors} of ${figures.requests} requests failed: ${method} ${path}`);
   }
-  if (figures.requests > 0) return figures;
-  if (seconds >= LONGEST_LOAD_S) throw new Error(`No answer in ${seconds} s: ${method} ${path}`);
-  return await loadByWrk(url, call, { ...options, seconds: Math.min(5 * seconds, LONGEST_LOAD_S) });
+  return figures;
 }
 
 export function renderCalls(rounds: readonly CallsRound[], { connections, keys }: RowsOptions): RowReport {

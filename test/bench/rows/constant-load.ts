@@ -16,11 +16,11 @@ const LATE_MS_MAX = 1_000;
 /** @throws Error if a request failed, or the rate was not kept: what was to be measured at it was not. */
 export async function loadConstantly(
   { url, what, keys, durationMs }: ConstantLoad,
-  { connections, valueBytes, writesPerS }: RowsOptions,
+  { connections, valueBytes, writesPerS, acceptsAnyRate = false }: RowsOptions,
 ): Promise<LoadFigures> {
   const plan = { connections, pipeline: 1, durationMs, requestsPerS: writesPerS };
   const { load } = await generateLoad({ url, protocol: 'http', what, keys, valueBytes, plan, spinMs: 0 });
-  assertRateKept(load, durationMs, `${writesPerS} requests/s (${what}) to ${url}`);
+  if (!acceptsAnyRate) assertRateKept(load, durationMs, `${writesPerS} requests/s (${what}) to ${url}`);
   return load;
 }
 

@@ -89,9 +89,10 @@ async function writeAndProbe(
     spinMs: 0,
   });
   const loadEnded = new AbortController();
-  const probing = new LagProbe({ ...target, replicaUrl: followers.at(-1)!.url, index: 0 }).run(
-    loadEnded.signal,
-  );
+  const firstLag = Promise.withResolvers<void>();
+  const onLag = (): void => firstLag.resolve();
+  const probe = new LagProbe({ ...target, replicaUrl: followers.at(-1)!.url, index: 0, onLag });
+  const probing = probe.run(loadEnded.signal);
 
   const primaryBeforeS = cpuSecondsOf([primary]);
   const followersBeforeS = cpuSecondsOf(followers);
@@ -99,6 +100,8 @@ async function writeAndProbe(
   const primaryS = cpuSecondsOf([primary]) - primaryBeforeS;
   const followersS = cpuSecondsOf(followers) - followersBeforeS;
   const statuses = await Promise.all(followers.map(({ url }) => statusOf(url)));
+  // On a busy machine, a short load can be over before the first sample.
+  await Promise.race([firstLag.promise, probing]);
   loadEnded.abort();
 
   const { lagMs, error } = await probing;

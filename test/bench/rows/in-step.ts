@@ -126,9 +126,15 @@ async function longestWriteMs(url: string, disturbance: Promise<unknown>): Promi
   return longestMs;
 }
 
+/** Asks again after a refusal: on a busy machine, the target can take a slow primary for unreachable. */
 async function promote({ url }: RunningNode): Promise<void> {
-  const said = await (await fetch(`${url}/promote`, { method: 'POST' })).text();
-  if (!said.includes('"type":"promoted"')) throw new Error(`${url} was not promoted: ${said}`);
+  const isPromoted = async (): Promise<boolean> => {
+    const said = await (await fetch(`${url}/promote`, { method: 'POST' })).text();
+    if (said.includes('"type":"promoted"')) return true;
+    if (said.includes('"code":"promotion-refused"')) return false;
+    throw new Error(`${url} was not promoted: ${said}`);
+  };
+  await until(isPromoted, POLL_MS, `${url} still refuses its promotion`);
 }
 
 function untilInStep({ url }: RunningNode): Promise<void> {

@@ -35,8 +35,9 @@ async function measureMassExpiry(rig: Rig): Promise<RowReport> {
   }
   const longestUntil = (end: Promise<void>): Promise<number[]> =>
     Promise.all([primary, replica].map(({ url }) => longestWriteMs(url, end)));
-  await longestUntil(pause((deadlineMs - Date.now()) / 2));
-  const before = await longestUntil(pause(deadlineMs - Date.now()));
+  const leftMs = (): number => Math.max(0, deadlineMs - Date.now());
+  await longestUntil(pause(leftMs() / 2));
+  const before = await longestUntil(pause(leftMs()));
   const during = await longestUntil(untilExpired(primary.url, count));
   const places = ['on the primary', 'through the replica'];
   const findings = places.map((place, index) => {

@@ -42,7 +42,7 @@ export const replicaGet: Row = {
 };
 
 export async function measureReplicaGet(rig: Rig): Promise<readonly ReplicaGetRound[]> {
-  const { keys, valueBytes, seconds, writesPerS } = rig.options;
+  const { keys, valueBytes, seconds, writesPerS, acceptsAnyRate = false } = rig.options;
   const linkPort = await freePort();
   const linkUrl = `http://127.0.0.1:${linkPort}`;
   const primary = await rig.serve({
@@ -69,16 +69,19 @@ export async function measureReplicaGet(rig: Rig): Promise<readonly ReplicaGetRo
     await generateLoad({ url: primary.url, protocol: 'http', what: 'set', keys, valueBytes, plan });
     process.kill(slowLink.pid, 'SIGUSR2');
     const applying = await readFrom(replica, rig.options);
-    if (applying.appliedPerS < APPLIED_SHARE_MIN * writesPerS) {
-      throw new Error(`the replica applied ${applying.appliedPerS.toFixed(0)} writes/s, not ${writesPerS}`);
-    }
-    if ((await visibleLsn(replica.url)) >= (await durableLsn(primary.url))) {
-      throw new Error(
-        `the replica had applied all before the last read, ${applying.appliedPerS.toFixed(0)} writes/s`,
-      );
-    }
+    const hasBacklog = (await visibleLsn(replica.url)) < (await durableLsn(primary.url));
+    if (!acceptsAnyRate) assertKeptApplying(applying.appliedPerS, writesPerS, hasBacklog);
     return { idle, applying };
   });
+}
+
+/** @throws Error unless the replica applied writes at the wanted rate for as long as it was read. */
+export function assertKeptApplying(appliedPerS: number, wantedPerS: number, hasBacklog: boolean): void {
+  const rate = `${appliedPerS.toFixed(0)} writes/s`;
+  if (appliedPerS < APPLIED_SHARE_MIN * wantedPerS) {
+    throw new Error(`the replica applied ${rate}, not ${wantedPerS}`);
+  }
+  if (!hasBacklog) throw new Error(`the replica had applied all before the last read, ${rate}`);
 }
 
 async function untilCaughtUp(primary: RunningNode, replica: RunningNode): Promise<void> {

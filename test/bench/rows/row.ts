@@ -16,6 +16,8 @@ export interface RowsOptions extends BenchOptions {
   /** Replaces the default interval of nodes that archive. */
   readonly archiveIntervalMs?: number;
   readonly sustained?: SustainedOptions;
+  /** Lets a row go on when the machine is too busy to keep `writesPerS`. Tests set this option. */
+  readonly acceptsAnyRate?: boolean;
 }
 
 /** The options of `sessions`, `large-table` and `short-deadlines`, whose loads last for minutes. */

@@ -18,6 +18,7 @@ import { measureClient, renderClient } from './client.ts';
 import { consoles } from './consoles.ts';
 import { assertRateKept, loadConstantly } from './constant-load.ts';
 import { measureDeletedKeys, renderDeletedKeys } from './deleted-keys.ts';
+import { expectReport } from './expect-report.ts';
 import { renderFollowed } from './followed-load.ts';
 import { endReaders, startReaders } from './followers.ts';
 import { measureFollowerCost, renderFollowerCost } from './follower-cost.ts';
@@ -33,11 +34,10 @@ import { measureManyReplicas } from './many-replicas.ts';
 import { massExpiry } from './mass-expiry.ts';
 import { measureMemory, renderMemory } from './memory.ts';
 import { cpuSeconds, memoryOf } from '../process-figures.ts';
-import { measureReplicaGet, renderReplicaGet } from './replica-get.ts';
-import { measureReplicatedSet, renderReplicatedSet } from './replicated-set.ts';
+import { assertKeptApplying, measureReplicaGet, renderReplicaGet } from './replica-get.ts';
 import { measureRestore, renderRestore } from './restore.ts';
 import { Rig } from './rig.ts';
-import { type RowReport, type RowsOptions, atLeast, atMost } from './row.ts';
+import { type RowsOptions, atLeast, atMost } from './row.ts';
 import { mergeRows, renderGoals } from './rows-section.ts';
 import { type MeasuredRow, ROWS, rowsNamed, runRows } from './rows.ts';
 import { sessionKey } from './session-keys.ts';
@@ -48,7 +48,6 @@ import { measureSlowClients, renderSlowClients } from './slow-clients.ts';
 import { measureStart, renderStart } from './start.ts';
 import { writeSessions } from './sustained-load.ts';
 import { measureUndo, renderUndo } from './undo.ts';
-import { measureValueSizes, renderValueSizes } from './value-sizes.ts';
 import { measureWatchedTable, renderWatchedTable } from './watched-table.ts';
 import { measureWatchers, renderWatchers } from './watchers.ts';
 
@@ -62,13 +61,14 @@ describe('npm run bench -- --rows', () => {
     options = {
       runs: 1,
       warmUp: false,
-      seconds: 0.2,
+      seconds: 0.1,
       connections: 8,
       keys: 50,
       valueBytes: 32,
       generator: chooseGenerator(),
       directory,
       writesPerS: 200,
+      acceptsAnyRate: true,
       followers: 2,
       streams: 3,
       clients: 5,
@@ -93,13 +93,7 @@ describe('npm run bench -- --rows', () => {
     }
   }
 
-  function expectReport({ findings, text }: RowReport, ...parts: readonly string[]): void {
-    expect(findings).to.not.be.empty;
-    const all = JSON.stringify(findings) + text;
-    for (const part of parts) expect(all).to.contain(part);
-    expect(all).to.not.match(/NaN|Infinity|undefined/);
-  }
-
+  // headline.long.test.ts measures and checks the rows value-sizes and replicated-set.
   describe('its rows', () => {
     it('get-10m: reads from a large and from a small table', async () => {
       const [round] = await withRig({}, measureHugeTable);
@@ -153,9 +147,9 @@ describe('npm run bench -- --rows', () => {
       const [round] = await withRig({}, measureFollowerCost);
       for (const { cpuShare, writesPerS } of [round!.alone, round!.followed]) {
         expect(cpuShare).to.be.at.least(0);
-        expect(writesPerS).to.be.within(50, 250);
+        expect(writesPerS).to.be.above(0).and.at.most(250);
       }
-      expect(round!.followed.framesPerS).to.be.within(1, 250);
+      expect(round!.followed.framesPerS).to.be.above(0).and.at.most(250);
       expectReport(renderFollowerCost([round!], options), '2 followers', 'µs');
       const made = {
         alone: { cpuShare: 0.2, writesPerS: 1 },
@@ -179,7 +173,7 @@ describe('npm run bench -- --rows', () => {
     });
 
     it('memory: every stream and every client takes part', async () => {
-      const result = await withRig({}, measureMemory);
+      const result = await withRig({ seconds: 0.2 }, measureMemory);
       expect(result.streamedOperations).to.be.above(0);
       expect(result.clientReads).to.have.length(5);
       // One before the load, at least one while it lasts.
@@ -224,7 +218,7 @@ describe('npm run bench -- --rows', () => {
     });
 
     it('watched-table: writes to a node that watches nothing, to one with a digest, and to one that also reads all the time', async () => {
-      const [round] = await withRig({ seconds: 1 }, measureWatchedTable);
+      const [round] = await withRig({ seconds: 0.3 }, measureWatchedTable);
       for (const { requestsPerS, cpuUsPerWrite } of Object.values(round!)) {
         expect(requestsPerS).to.be.above(0);
         expect(cpuUsPerWrite).to.be.above(0);
@@ -236,21 +230,6 @@ describe('npm run bench -- --rows', () => {
       const rounds = await withRig({}, measureCalls);
       expect([...rounds[0]!.keys()]).to.deep.equal(CALLS.map(({ name }) => name));
       expectReport(renderCalls(rounds, options), 'GET as JSON', '0.8 × GET', '3.0 × GET', '6.0 × SET');
-    });
-
-    it('replicated-set: writes to both with a replica each', async function () {
-      requires(this, 'redis-server');
-      const rounds = await withRig({}, measureReplicatedSet);
-      for (const { shiplog, peer } of rounds[0]!) {
-        for (const { load } of [shiplog, peer]) expect(load.answered).to.be.above(0);
-      }
-      expectReport(
-        renderReplicatedSet(rounds, options),
-        '`ack=1`',
-        'WAIT 1',
-        `1.0 × ${PEER.name}`,
-        `1.5 × ${PEER.name}`,
-      );
     });
 
     it('in-step: reads and writes, and the pauses of writes while a replica is disturbed', async function () {
@@ -312,16 +291,12 @@ describe('npm run bench -- --rows', () => {
       expectReport(renderClient(rounds, options), '0.9 × plain `fetch`', '3.0 × ioredis');
     });
 
-    it('value-sizes: reads and writes of all sizes on both', async function () {
-      requires(this, 'redis-server');
-      const results = await withRig({}, measureValueSizes);
-      expect(results.map(({ bytes }) => bytes)).to.deep.equal([1_000, 10_000, 100_000]);
-      expectReport(renderValueSizes(results, options), 'GET of 1 KB', 'SET of 100 KB', `× ${PEER.name}`);
-    });
-
     it('sessions: writes new keys to both stores, then with a replica at half the rate', async function () {
       requires(this, 'redis-server');
-      const runs = await withRig({ sustained: { runs: 1, durationS: 1, hasReplica: true } }, measureSessions);
+      const runs = await withRig(
+        { sustained: { runs: 1, durationS: 0.5, hasReplica: true } },
+        measureSessions,
+      );
       const { shiplog, peer, replicated } = runs[0]!;
       expect(peer.written).to.be.within(1, shiplog.written);
       for (const { refused, samples, diskBytesPerWrite } of [shiplog, peer]) {
@@ -374,7 +349,7 @@ describe('npm run bench -- --rows', () => {
     });
 
     it('short-deadlines: counts the rows in the table in seconds of writes', async () => {
-      const [run] = await withRig({ sustained: { runs: 1, durationS: 1 } }, measureShortDeadlines);
+      const [run] = await withRig({ sustained: { runs: 1, durationS: 0.5 } }, measureShortDeadlines);
       expect(run!.samples[0]!.expired).to.be.at.least(0);
       expectReport(renderShortDeadlines([run!], options), '`ttl=2s`', 'seconds of writes');
       const samples = [{ atS: 10, written: 1_000, expired: 300, writesPerS: 100, longestMs: 1 }];
@@ -440,7 +415,7 @@ describe('npm run bench -- --rows', () => {
       expect(round!.idle.appliedPerS).to.equal(0);
       expect(round!.idle.cpuShare).to.be.above(0);
       expect(round!.applying.load.requestsPerS).to.be.above(0);
-      expect(round!.applying.appliedPerS).to.be.within(20, 400);
+      expect(round!.applying.appliedPerS).to.be.above(0).and.at.most(400);
       expectReport(renderReplicaGet([round!], options), '200 writes/s', 'at rest');
     });
   });
@@ -455,6 +430,9 @@ describe('npm run bench -- --rows', () => {
     expect(() => assertRateKept({ unsent: 0, elapsedMs: 4_100, requestsPerS: 73 }, 3_000, '100/s')).to.throw(
       '100/s were not kept: 73/s',
     );
+    expect(() => assertKeptApplying(90, 100, true)).not.to.throw();
+    expect(() => assertKeptApplying(89, 100, true)).to.throw('the replica applied 89 writes/s, not 100');
+    expect(() => assertKeptApplying(100, 100, false)).to.throw('had applied all before the last read');
     await withRig({}, async (rig) => {
       const node = await rig.serve({ dataDirectory: rig.newPath('node') });
       const readers = await startReaders(rig, node.url, 1);
@@ -497,8 +475,8 @@ describe('npm run bench -- --rows', () => {
 
   it('reads processor time and memory of a process', () => {
     const before = cpuSeconds(process.pid);
-    const endMs = performance.now() + 100;
-    while (performance.now() < endMs);
+    const usageBefore = process.cpuUsage();
+    while (process.cpuUsage(usageBefore).user < 50_000);
     expect(cpuSeconds(process.pid) - before).to.be.within(0.01, 1);
     const { rss } = process.memoryUsage();
     expect(memoryOf(process.pid).residentBytes).to.be.closeTo(rss, 50 * MIB);

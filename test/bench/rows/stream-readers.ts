@@ -2,32 +2,43 @@
  * stream-readers.ts URL COUNT
  *
  * Reads the stream of a node so many times at once, from where its log ends now, and does nothing with
- * it but find its frames. Says `ready` when all of them are told who the node is; ends with SIGTERM.
+ * it but find its frames. Says `ready` when all of them are told who the node is. After SIGTERM, it
+ * reads to the end of the log and ends.
  */
 import { setMaxListeners } from 'node:events';
+import { setTimeout as wait } from 'node:timers/promises';
 import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 import { StreamDecoder } from '../../../lib/cluster/replication/stream-protocol.ts';
 import { durableLsn } from './node-status.ts';
 import type { StreamFigures } from './followers.ts';
+
+const POLL_MS = 10;
 
 const [url, count] = process.argv.slice(2) as [string, string];
 const { transport } = createRealEnvironment();
 const end = new AbortController();
 // Everybody here waits for it.
 setMaxListeners(0, end.signal);
-process.once('SIGTERM', () => end.abort(new Error('the end')));
 
 const afterLsn = await durableLsn(url);
 const readers = Array.from({ length: Number(count) }, () => readStream(afterLsn));
 await Promise.all(readers.map(({ greeted }) => greeted));
+process.once('SIGTERM', () => void endWhenAllIsRead());
 console.log(`ready at ${url}`);
 const streams = await Promise.all(readers.map(({ figures }) => figures));
 console.log(`RESULT ${JSON.stringify(streams)}`);
 await transport.close();
 
+async function endWhenAllIsRead(): Promise<void> {
+  const written = (await durableLsn(url)) - afterLsn;
+  while (readers.some(({ soFar }) => soFar.operations < written)) await wait(POLL_MS);
+  end.abort(new Error('the end'));
+}
+
 /** A stream that ends before SIGTERM fails, and this process with it. */
 function readStream(afterLsn: number): {
   readonly greeted: Promise<void>;
+  readonly soFar: StreamFigures;
   readonly figures: Promise<StreamFigures>;
 } {
   const greeted = Promise.withResolvers<void>();
@@ -56,5 +67,5 @@ function readStream(afterLsn: number): {
     return figures;
   });
   reading.catch((error: unknown) => greeted.reject(error));
-  return { greeted: greeted.promise, figures: reading };
+  return { greeted: greeted.promise, soFar: figures, figures: reading };
 }
