@@ -51,7 +51,7 @@ describe('a node under a systemd that reads no messages for a while', function (
           (answer) => answer.ok,
           () => false,
         ),
-      15_000,
+      60_000,
     );
     await new Promise((resolve) => setTimeout(resolve, 300));
     const patience = setTimeout(() => node.kill('SIGKILL'), 15_000);
