@@ -2,7 +2,7 @@
 
 /** These files mostly wait: for timeouts, for health checks, or for threads of low priority. */
 const MOSTLY_IDLE =
-  /\/(sqlite-store|snapshot-service|(package|suites|haproxy|installed-chart|slow-followers)\.long)\.test\./;
+  /\/(sqlite-store|snapshot-service|(suites|haproxy|installed-chart|slow-followers)\.long)\.test\./;
 /** These files take a minute or more. They start first, in this order, so that the run does not end with one. */
 const LONGEST = [
   'test/docs/docs.test.ts',
