@@ -2,14 +2,18 @@ import { expect } from 'chai';
 import { describeFailure, runCampaign } from './campaign.ts';
 import { COUNTED_WITH_ARBITER, addCounts, missingIn, noCounts } from './counters.ts';
 import type { SimulationPlan } from './plan.ts';
+import { SeedWorker } from './seed-worker.ts';
 import { STEPS_DEFAULT } from './simulation.ts';
 
+/** With a single worker, the seeds that run do not depend on timing. */
+const WORKER = new SeedWorker();
 /** Always the same: a run that failed can be repeated. */
 const WORLD = {
   fromSeed: 1,
   steps: STEPS_DEFAULT,
   profile: 'default',
   budgetMs: Number.POSITIVE_INFINITY,
+  workers: [WORKER],
 } as const;
 const SEEDS_MIN = 30;
 /** More than the first ones only until everything has come about. */
@@ -51,6 +55,8 @@ const CHANGES: readonly (readonly [string, Partial<SimulationPlan>])[] = [
 ];
 
 describe('simulated clusters', () => {
+  after(() => WORKER.close());
+
   it('find every promise kept, and have seen everything that can go wrong', async () => {
     const seen = noCounts();
     const { done, failures, counters, elapsedMs } = await runCampaign({

@@ -1,8 +1,8 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type SeedReport, runCampaign } from './campaign.ts';
 import type { ProfileName, SimulationPlan } from './plan.ts';
+import { SeedWorker } from './seed-worker.ts';
 import { runSimulation } from './simulation.ts';
 
 /** A seed that failed once, and what was behind it. */
@@ -31,18 +31,11 @@ describe('the simulation', () => {
 
   it('is the same run in another process, after other runs', async () => {
     const { traceHash } = await runSimulation({ seed: 11, steps: 100 });
-    const reports: SeedReport[] = [];
-    await runCampaign({
-      fromSeed: 10,
-      seeds: 2,
-      steps: 100,
-      profile: 'default',
-      budgetMs: 60_000,
-      workers: 1,
-      onSeed: (report) => reports.push(report),
-    });
-    expect(reports.map(({ seed }) => seed)).to.deep.equal([10, 11]);
-    expect(reports[1]!.traceHash).to.equal(traceHash);
+    const worker = new SeedWorker();
+    await worker.run({ seed: 10, steps: 100, profile: 'default' });
+    const report = await worker.run({ seed: 11, steps: 100, profile: 'default' });
+    await worker.close();
+    expect(report.traceHash).to.equal(traceHash);
   });
 
   it('runs the class that serve starts, and replaces clock, disk, transport, random and store, nothing else', () => {

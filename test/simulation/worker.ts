@@ -1,19 +1,21 @@
 /** Runs the seeds that its parent sends, one after the other. */
 import { flushCompileCache } from 'node:module';
-import type { SeedOrder, SeedReport } from './campaign.ts';
+import { SimulationLoader } from './mutants/simulation-loader.ts';
 import { MUTANTS } from './mutants/mutants.ts';
-import { runSimulation } from './simulation.ts';
+import type { SeedOrder, SeedReport } from './seed-worker.ts';
 
-process.on('message', (order: SeedOrder) => {
+const loader = await SimulationLoader.open();
+// This process will be killed, and Node writes its compile cache only when a process ends by itself.
+flushCompileCache();
+
+process.on('message', (order: SeedOrder) => void run(order).then((report) => process.send!(report)));
+
+async function run(order: SeedOrder): Promise<SeedReport> {
   const mutant = MUTANTS.find(({ name }) => name === order.mutant);
-  void runSimulation({
+  const { runSimulation } = await loader.load(mutant);
+  const { seed, violations, counters, traceHash } = await runSimulation({
     ...order,
     ...(mutant?.environment !== undefined && { mutation: { name: mutant.name, ...mutant.environment } }),
-  }).then(({ seed, violations, counters, traceHash }) => {
-    const report: SeedReport = { seed, violations, counters, traceHash };
-    process.send!(report);
-    // It will be killed, and Node keeps what it has compiled for the next process only when one ends by
-    // itself.
-    flushCompileCache();
   });
-});
+  return { seed, violations, counters, traceHash };
+}

@@ -1,5 +1,21 @@
 /** Applies a mutant's edit to the text of a module, however the formatter has laid that text out. */
-import type { Edit } from './mutant.ts';
+import { readFileSync } from 'node:fs';
+import type { Edit, Mutant } from './mutant.ts';
+
+const LIB = new URL('../../../lib/', import.meta.url);
+
+/**
+ * Returns the text of each module that the mutant edits, by the module's URL.
+ * @throws Error if an edit does not fit, since a mutant must not become harmless unnoticed.
+ */
+export function editedSources({ name, edits = [] }: Mutant): ReadonlyMap<string, string> {
+  const sources = new Map<string, string>();
+  for (const edit of edits) {
+    const url = new URL(edit.file, LIB);
+    sources.set(url.href, applyEdit(sources.get(url.href) ?? readFileSync(url, 'utf8'), edit, name));
+  }
+  return sources;
+}
 
 /** @throws Error unless the text of the edit occurs exactly once. */
 export function applyEdit(text: string, { file, from, to }: Edit, mutant: string): string {

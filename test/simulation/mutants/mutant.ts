@@ -1,6 +1,6 @@
 /**
  * A mutant: the product with one safeguard taken away. Either the world does wrong (a disk that lies), or the
- * text of modules is changed on its way into a worker (worker-program.ts); the product itself has no switch.
+ * text of modules is changed on its way into a worker (simulation-loader.ts); the product itself has no switch.
  * What has to notice is a verdict of the simulation's judges, which know nothing of any mutant.
  */
 import type { SimulationMutation } from '../mutation.ts';

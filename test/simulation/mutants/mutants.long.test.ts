@@ -1,64 +1,56 @@
 import { expect } from 'chai';
-import { type Catch, hunt } from './hunt.ts';
+import { SeedWorker } from '../seed-worker.ts';
+import { hunt } from './hunt.ts';
 import type { Mutant } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
-import { workerProgram } from '../worker-program.ts';
 
 /** From the seed that is known to catch it: a change of the product may shift which one does. */
 const SEEDS = 60;
-/** On a slow machine, beside other tests, one that never rests takes minutes. */
+/** A hunt begins no further seed after this time. */
 const BUDGET_MS = 300_000;
-/** A mutant needs one process for the seed that is known, so two of them go well together. */
-const LANES = 2;
+/** Each mutant brings new code, and runs too briefly to repay the work of V8's optimizing compilers. */
+const NODE_FLAGS = ['--max-opt=1'];
 
 describe('without a safeguard', function () {
-  this.timeout(BUDGET_MS * MUTANTS.length);
+  this.timeout(3 * BUDGET_MS);
 
-  const hunts = new Map(MUTANTS.map((mutant) => [mutant.name, Promise.withResolvers<Catch | undefined>()]));
-
-  before(() => {
-    const waiting = [...MUTANTS];
-    for (let lane = 0; lane < LANES; lane += 1) void huntAll(waiting, (name) => hunts.get(name)!);
-  });
+  const worker = new SeedWorker(NODE_FLAGS);
+  const options = { fromSeed: 1, seeds: SEEDS, budgetMs: BUDGET_MS, workers: [worker] } as const;
+  after(() => worker.close());
 
   for (const mutant of MUTANTS) {
     it(`the simulation fails: ${mutant.bug}, ${mutant.story}`, async () => {
-      const found = await hunts.get(mutant.name)!.promise;
-      expect(found, `${mutant.name} survived ${SEEDS} seeds from ${mutant.caughtAt} on`).not.to.equal(
-        undefined,
-      );
-      process.stdout.write(
-        `      seed ${found!.seed}: ${[...new Set(found!.verdicts.map(({ code }) => code))].join(', ')}\n`,
-      );
+      const end = await hunt(mutant, { ...options, fromSeed: mutant.caughtAt });
+      if (end.outcome !== 'caught') expect.fail(`${mutant.name}, ${end.outcome}: ${end.reason}`);
+      const codes = new Set(end.verdicts.map(({ code }) => code));
+      process.stdout.write(`      seed ${end.seed}: ${[...codes].join(', ')}\n`);
     });
   }
 
   it('never mistakes a mutant that no longer fits for one that is caught', async () => {
-    const [mutant] = MUTANTS;
     const stray: Mutant = {
-      ...mutant!,
+      ...MUTANTS[0]!,
       edits: [{ file: 'storage/wal/wal.ts', from: 'what is not there', to: '' }],
     };
-    const error = await workerProgram(stray).catch((reason: unknown) => reason);
+    const error = await hunt(stray, options).catch((reason: unknown) => reason);
     expect(error)
       .to.be.an('error')
       .with.property('message')
       .that.contains('no longer fits lib/storage/wal/wal.ts');
   });
-});
 
-/** One mutant after the other, as long as some wait. */
-async function huntAll(
-  waiting: Mutant[],
-  settle: (name: string) => PromiseWithResolvers<Catch | undefined>,
-): Promise<void> {
-  for (let mutant = waiting.shift(); mutant !== undefined; mutant = waiting.shift()) {
-    const { resolve, reject, promise } = settle(mutant.name);
-    // It is looked at when its own test runs.
-    promise.catch(() => {});
-    await hunt(mutant, { fromSeed: mutant.caughtAt, seeds: SEEDS, budgetMs: BUDGET_MS, workers: 1 }).then(
-      resolve,
-      reject,
-    );
-  }
-}
+  it('never mistakes a hunt that ran out of time for a mutant that survives', async () => {
+    expect(await hunt(MUTANTS[0]!, { ...options, budgetMs: 0 })).to.deep.equal({
+      outcome: 'undecided',
+      reason: `the time ran out after 0 of ${SEEDS} seeds`,
+    });
+  });
+
+  it('never mistakes a worker that ends for a mutant that survives', async () => {
+    const workers = [new SeedWorker(['--import=data:text/javascript,process.exit(3)'])] as const;
+    expect(await hunt(MUTANTS[0]!, { ...options, seeds: 1, workers })).to.deep.equal({
+      outcome: 'undecided',
+      reason: 'seed 1: the process ended with 3 in the middle of the run',
+    });
+  });
+});

@@ -1,6 +1,7 @@
 /** `npm run simulate -- --mutants`: every mutant in turn, and a table of what caught it. */
 import { SingleBar } from 'cli-progress';
-import { type Catch, hunt } from './hunt.ts';
+import { workersOnAllCores } from '../seed-worker.ts';
+import { type Catch, type Miss, hunt } from './hunt.ts';
 import type { Mutant } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
 
@@ -25,25 +26,31 @@ export async function survivors({ names, fromSeed, seeds }: ReportOptions): Prom
   });
   bar.start(mutants.length, 0, { mutant: '', seed: fromSeed });
   process.stdout.write('| bug | mutant | caught at seed | verdict | others |\n|---|---|---|---|---|\n');
+  const workers = workersOnAllCores();
   let survived = 0;
   for (const mutant of mutants) {
     const found = await hunt(mutant, {
       fromSeed,
       seeds,
       budgetMs: Number.POSITIVE_INFINITY,
+      workers,
       onSeed: (tried) => bar.update({ mutant: mutant.name, seed: fromSeed + tried }),
     });
-    if (found === undefined) survived += 1;
+    if (found.outcome !== 'caught') survived += 1;
     process.stdout.write(`${rowOf(mutant, found)}\n`);
     bar.increment();
   }
   bar.stop();
+  await Promise.all(workers.map((worker) => worker.close()));
   return survived;
 }
 
-function rowOf({ bug, name }: Mutant, found: Catch | undefined): string {
-  const codes = [...new Set(found?.verdicts.map(({ code }) => code))];
-  return `| ${bug} | ${name} | ${found?.seed ?? 'SURVIVED'} | ${codes[0] ?? ''} | ${codes.slice(1).join(', ')} |`;
+function rowOf({ bug, name }: Mutant, found: Catch | Miss): string {
+  if (found.outcome !== 'caught') {
+    return `| ${bug} | ${name} | ${found.outcome.toUpperCase()} | ${found.reason} |  |`;
+  }
+  const codes = [...new Set(found.verdicts.map(({ code }) => code))];
+  return `| ${bug} | ${name} | ${found.seed} | ${codes[0] ?? ''} | ${codes.slice(1).join(', ')} |`;
 }
 
 function numberOf({ bug }: Mutant): number {
