@@ -59,17 +59,15 @@ async function runAutoFailover(context: RowContext, nodeCount: number): Promise<
   const program = new ClientProgram(cluster.urls);
   const faults = primaryFaults({ cluster, network, arbiterAddress });
   const rounds = new FailoverRounds({ context, cluster, faults, program });
-  const reads = new SureReads(random.fork());
   return runRovingCampaign(context, cluster, {
     ack: 'step',
     mayBeSetAside: false,
     unrecordedKeys: ClientProgram.keys,
     disturb: (round) => rounds.disturb(round),
-    onAcknowledged: (write) => reads.follow(write, cluster.urls),
+    sureReads: new SureReads(random.fork()),
     judge: (round, _judged, history) => [
       ...checkLocks(history.records.filter((write) => write.round === round)),
       ...program.findings,
-      ...reads.judge(round),
     ],
     notes: ({ setAside }) => [...rounds.notes, `${setAside} writes were found in salvage files`],
   });

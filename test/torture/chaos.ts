@@ -11,7 +11,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Tally } from './aftermath.ts';
 import { WallClocks } from './clock-jump.ts';
-import type { WriteRecord } from './history.ts';
 import { POWER_REQUIREMENTS } from './power.ts';
 import { endOfPromotion } from './promotion.ts';
 import type { Row, RowContext, RowResult } from './row.ts';
@@ -72,10 +71,10 @@ async function runChaos(
       mayBeSetAside: false,
       mayBeAlone: ack === 'step',
       disturb: (round) => chaos.disturb(round),
-      ...(reads && { onAcknowledged: (write: WriteRecord) => reads.follow(write, cluster.urls) }),
-      judge: (round) => {
+      ...(reads && { sureReads: reads }),
+      judge: () => {
         chaos.requirePromotion();
-        return reads?.judge(round) ?? [];
+        return [];
       },
       notes: ({ setAside }) => [
         `faults: ${faults.shown}`,
@@ -126,6 +125,8 @@ class Chaos {
       // In this order: what a replica has to write before its disk can fail it comes over the link.
       while (running.length > 0) {
         await running[0]!.seen();
+        // Some faults take effect only under full load. The recovery from the last one does not need it.
+        if (running.length === 1) load.ease();
         await running.shift()!.end();
       }
     } finally {

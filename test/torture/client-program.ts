@@ -12,8 +12,9 @@ import type { Load } from './workload.ts';
 const LOCK_NAME = 'program';
 const LOCK_KEY = `lock/${LOCK_NAME}`;
 const COUNTER_KEY = 'program-turns';
-/** A client sleeps this long while it holds the lock, and again after it has released it. */
-const PAUSE_MS = 20;
+/** A client sleeps this long while it holds the lock. */
+const HOLD_MS = 20;
+const POLL_INTERVAL_MS = 10;
 
 export class ClientProgram {
   static readonly keys: readonly string[] = [LOCK_KEY, COUNTER_KEY];
@@ -21,6 +22,7 @@ export class ClientProgram {
   readonly #turnsMs: number[] = [];
   readonly #findings: Finding[] = [];
   #holderCount = 0;
+  #lastHolder: Client | undefined;
 
   constructor(urls: readonly string[]) {
     // The clients read from different nodes.
@@ -44,8 +46,9 @@ export class ClientProgram {
   async #run(client: Client, load: Load): Promise<void> {
     try {
       while (!load.isStopping && this.#findings.length === 0) {
-        await this.#takeTurn(client);
-        await sleep(PAUSE_MS);
+        // Locks are not fair. On a busy machine, a client that asked again at once could win every time, until
+        // the other one's timeout. So it asks only when the other one has got the lock.
+        await (this.#lastHolder === client ? sleep(POLL_INTERVAL_MS) : this.#takeTurn(client));
       }
     } catch (error) {
       this.#findings.push({ kind: 'client-error', key: '', detail: String((error as Error).stack) });
@@ -54,6 +57,7 @@ export class ClientProgram {
 
   async #takeTurn(client: Client): Promise<void> {
     const lock = await client.lock(LOCK_NAME);
+    this.#lastHolder = client;
     this.#holderCount += 1;
     if (this.#holderCount > 1) {
       this.#findings.push({ kind: 'held-twice', key: LOCK_KEY, detail: `was granted at ${lock.position}` });
@@ -64,7 +68,7 @@ export class ClientProgram {
       const kind = count < expected ? 'lost' : 'phantom';
       this.#findings.push({ kind, key: COUNTER_KEY, detail: `is ${count} after ${expected} increments` });
     }
-    await sleep(PAUSE_MS);
+    await sleep(HOLD_MS);
     this.#holderCount -= 1;
     await lock.release();
   }

@@ -7,17 +7,14 @@ export const failoverAckStep: Row = {
   summary: 'the same at ack=step, and each write that was answered is read from another node at once',
   requirements: [],
   rounds: { full: 100, short: 1 },
-  run: (context) => {
-    const reads = new SureReads(context.random.fork());
-    return runFailoverCampaign(
+  run: (context) =>
+    runFailoverCampaign(
       { ...context, nodeEnvironment: { ...context.nodeEnvironment, SHIPLOG_ACK_DEFAULT: 'step' } },
       {
         ack: 'step',
         mayBeSetAside: false,
         isCutOff: () => false,
-        onAcknowledged: (write, urls) => reads.follow(write, urls),
-        judge: (round) => reads.judge(round),
+        sureReads: new SureReads(context.random.fork()),
       },
-    );
-  },
+    ),
 };

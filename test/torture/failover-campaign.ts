@@ -9,12 +9,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { Tally } from './aftermath.ts';
-import type { Finding } from './history-check.ts';
-import type { WriteRecord } from './history.ts';
 import { type Promoted, promoteFurthest } from './promotion.ts';
 import type { RowContext, RowResult } from './row.ts';
 import { type RovingRound, runRovingCampaign } from './roving-campaign.ts';
 import { RovingCluster } from './roving-cluster.ts';
+import type { SureReads } from './sure-reads.ts';
 
 const ACKNOWLEDGED_MIN = 500;
 const ACKNOWLEDGED_MORE_MAX = 250;
@@ -37,10 +36,8 @@ export interface FailoverCampaign {
   readonly mayBeSetAside: boolean;
   /** In which rounds the primary is cut off before it dies. */
   readonly isCutOff: (round: number) => boolean;
-  /** After each put that was acknowledged; the writer waits for it. */
-  readonly onAcknowledged?: (write: WriteRecord, urls: readonly string[]) => Promise<void>;
-  /** What else has to hold after a round. */
-  readonly judge?: (round: number) => readonly Finding[];
+  /** See `RovingCampaign`. */
+  readonly sureReads?: SureReads;
   /** Something else to break, when all has come to rest and before it is judged. */
   readonly beforeJudging?: (cluster: RovingCluster) => void;
 }
@@ -50,7 +47,7 @@ export async function runFailoverCampaign(
   campaign: FailoverCampaign,
 ): Promise<RowResult> {
   const { workbench, nodeEnvironment } = context;
-  const { ack, mayBeSetAside, isCutOff, onAcknowledged, judge, beforeJudging } = campaign;
+  const { ack, mayBeSetAside, isCutOff, sureReads, beforeJudging } = campaign;
   const cluster = await RovingCluster.start({ workbench, nodeEnvironment, hasLinks: true });
   const failovers = new Failovers(context, campaign, cluster);
   try {
@@ -58,13 +55,13 @@ export async function runFailoverCampaign(
       ack,
       mayBeSetAside,
       disturb: (round) => failovers.next(round),
-      ...(onAcknowledged && { onAcknowledged: (write: WriteRecord) => onAcknowledged(write, cluster.urls) }),
+      ...(sureReads && { sureReads }),
       ...(beforeJudging && { beforeJudging }),
       judge: (round, { setAside }) => {
         if (isCutOff(round) && setAside === 0) {
           throw new Error(`round ${round}: the primary was cut off before it died, and left nothing behind`);
         }
-        return judge?.(round) ?? [];
+        return [];
       },
       notes: ({ setAside, acknowledgedSetAside }) => [
         `the primary was cut off before it died in ${failovers.cutOff} rounds; ` +

@@ -59,7 +59,7 @@ export class FailoverRounds {
   async disturb({ round, load, workload, history }: RovingRound): Promise<{ readonly strikeMs: number }> {
     const { faults, program } = this.#options;
     const fault = faults[(round - 1) % faults.length]!;
-    load.ease(WRITER_PAUSE_MS_MAX);
+    load.pace(WRITER_PAUSE_MS_MAX);
     workload.startLockRaces(load, round);
     program.start(load);
     await Promise.all([load.acknowledged(ACKNOWLEDGED_BEFORE, TIMEOUT_MS), this.#programGoesOn()]);

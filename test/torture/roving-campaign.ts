@@ -12,6 +12,7 @@ import { RovingWorkload } from './roving-workload.ts';
 import type { RowContext, RowResult } from './row.ts';
 import { type JudgedRound, RovingCheck } from './roving-check.ts';
 import type { SettledCluster, RovingCluster } from './roving-cluster.ts';
+import type { SureReads } from './sure-reads.ts';
 import type { Load } from './workload.ts';
 
 const SUCCEEDED_SHARE_MIN = 0.8;
@@ -40,6 +41,8 @@ export interface RovingCampaign {
   readonly disturb: (round: RovingRound) => Promise<{ readonly strikeMs: number } | void>;
   /** After each put that was acknowledged; the writer waits for it. */
   readonly onAcknowledged?: (write: WriteRecord) => Promise<void>;
+  /** Reads the puts that were acknowledged from nodes in step. A round lasts until it has enough answers. */
+  readonly sureReads?: SureReads;
   /** Something else to break, when all has come to rest and before it is judged. */
   readonly beforeJudging?: (cluster: RovingCluster) => void;
   /**
@@ -74,7 +77,7 @@ class RovingRun {
   async run(): Promise<RowResult> {
     const { random, firstRound, rounds, onRound } = this.#context;
     const { ack, mayBeSetAside, mayBeAlone = false, onAcknowledged, beforeJudging, judge } = this.#campaign;
-    const { unrecordedKeys = [] } = this.#campaign;
+    const { unrecordedKeys = [], sureReads } = this.#campaign;
     const history = this.#history;
     let settled = await this.#cluster.settled();
     const check = new RovingCheck({ history, random, mayBeSetAside, unrecordedKeys }, settled.visibleLsn);
@@ -84,7 +87,10 @@ class RovingRun {
       mayBeAlone,
       history,
       random,
-      ...(onAcknowledged && { onAcknowledged }),
+      onAcknowledged: async (write) => {
+        await onAcknowledged?.(write);
+        await sureReads?.follow(write, this.#cluster.urls);
+      },
     });
 
     for (let round = firstRound; round < firstRound + rounds; round += 1) {
@@ -95,7 +101,10 @@ class RovingRun {
       this.#setAside.setAside += judged.setAside;
       this.#setAside.acknowledgedSetAside += judged.acknowledgedSetAside;
       onRound({ round, ...countsOf(history.records.filter((write) => write.round === round)) });
-      const findings = judged.findings.length > 0 ? judged.findings : (judge?.(round, judged, history) ?? []);
+      const findings =
+        judged.findings.length > 0
+          ? judged.findings
+          : [...(judge?.(round, judged, history) ?? []), ...(sureReads?.endRound() ?? [])];
       if (findings.length > 0) return this.#result(round - firstRound + 1, findings);
     }
     return this.#result(rounds, await check.finish(this.#cluster, settled));
@@ -105,6 +114,7 @@ class RovingRun {
     let struck: { readonly strikeMs: number } | void;
     try {
       struck = await this.#campaign.disturb(round);
+      await this.#campaign.sureReads?.untilEnough();
     } finally {
       await round.load.stop();
     }

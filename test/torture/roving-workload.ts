@@ -137,7 +137,7 @@ export class RovingWorkload {
         if (record.key.startsWith('own-')) ownKeys.push(record.key);
         await onAcknowledged?.(record);
       }
-      await sleep(random.uniform() * load.pauseMsMax);
+      await load.pause(random);
     }
     for (const client of clients) client.close();
   }

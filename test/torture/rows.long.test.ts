@@ -9,6 +9,8 @@ import { ROWS } from './rows.ts';
 const ROW_TIMEOUT_MS = 900_000;
 /** Enough to judge by. Some rounds last a second, on a machine that has other things to do. */
 const ACKNOWLEDGED_PER_ROUND_MIN = 100;
+/** The tests always make the same choices of faults and inputs. `npm run torture` draws a new seed. */
+const SEED = 1;
 
 const SHORT_ROWS = ROWS.filter(({ rounds }) => rounds.short > 0);
 /** Whoever picks some tests gets those rows and no others, one after the other. */
@@ -16,9 +18,8 @@ const IS_PICKED = process.argv.some((argument) => /^(-f|-g|--fgrep|--grep)\b/.te
 
 /** `npm run torture` runs all rounds; docs/reliability.md describes the rows. */
 describe('torture, a few rounds of it', () => {
-  const seed = 1 + Math.floor(Math.random() * 1e9);
   const run = (row: Row): Promise<RowReport> =>
-    runRow(row, { rounds: row.rounds.short, jobs: JOBS_DEFAULT, seed });
+    runRow(row, { rounds: row.rounds.short, jobs: JOBS_DEFAULT, seed: SEED });
   const reports = new Map<Row, Promise<RowReport>>();
   before(() => {
     if (IS_PICKED) return;
@@ -35,14 +36,14 @@ describe('torture, a few rounds of it', () => {
       const report = await (reports.get(row) ?? run(row));
       if (report.keptDirectories.length > 0) {
         process.stderr.write(
-          `${row.name}, seed ${seed}: logs and data are kept in ${report.keptDirectories.join(', ')}\n`,
+          `${row.name}, seed ${SEED}: logs and data are kept in ${report.keptDirectories.join(', ')}\n`,
         );
       }
       if ('failures' in report) {
         throw new AggregateError(report.failures, report.failures.map(({ message }) => message).join('; '));
       }
       const { findings, rounds, acknowledged } = report.result;
-      expect(findings, `seed ${seed}`).to.deep.equal([]);
+      expect(findings, `seed ${SEED}`).to.deep.equal([]);
       expect(rounds).to.equal(row.rounds.short);
       expect(acknowledged).to.be.at.least(row.rounds.short * ACKNOWLEDGED_PER_ROUND_MIN);
     });

@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+
 import type { SeededRandom } from '../support/seeded-random.ts';
 import type { Finding } from './history-check.ts';
 import type { WriteRecord } from './history.ts';
@@ -5,12 +7,14 @@ import { WriteClient } from './write-client.ts';
 
 /** Of each round: with fewer, the nodes were hardly ever in step. */
 const SURE_READS_MIN = 200;
+const TIMEOUT_MS = 60_000;
+const POLL_INTERVAL_MS = 25;
 
 /** A node that answers `read=step` has to show what was answered before. */
 export class SureReads {
   readonly #random: SeededRandom;
   readonly #clients = new Map<string, WriteClient>();
-  #findings: Finding[] = [];
+  readonly #findings: Finding[] = [];
   #count = 0;
 
   constructor(random: SeededRandom) {
@@ -35,15 +39,24 @@ export class SureReads {
     }
   }
 
-  judge(round: number): readonly Finding[] {
-    const [findings, count] = [this.#findings, this.#count];
-    this.#findings = [];
-    this.#count = 0;
-    if (count < SURE_READS_MIN) {
-      throw new Error(
-        `round ${round}: ${count} reads were answered by nodes in step, expected ${SURE_READS_MIN}`,
-      );
+  /**
+   * Resolves when nodes in step have answered enough reads in this round. On a busy machine they are in step
+   * less often.
+   * @throws Error when that takes too long.
+   */
+  async untilEnough(): Promise<void> {
+    const deadlineMs = performance.now() + TIMEOUT_MS;
+    while (this.#count < SURE_READS_MIN) {
+      if (performance.now() > deadlineMs) {
+        throw new Error(`${this.#count} reads were answered by nodes in step, expected ${SURE_READS_MIN}`);
+      }
+      await sleep(POLL_INTERVAL_MS);
     }
-    return findings;
+  }
+
+  /** Returns the findings of the round. */
+  endRound(): readonly Finding[] {
+    this.#count = 0;
+    return this.#findings.splice(0);
   }
 }

@@ -15,7 +15,7 @@ const FORWARDED_EVERY = 4;
 const UNIQUE_SHARE = 0.5;
 const DELETE_SHARE = 0.15;
 const PAUSE_MS_MAX = 3;
-const EASED_PAUSE_MS_MAX = 100;
+const BURST_INTERVAL_MS = 50;
 /** So that writers don't spin while a node is away. */
 const REFUSED_PAUSE_MS = 20;
 
@@ -54,11 +54,8 @@ export class Workload {
       const answer = await client.write(record.key, record.value);
       this.#history.end(record, answer);
       load.count(answer);
-      await sleep(
-        answer.outcome !== 'acknowledged' && answer.outcome !== 'absent'
-          ? REFUSED_PAUSE_MS
-          : this.#random.uniform() * load.pauseMsMax,
-      );
+      const isTaken = answer.outcome === 'acknowledged' || answer.outcome === 'absent';
+      await (isTaken ? load.pause(this.#random) : sleep(REFUSED_PAUSE_MS));
     }
     client.close();
   }
@@ -100,26 +97,37 @@ export class Load {
   readonly #statuses = new Map<number | undefined, number>();
   #isStopping = false;
   #pauseMsMax = PAUSE_MS_MAX;
+  #isEased = false;
+  #nextBurst: Promise<void> | undefined;
 
   get isStopping(): boolean {
     return this.#isStopping;
-  }
-
-  /** Of a writer, between an answer and its next write. */
-  get pauseMsMax(): number {
-    return this.#pauseMsMax;
   }
 
   get counts(): Readonly<Record<Outcome, number>> {
     return this.#counts;
   }
 
-  /**
-   * Slows the writers down, by default to some hundred writes a second. That leaves the processors to the
-   * nodes that recover from a fault.
-   */
-  ease(pauseMsMax = EASED_PAUSE_MS_MAX): void {
+  /** Makes each writer pause for a random time, up to this one, between an answer and its next write. */
+  pace(pauseMsMax: number): void {
     this.#pauseMsMax = pauseMsMax;
+  }
+
+  /**
+   * Slows the writers down to some hundred writes a second, in bursts whose writes can share a sync. That
+   * leaves the processors to the nodes that recover from a fault.
+   */
+  ease(): void {
+    this.#isEased = true;
+  }
+
+  /** A writer waits for this between an answer and its next write. */
+  pause(random: SeededRandom): Promise<void> {
+    if (!this.#isEased) return sleep(random.uniform() * this.#pauseMsMax);
+    this.#nextBurst ??= sleep(BURST_INTERVAL_MS).then(() => {
+      this.#nextBurst = undefined;
+    });
+    return this.#nextBurst;
   }
 
   add(writer: Promise<void>): void {
