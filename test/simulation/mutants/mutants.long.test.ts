@@ -8,13 +8,11 @@ import { MUTANTS } from './mutants.ts';
 const SEEDS = 60;
 /** A hunt begins no further seed after this time. */
 const BUDGET_MS = 300_000;
-/** Each mutant brings new code, and runs too briefly to repay the work of V8's optimizing compilers. */
-const NODE_FLAGS = ['--max-opt=1'];
 
 describe('without a safeguard', function () {
   this.timeout(3 * BUDGET_MS);
 
-  const worker = new SeedWorker(NODE_FLAGS);
+  const worker = new SeedWorker();
   const options = { fromSeed: 1, seeds: SEEDS, budgetMs: BUDGET_MS, workers: [worker] } as const;
   after(() => worker.close());
 
