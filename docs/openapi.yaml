@@ -1334,6 +1334,7 @@ components:
         count: { type: integer, description: The number of writes that were listed. }
         since: { type: [string, 'null'], format: date-time, description: When the known past begins. }
         next: { type: [string, 'null'], description: The `until` of the next page. }
+        earliest: { type: [string, 'null'], description: The earliest position that an undo can go back to. }
 
     UndoLine:
       type: object
