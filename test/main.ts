@@ -161,6 +161,8 @@ function resultOf(name: string, output: string, code: number | null): Result {
   const [passed = 0, failed = 0, skipped = 0] = (summary?.slice(1) ?? []).map((count) => Number(count ?? 0));
   const failures = /^ *\d+ failing\b[^]*?(?=^\d+ passed, )/m.exec(output)?.[0].trimEnd() ?? '';
   const isBroken = failed === 0 && (code !== 0 || summary === undefined);
+  // The diff of a failure has lines that look like skipped tests.
+  const testList = output.replace(failures, '');
   return {
     passed,
     failed: isBroken ? 1 : failed,
@@ -169,7 +171,7 @@ function resultOf(name: string, output: string, code: number | null): Result {
       ? `  ${name}: mocha ended with ${code} and named no ` +
         `failure:\n${output.split('\n').slice(-30).join('\n')}`
       : failures,
-    skips: [...output.matchAll(/^ +- (?:.* \(skipped: (.*)\)|(.*))$/gm)].map(
+    skips: [...testList.matchAll(/^ +- (?:.* \(skipped: (.*)\)|(.*))$/gm)].map(
       ([, reason, title]) => reason ?? title!,
     ),
   };
