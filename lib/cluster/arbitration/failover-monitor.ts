@@ -21,7 +21,7 @@ export interface FailoverMonitorParts extends ReplicaSurveyParts {
   readonly file: FailoverFile;
   readonly register: RecordRegister;
   readonly keeper: Pick<RecordKeeper, 'waitReason'>;
-  readonly takeover: Pick<Takeover, 'barrier'>;
+  readonly takeover: Pick<Takeover, 'barrier' | 'hasBeenInStep'>;
   readonly stall: Pick<WriteStall, 'reason'>;
 }
 
@@ -93,6 +93,7 @@ export class FailoverMonitor {
       role: 'replica',
       nodeId: facts.nodeId,
       isRecordIgnored: known !== null && reports.differs(known.primary),
+      hasBeenInStep: takeover.hasBeenInStep,
       barrier: takeover.barrier,
     };
   }

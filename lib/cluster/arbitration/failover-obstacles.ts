@@ -30,6 +30,7 @@ export interface ReplicaView {
   readonly role: 'replica';
   readonly nodeId: string;
   readonly isRecordIgnored: boolean;
+  readonly hasBeenInStep: boolean;
   /** Says why this node does not take over although the primary is silent. */
   readonly barrier: string | undefined;
 }
@@ -113,7 +114,9 @@ function obstacleOnReplica(view: ReplicaView, record: FailoverRecord, pause: Pau
     return { kind: 'no-successor', reason: 'only the primary has every acknowledged write' };
   }
   const isOnlySuccessor = successors.every((nodeId) => nodeId === view.nodeId);
-  return isOnlySuccessor && view.barrier !== undefined && !forbidsTakeover(pause, record.pause)
-    ? { kind: 'no-successor', reason: view.barrier }
-    : undefined;
+  if (!isOnlySuccessor || forbidsTakeover(pause, record.pause)) return undefined;
+  if (view.barrier !== undefined) return { kind: 'no-successor', reason: view.barrier };
+  return view.hasBeenInStep
+    ? undefined
+    : { kind: 'no-successor', reason: 'this node has not been in step since it started' };
 }

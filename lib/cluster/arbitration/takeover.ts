@@ -79,6 +79,11 @@ export class Takeover {
     return state === 'following' || state === 'promised' || state === 'handed-over';
   }
 
+  /** Until this is true, the node's disk may have been rolled back, so it does not take over on its own. */
+  get hasBeenInStep(): boolean {
+    return this.#hasBeenInStep;
+  }
+
   /** Says why this node does not take over although the primary is silent. */
   get barrier(): string | undefined {
     return this.#barrier?.reason;

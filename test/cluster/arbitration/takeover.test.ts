@@ -170,6 +170,20 @@ describe('a takeover', () => {
       await cluster.expectWritten(b, 'after');
     });
 
+    it('is not promised by its status until it has been in step', async () => {
+      const { cluster, a, b } = await ArbitratedCluster.of(2);
+      b.kill();
+      cluster.network.partition(a.url, b.url);
+      await b.start();
+      await cluster.clock.advance(100);
+      expect(cluster.isHolder(b)).to.equal(true);
+      expect(reasonsOf(b)).to.equal('this node has not been in step since it started');
+      cluster.heal();
+      await cluster.until(() => obstaclesOf(b).length === 0);
+      a.kill();
+      await cluster.untilWritesAreBack(b);
+    });
+
     it('happens once another holder confirms its position, and never on the older volume', async () => {
       const { cluster, a, b, c } = await ArbitratedCluster.of(3);
       b.kill();
