@@ -1,11 +1,9 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect } from 'chai';
-import { DirectoryStore } from '../../lib/arbiter/stores/directory-store.ts';
-import { type FailoverRecord, parseRecord } from '../../lib/cluster/arbitration/failover-record.ts';
-import { createRealEnvironment } from '../../lib/env/real-environment.ts';
 import { shiplog } from '../cli/shiplog-process.ts';
-import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
+import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { freezePrimary } from '../support/freeze-primary.ts';
 import { BusyProgram } from './busy-program.ts';
 
 describe('a pair of real nodes with an arbiter', () => {
@@ -28,19 +26,6 @@ describe('a pair of real nodes with an arbiter', () => {
     await cluster.dispose();
   });
 
-  /** On a busy machine, the replica drops out of the holders now and then. It could not take over then. */
-  async function freezeWhileReplicaIsHolder(): Promise<void> {
-    const store = new DirectoryStore(createRealEnvironment(), join(cluster.directory, 'arbiter'));
-    await eventually(async () => {
-      primary.signal('SIGSTOP');
-      const entry = await store.get('record', AbortSignal.timeout(30_000));
-      if ((parseRecord(entry!.text!) as FailoverRecord).holders.length === 2) return true;
-      primary.signal('SIGCONT');
-      await pause(1_000);
-      return false;
-    });
-  }
-
   for (const signal of ['SIGKILL', 'SIGSTOP'] as const) {
     it(`gives programs a pause and no error when the primary gets ${signal}`, async () => {
       programs = [
@@ -48,7 +33,7 @@ describe('a pair of real nodes with an arbiter', () => {
         new BusyProgram([replica.url], 'replica/'),
       ];
       await Promise.all(programs.map((program) => program.untilProgress()));
-      await freezeWhileReplicaIsHolder();
+      await freezePrimary({ primary, replica, arbiterDirectory: join(cluster.directory, 'arbiter') });
       primary.signal(signal);
       await Promise.all(programs.map((program) => program.untilProgress()));
       for (const program of programs) await program.stopAndCheck();

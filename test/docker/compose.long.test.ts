@@ -40,11 +40,10 @@ describe('the services of the Compose file, as processes', () => {
   async function readyPair(): Promise<{ primary: string; replica: string }> {
     await project.up();
     for (;;) {
-      for (const name of MEMBERS) {
-        const { role, failover } = await statusOf(name);
-        if (role === 'primary' && failover?.isPossible === true) {
-          return { primary: name, replica: MEMBERS.find((other) => other !== name)! };
-        }
+      const statuses = await Promise.all(MEMBERS.map(statusOf));
+      const primary = MEMBERS[statuses.findIndex(({ role }) => role === 'primary')];
+      if (primary !== undefined && statuses.every(({ failover }) => failover?.isPossible === true)) {
+        return { primary, replica: MEMBERS.find((other) => other !== primary)! };
       }
       await setTimeout(100);
     }

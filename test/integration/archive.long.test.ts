@@ -9,6 +9,7 @@ import { createRealEnvironment } from '../../lib/env/real-environment.ts';
 import { openArchiveStore } from '../../lib/server/archive/open-archive-store.ts';
 import { NO_ABORT, namesIn } from '../archive/stores/object-store-suite.ts';
 import { shiplog } from '../cli/shiplog-process.ts';
+import { freezePrimary } from '../support/freeze-primary.ts';
 import { MinioServer } from '../support/minio-server.ts';
 import { requires } from '../support/requires.ts';
 import { ServeProcess } from '../support/serve-process.ts';
@@ -75,6 +76,11 @@ describe('the archive of a real cluster', function () {
     const beforeFailover = new Date().toISOString();
     await setTimeout(5);
     await first.put('order/2', 'paid');
+    await freezePrimary({
+      primary: first,
+      replica: second,
+      arbiterDirectory: `${directory}/machines/arbiter`,
+    });
     await first.kill();
 
     await eventually(() =>

@@ -6,6 +6,7 @@ import type * as ClientModule from '../../lib/client/index.ts';
 import { shiplog } from '../cli/shiplog-process.ts';
 import { ByteCalls, linesIn } from '../support/byte-calls.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { freezePrimary } from '../support/freeze-primary.ts';
 import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
 import { LAUNCHER } from '../support/program.ts';
 import { skipNaming } from '../support/requires.ts';
@@ -56,7 +57,11 @@ describe('binary values in a real cluster', () => {
     await cluster.inStep();
     await expectValues(second, 'after a restart');
 
-    await eventually(async () => (await second.status()).failover?.isPossible === true);
+    await freezePrimary({
+      primary: first,
+      replica: second,
+      arbiterDirectory: `${cluster.directory}/arbiter`,
+    });
     await first.kill();
     await eventually(async () => (await second.request('GET', '/primary')).status === 200);
     await expectValues(second, 'after a failover');

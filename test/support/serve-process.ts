@@ -100,6 +100,10 @@ export class ServeProcess {
     if (response.status !== 200) throw new Error(`${response.status}: ${text}`);
   }
 
+  signal(signal: NodeJS.Signals): void {
+    this.#process.kill(signal);
+  }
+
   /**
    * A clean stop.
    * @returns the exit code.

@@ -146,8 +146,8 @@ export class FailoverRounds {
       const failover = statuses[index]?.failover;
       return (
         statuses.filter((status) => status?.state === 'following').length === seats.length - 1 &&
-        failover?.isPossible === true &&
-        failover.record?.holders.length === seats.length
+        statuses.every((status) => status?.failover?.isPossible === true) &&
+        failover?.record?.holders.length === seats.length
       );
     });
     if (isHealed) return primary!;

@@ -1,6 +1,7 @@
 /** These tests run both recipes at once while the primary of a real pair fails and is replaced. */
 import { expect } from 'chai';
 import { TestCluster, eventually } from '../../support/cluster.ts';
+import { freezePrimary } from '../../support/freeze-primary.ts';
 import { requires } from '../../support/requires.ts';
 import { LANGUAGES, RecipeDriver, changesOf, hexOf } from './recipe-driver.ts';
 
@@ -50,6 +51,7 @@ describe('the recipes in an automatic failover', () => {
       );
       try {
         await eventually(() => counts.length >= COUNTS_PER_PHASE);
+        await freezePrimary({ primary, replica, arbiterDirectory: `${cluster.directory}/arbiter` });
         primary.signal(signal);
         await eventually(async () => (await replica.request('GET', '/primary')).status === 200);
       } finally {
