@@ -79,7 +79,7 @@ export class Takeover {
     return state === 'following' || state === 'promised' || state === 'handed-over';
   }
 
-  /** Until this is true, the node's disk may have been rolled back, so it does not take over on its own. */
+  /** True if this node has been in step since it started, which shows that its disk was not rolled back. */
   get hasBeenInStep(): boolean {
     return this.#hasBeenInStep;
   }
