@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { appendFileSync, writeFileSync } from 'node:fs';
 
 import { requires } from '../support/requires.ts';
@@ -34,5 +36,14 @@ describe('LoopDisk', function () {
     expect(() => writeFileSync(path, 'x')).to.throw('EROFS');
     await disk.mountAgain();
     writeFileSync(path, 'x');
+  });
+
+  it('is mounted afresh although another mount namespace has copied the mount', async () => {
+    const bystander = spawn('unshare', ['--mount', 'sh', '-c', 'echo copied && exec cat']);
+    workbench.addProcess(bystander);
+    await once(bystander.stdout, 'data');
+    await disk.turnReadOnly();
+    await disk.mountAgain();
+    expect(() => writeFileSync(path, 'x')).not.to.throw();
   });
 });

@@ -3,7 +3,7 @@
  * harm to others.
  */
 import { execFile } from 'node:child_process';
-import { closeSync, mkdirSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, rmSync, rmdirSync, statfsSync, writeSync } from 'node:fs';
 import { promisify } from 'node:util';
 
 import type { Requirement } from '../support/requires.ts';
@@ -56,7 +56,6 @@ export class LoopDisk {
     { fileSystem = 'ext4', size = '2G' }: LoopDiskOptions = {},
   ): Promise<LoopDisk> {
     const disk = new LoopDisk(workbench, name, fileSystem);
-    mkdirSync(disk.mountPoint);
     await command('truncate', ['--size', size, disk.#image]);
     const [program, ...args] = MAKE[fileSystem];
     await command(program, [...args, disk.#image]);
@@ -122,6 +121,7 @@ export class LoopDisk {
   }
 
   async #mount(): Promise<void> {
+    mkdirSync(this.mountPoint);
     await command('mount', ['-t', this.fileSystem, '-o', 'loop', this.#image, this.mountPoint]).catch(
       (error: Error) => {
         throw error.message.includes('unknown filesystem type')
@@ -143,6 +143,9 @@ export class LoopDisk {
       }
     }
     this.#workbench.removeMount(this.mountPoint);
+    // A mount namespace that began meanwhile has a copy of the mount, and the next mount would get that same
+    // broken file system. Removing the mount point detaches all copies.
+    rmdirSync(this.mountPoint);
   }
 }
 
