@@ -3,7 +3,6 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually, pause } from '../../support/cluster.ts';
-import { freePort } from '../../support/free-port.ts';
 import { requires } from '../../support/requires.ts';
 import { TcpProxy } from '../../support/tcp-proxy.ts';
 import {
@@ -153,7 +152,7 @@ describe('the recipes', () => {
 
         it('reports the refusal if no earlier attempt can have been executed', async () => {
           const node = await scripted(problem(503, 'no-primary'), problem(403, 'prefix-required'));
-          const db = connect({ urls: [`http://127.0.0.1:${await freePort()}`, node.url] });
+          const db = connect({ urls: ['http://127.0.0.1:1', node.url] });
           expect(await db.call('incr', 'a')).to.deep.equal({ error: 'prefix-required' });
         });
 
