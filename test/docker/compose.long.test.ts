@@ -57,9 +57,11 @@ describe('the services of the Compose file, as processes', () => {
   });
 
   it('fails over when the primary is killed and loses its volume, and takes that node back', async () => {
-    const { primary, replica } = await readyPair();
+    await readyPair();
     await client.set('before the kill', 'kept');
 
+    // On a busy machine, the write may have left the replica behind.
+    const { primary, replica } = await readyPair();
     await project.signal(primary, 'SIGKILL');
     await rm(project.directoryOf(primary), { recursive: true });
     await client.set('after the kill', 'written');

@@ -21,13 +21,14 @@ describe('the example web-app.ts', () => {
   let cluster: TestCluster;
   let primary: NodeProcess;
   let replica: NodeProcess;
+  let third: NodeProcess;
   let east: string;
   let west: string;
 
   before(async () => {
     cluster = await TestCluster.create();
     [primary, replica] = await cluster.startPair();
-    await cluster.start('third', { 'ack-default': 'step', follow: primary.url });
+    third = await cluster.start('third', { 'ack-default': 'step', follow: primary.url });
     await cluster.inStep();
     const urls = cluster.nodes.map(({ url }) => url);
     // One process reads from the primary, and the other process reads from a replica.
@@ -50,6 +51,7 @@ describe('the example web-app.ts', () => {
 
   it('shares a login between its processes', async () => {
     const { cookie } = await logIn(east, 'ann');
+    await third.caughtUpWith(primary);
     expect((await get(`${west}/`, cookie)).body).to.deep.equal({ user: 'ann' });
     expect((await get(`${west}/`)).body).to.deep.equal({ user: null });
   });
@@ -66,6 +68,7 @@ describe('the example web-app.ts', () => {
   it('shares cached products between its processes', async () => {
     expect((await get(`${east}/products/1`)).body).to.deep.equal(product('1', false));
     await eventually(() => isCached('1'));
+    await third.caughtUpWith(primary);
     expect((await get(`${west}/products/1`)).body).to.deep.equal(product('1', true));
   });
 

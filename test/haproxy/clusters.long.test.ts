@@ -50,6 +50,7 @@ describe('HAProxy with config/haproxy-clusters.cfg', function () {
   it('stores each key only in the cluster of its prefix, however the key is encoded', async () => {
     for (const path of ['order/1', 'cart%2F1', '%73ession/1', 'session/order/1']) {
       expect(await ask('POST', `/set/${path}`, 'value')).to.deep.equal([200, 'OK']);
+      await untilReplicated();
       expect(await ask('GET', `/get/${path}`)).to.deep.equal([200, 'value']);
     }
     expect(await keysOf(shop)).to.deep.equal(['cart/1', 'order/1']);
@@ -66,6 +67,7 @@ describe('HAProxy with config/haproxy-clusters.cfg', function () {
 
   it('lists, exports and deletes the keys of a prefix within one cluster', async () => {
     await sessions[0].set('session/old/1', 'value');
+    await untilReplicated();
     expect(await ask('GET', '/keys?limit=5&prefix=session%2Fold')).to.deep.equal([200, 'session/old/1\n']);
     expect((await ask('GET', '/export?prefix=session/old'))[1]).to.contain('"key":"session/old/1"');
     expect((await ask('DELETE', '/keys?prefix=session/old'))[1]).to.contain('"deleted":1');
@@ -109,6 +111,7 @@ describe('HAProxy with config/haproxy-clusters.cfg', function () {
 
   it('lets a replica answer reads', async () => {
     await shop[0].set('order/3', 'value');
+    await untilReplicated();
     const replicaReads = async (): Promise<number> =>
       (await haproxy.countsOf('shop_replicas'))['node2']!.succeeded;
     const before = await replicaReads();
@@ -142,6 +145,11 @@ describe('HAProxy with config/haproxy-clusters.cfg', function () {
     const cluster = await TestCluster.create();
     clusters.push(cluster);
     return await cluster.startPair();
+  }
+
+  /** HAProxy needs a moment to notice a replica that has fallen out of step. */
+  async function untilReplicated(): Promise<void> {
+    for (const [primary, replica] of [shop, sessions]) await replica.caughtUpWith(primary);
   }
 
   /** Sends a request to the shared address. */

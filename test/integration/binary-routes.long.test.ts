@@ -33,6 +33,9 @@ describe('binary values', () => {
   });
   after(() => cluster.dispose());
 
+  /** On a busy machine, the replica falls out of step now and then, and writes no longer wait for it. */
+  const untilReplicated = (): Promise<void> => nodes[1].caughtUpWith(nodes[0]);
+
   /** Each of these writes a value in its own way. */
   const WRITES: Readonly<Record<string, (node: ByteCalls, key: string, value: Buffer) => Promise<unknown>>> =
     {
@@ -96,6 +99,7 @@ describe('binary values', () => {
         const before = await primary.set('mark', BINARY);
         for (const [name, write] of Object.entries(WRITES)) await write(writer, prefix + name, value);
         const written = await primary.set('mark', BINARY);
+        await untilReplicated();
 
         const expected = Object.fromEntries(keys.map((key) => [key, memberOf(value)]));
         for (const [name, read] of Object.entries(readsOf(reader, prefix, keys, before))) {
@@ -106,6 +110,7 @@ describe('binary values', () => {
         // The reads have put the row into the cache, where this write replaces it.
         const key = `${prefix}plain`;
         await writer.set(key, other);
+        await untilReplicated();
         await expectValue(reader, key, other);
         const history = await reader.lines('GET', `/history/${key}?bytes=base64&limit=2`);
         expect(history.filter(({ type }) => type === 'set').map(memberIn)).to.deep.equal(
@@ -114,6 +119,7 @@ describe('binary values', () => {
 
         const undo = (await primary.lines('POST', `/undo?key=${key}&to=${written}`)).at(-1)!;
         expect(undo['counts']).to.include({ [value.equals(other) ? 'unchanged' : 'reverted']: 1 });
+        await untilReplicated();
         await expectValue(reader, key, value);
       },
     );
@@ -143,6 +149,7 @@ describe('binary values', () => {
         node = new ByteCalls(nodes[1], way);
         await node.set('logo/a', Buffer.from('text'));
         position = await node.set('logo/b', BINARY, '?ttl=1h');
+        await untilReplicated();
       });
 
       it('have a length, a deadline, and an ETag that is the same for all clients', async () => {

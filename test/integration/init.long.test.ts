@@ -59,6 +59,7 @@ describe('a cluster that shiplog init has made', function () {
 
   it('fails no write and loses none when the machine of the primary dies', async () => {
     await whileWriting('failover/', async () => {
+      await untilReadyToFailOver(FIRST);
       await site.kill(FIRST);
       await eventually(async () => (await statusOf(SECOND)).role === 'primary');
     });
@@ -92,7 +93,10 @@ describe('a cluster that shiplog init has made', function () {
   });
 
   it('comes back from the bucket on new machines, and is ready to fail over again', async () => {
-    await eventually(async () => (await statusOf(SECOND)).archive?.ageMs === 0);
+    await eventually(async () => {
+      const statuses = await Promise.all([FIRST, SECOND, THIRD].map(statusOf));
+      return statuses.find(({ role }) => role === 'primary')?.archive?.ageMs === 0;
+    });
     for (const address of [FIRST, THIRD, SECOND]) await site.destroy(address);
     await Promise.all([site.boot(FIRST), site.boot(SECOND)]);
 

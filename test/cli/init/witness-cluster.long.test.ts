@@ -66,6 +66,8 @@ describe('a pair with a witness, as `shiplog init` writes it', () => {
       '--url',
       primaryUrl,
     );
+    // On a busy machine, the write may have left the replica behind.
+    await untilPrinted('automatic failover is ready', 'monitor.token', 'status', primaryUrl);
     await kill(primary);
     await untilPrinted(
       '"position":"2.',

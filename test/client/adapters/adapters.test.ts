@@ -378,6 +378,8 @@ describe('the adapter', () => {
       'level/a': '\0/w==',
     };
     await db.batch(Object.entries(stored).map(([key, value]) => ({ set: key, value })));
+    const [primary, replica] = cluster.nodes;
+    await replica!.caughtUpWith(primary!);
     const sessions = new ShiplogStore(urls);
     expect([
       await new Keyv({ namespace: 'pages', store: new KeyvShiplog(urls) }).get('a'),

@@ -130,6 +130,7 @@ describe('the console', () => {
     await visit(replica);
     await open('edit/me');
     await db.set('edit/me', 'theirs', { ttl: '1h' });
+    await replica.caughtUpWith(primary);
     const { expires } = (await db.entry('edit/me'))!;
     await field('Text').fill('mine');
     await button('Save').click();

@@ -129,7 +129,8 @@ describe('SqliteStore', () => {
       .filter(([, { name }]) => name.startsWith('store '))
       .map(([, { niceness }]) => niceness);
     const { niceness: ofMain } = before.get(String(process.pid))!;
-    expect(ofStore).to.deep.equal([ofMain + 10, ofMain + 10]);
+    const lowered = Math.min(ofMain + 10, 19);
+    expect(ofStore).to.deep.equal([lowered, lowered]);
     expect(nicenessOfThreads().get(String(process.pid))).to.include({ niceness: ofMain });
   });
 
