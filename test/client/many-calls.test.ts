@@ -1,4 +1,6 @@
 import { getEventListeners } from 'node:events';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { expect } from 'chai';
 import { type Client, LimitReached, connect } from '../../lib/client/index.ts';
 import { rejectionOf } from '../env/rejection.ts';
@@ -74,6 +76,23 @@ describe('the client, with many calls at once,', () => {
       if (end.status === 'rejected') expect(end.reason).to.be.instanceOf(LimitReached);
     }
     expect(await db.get('limit')).to.equal('7');
+  });
+
+  it("refuses only the calls for keys beyond its token's prefixes", async () => {
+    const [tokenFile, token] = [join(cluster.directory, 'tokens'), 's'.repeat(32)];
+    const lines = `replication ${'n'.repeat(32)}\nclient-write name=shop prefix=shop/ ${token}\n`;
+    await writeFile(tokenFile, lines, { mode: 0o600 });
+    const shop = connect((await cluster.start('teams', { 'token-file': tokenFile })).url, { token });
+    for (const call of [
+      (key: string) => shop.set(key, '1'),
+      (key: string) => shop.get(key),
+      (key: string) => shop.incr(key),
+      (key: string) => shop.touch(key, '1h'),
+    ]) {
+      const [, refusal] = await Promise.all([call('shop/own'), rejectionOf(call('bank/foreign'))]);
+      expect(refusal).to.include({ code: 'prefix-required' });
+    }
+    expect(await shop.get('shop/own')).to.equal('2');
   });
 
   it('does not send a call that is aborted in its turn, and sends the others', async () => {

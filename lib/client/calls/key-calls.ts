@@ -115,7 +115,7 @@ export class KeyCalls {
     const key = keyOrNumber(givenKey);
     checkWriteOptions(options);
     const { by, max, ttl, window } = options;
-    const increment = { incr: key, by: textOf(by), max: textOf(max), ttl, window };
+    const increment = { incr: key, by: decimalOf(by), max: decimalOf(max), ttl, window };
     if (isUnconditional(options)) return this.#increments.add(increment, key.length, options);
     return this.#session
       .within(options, (deadline) => this.#increment([increment], options, deadline))
@@ -258,6 +258,6 @@ function valueIn(found: ReadValue | undefined): string | undefined {
   return found?.value;
 }
 
-function textOf(count: bigint | number | undefined): string | undefined {
+function decimalOf(count: bigint | number | undefined): string | undefined {
   return count === undefined ? undefined : String(count);
 }
