@@ -34,11 +34,21 @@ interface SizedKey {
   readonly sizeBytes: number;
 }
 
+type KeyReplies = [
+  timeBefore: number | RedisRefusal,
+  value: Buffer | null | RedisRefusal,
+  time: number | RedisRefusal,
+];
+
 /** How many keys one SCAN looks at. Redis serves no other client during that command. */
 const PAGE_KEYS = 1_000;
 /** Bounds the replies that Redis has to buffer for the import. A larger value is read alone. */
 const GROUP_BYTES_MAX = 4 * MIB;
 const DEADLINE_MS_MAX = Date.UTC(10_000, 0) - 1;
+/** PTTL counts down, so two replies for one deadline differ a little. */
+const DEADLINE_TOLERANCE_MS = 1_000;
+/** A key whose deadline still changes after this many further reads gets its latest deadline. */
+const REREADS_MAX = 3;
 const SHOWN_KEY_BYTES_MAX = 80;
 /** PEXPIRETIME and PTTL return these numbers in place of a time. */
 const NO_DEADLINE = -1;
@@ -124,28 +134,34 @@ export class RedisScan {
     return fitting;
   }
 
-  /** Asks for each deadline after its value, so that a key which expires in between is not made permanent. */
-  async #read(keys: readonly string[]): Promise<readonly RedisEntry[]> {
+  /**
+   * Asks for each deadline before and after the value. If the two differ, another client has written the key
+   * in between, and the value may not belong to the deadline. Such a key is read again.
+   */
+  async #read(keys: readonly string[], rereadsLeft = REREADS_MAX): Promise<readonly RedisEntry[]> {
     const askedAtMs = this.#options.clock.wallMs();
     const replies = await this.#connection.pipeline(
       keys.flatMap((key): RedisCommand[] => [
+        [this.#deadlineCommand, key],
         ['GET', key],
         [this.#deadlineCommand, key],
       ]),
     );
     const entries: RedisEntry[] = [];
+    const changedKeys: string[] = [];
     for (const [index, key] of keys.entries()) {
-      const value = replies[2 * index] as Buffer | null | RedisRefusal;
-      const time = replies[2 * index + 1] as number | RedisRefusal;
+      const [timeBefore, value, time] = replies.slice(3 * index, 3 * index + 3) as KeyReplies;
       if (value instanceof RedisRefusal) this.#leaveOutRefused(['GET', key], key, value);
       else if (time instanceof RedisRefusal) this.#leaveOutRefused([this.#deadlineCommand, key], key, time);
       else if (value === null || time === NO_KEY) this.#leaveOut(key, VANISHED);
       else if (value.length > LIMITS.valueBytesMax) this.#leaveOut(key, VALUE_TOO_LARGE);
+      else if (rereadsLeft > 0 && !isSameDeadline(timeBefore, time)) changedKeys.push(key);
       else {
         const expiresAtMs = this.#deadlineOf(key, time, askedAtMs);
         entries.push({ key: this.#options.addedPrefix + key, value, expiresAtMs });
       }
     }
+    if (changedKeys.length > 0) entries.push(...(await this.#read(changedKeys, rereadsLeft - 1)));
     return entries;
   }
 
@@ -171,6 +187,12 @@ export class RedisScan {
   #leaveOut(key: string | Buffer, reason: string): void {
     this.#options.notices.addLeftOut(reason, shownKey(key));
   }
+}
+
+function isSameDeadline(before: number | RedisRefusal, after: number): boolean {
+  if (before instanceof RedisRefusal) return false;
+  const areTimes = before >= 0 && after >= 0;
+  return areTimes ? Math.abs(before - after) <= DEADLINE_TOLERANCE_MS : before === after;
 }
 
 /** Splits keys into groups of at most `GROUP_BYTES_MAX`. Without keys, it yields one empty group. */

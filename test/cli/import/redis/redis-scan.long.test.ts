@@ -20,15 +20,25 @@ describe('a scan of Redis, while another client writes', () => {
 
   after(() => redis?.[Symbol.asyncDispose]());
 
-  /** Scans the only key, `k`, and runs `change` just before the scan sends `command` for it. */
-  async function scanWith(command: string, change: () => Promise<unknown>) {
-    await redis.client.set('k', 'old');
+  beforeEach(() => redis.client.set('k', 'old'));
+
+  /** Scans the only key, `k`, and runs `change` just before or after each `command` for it. */
+  async function scanWith(
+    command: string,
+    change: () => Promise<unknown>,
+    when: 'before' | 'after' = 'before',
+  ) {
     const connection = await RedisConnection.open(parseRedisUrl(redis.url), undefined);
     using _ = { [Symbol.dispose]: () => connection.close() };
     const pipeline = connection.pipeline.bind(connection);
     stub(connection, 'pipeline').callsFake(async (commands) => {
-      if (commands[0]?.[0] === command) await change();
-      return pipeline(commands);
+      const replies: unknown[] = [];
+      for (const each of commands) {
+        if (each[0] === command && when === 'before') await change();
+        replies.push(...(await pipeline([each])));
+        if (each[0] === command && when === 'after') await change();
+      }
+      return replies;
     });
     const notices = new ImportNotices();
     const scan = new RedisScan(connection, {
@@ -69,6 +79,19 @@ describe('a scan of Redis, while another client writes', () => {
   it('takes the new value of a key together with its new deadline', async () => {
     const expiresAtMs = Date.now() + 3_600_000;
     const { entries } = await scanWith('GET', () => redis.client.set('k', 'new', 'PXAT', expiresAtMs));
+    expect(entries).to.deep.equal([{ key: 'k', value: Buffer.from('new'), expiresAtMs }]);
+  });
+
+  it('copies a key whose deadline is renewed all the time', async () => {
+    let expiresAtMs = Date.now();
+    const { entries } = await scanWith('GET', () => redis.client.pexpireat('k', (expiresAtMs += 60_000)));
+    expect(entries).to.deep.equal([{ key: 'k', value: Buffer.from('old'), expiresAtMs }]);
+  });
+
+  it('does not give the old value of a key the deadline of its new value', async () => {
+    const expiresAtMs = Date.now() + 3_600_000;
+    const change = () => redis.client.set('k', 'new', 'PXAT', expiresAtMs);
+    const { entries } = await scanWith('GET', change, 'after');
     expect(entries).to.deep.equal([{ key: 'k', value: Buffer.from('new'), expiresAtMs }]);
   });
 });
