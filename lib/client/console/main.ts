@@ -13,6 +13,9 @@ import { ValueEditor } from './value-editor.ts';
 
 const STATUS_INTERVAL_MS = 2_000;
 
+/** How many changes of the address the editor has yet to follow. Until then, it must not write the address. */
+let unfollowedCount = 0;
+
 const access = new Access(() => void start());
 const cluster = new ClusterView(access);
 const usage = new UsageView(access);
@@ -20,7 +23,7 @@ const editor: ValueEditor = new ValueEditor(access, {
   onWritten: () => void keys.refresh(),
   onKey(key) {
     keys.mark(key);
-    writeAddress('pushState');
+    if (unfollowedCount === 0) writeAddress('pushState');
   },
 });
 const keys: KeyList = new KeyList(access, {
@@ -32,7 +35,7 @@ const changes = new ChangeList(access, (key) => void editor.open(key));
 
 byId('button', 'new').addEventListener('click', () => void editor.create(keys.prefix));
 byId('button', 'watch').addEventListener('click', () => void changes.toggle(keys.prefix));
-addEventListener('hashchange', followAddress);
+addEventListener('hashchange', () => void followAddress());
 setInterval(() => {
   if (!document.hidden && !access.isRefused) void poll();
 }, STATUS_INTERVAL_MS);
@@ -43,7 +46,7 @@ async function start(): Promise<void> {
   const status = await cluster.refresh();
   if (access.isRefused) return;
   if (status !== undefined) usage.show(status);
-  followAddress();
+  await followAddress();
 }
 
 async function poll(): Promise<void> {
@@ -54,10 +57,14 @@ async function poll(): Promise<void> {
   keys.follow(status.positions.visible);
 }
 
-function followAddress(): void {
+async function followAddress(): Promise<void> {
   const { prefix, key } = parseAddress(location.hash);
   void keys.goTo(prefix);
-  void editor.goTo(key);
+  unfollowedCount += 1;
+  await editor.goTo(key);
+  unfollowedCount -= 1;
+  // The user may have chosen to stay with unsaved changes.
+  if (unfollowedCount === 0) writeAddress('pushState');
 }
 
 function writeAddress(method: 'pushState' | 'replaceState'): void {

@@ -33,12 +33,14 @@ export class UsageView {
     if (counting.prefixes !== this.#counted?.prefixes) showKeyCount(null);
     else if (position === this.#counted.position || beganMs < this.#countDueMs) return;
     this.#counted = counting;
+    // No other count of these prefixes begins while this one runs.
     this.#countDueMs = Infinity;
     // After a failure the page shows no number. The list of keys reports the cause.
     const total = await Promise.all(prefixes.map((prefix) => this.#access.db.count({ prefix }))).then(
       (counts) => counts.reduce((sum, count) => sum + count),
       () => null,
     );
+    // The user may have entered another token meanwhile.
     if (this.#counted !== counting) return;
     this.#countDueMs = beganMs + PAUSE_FACTOR * (Date.now() - beganMs);
     showKeyCount(total, ' for this token');

@@ -25,6 +25,8 @@ export class ValueEditor {
   readonly #note = byId('p', 'editor-note');
   /** The loaded entry, or undefined while the user creates a new key. */
   #entry: StoredEntry | undefined;
+  /** The text with which the field for the key began. The field shows its control characters as escapes. */
+  #shownKey = '';
   #work: Promise<void> = Promise.resolve();
 
   constructor(access: Access, listener: ValueEditorListener) {
@@ -104,6 +106,11 @@ export class ValueEditor {
     return this.#form.hidden === false && (this.#field.isChanged || this.#ttl.value !== '');
   }
 
+  get #typedKey(): string {
+    const [typed, escaped] = [this.#key.value, visible(this.#shownKey)];
+    return typed.startsWith(escaped) ? this.#shownKey + typed.slice(escaped.length) : typed;
+  }
+
   async #mayLeave(): Promise<boolean> {
     return !this.#isChanged || ask('Discard your changes?', 'Discard');
   }
@@ -120,7 +127,7 @@ export class ValueEditor {
     this.#form.inert = true;
     say(this.#note, 'Saving …');
     try {
-      await this.#write(this.#entry?.key ?? this.#key.value, this.#field.value);
+      await this.#write(this.#typedKey, this.#field.value);
     } finally {
       this.#form.inert = false;
       focused?.focus();
@@ -138,10 +145,17 @@ export class ValueEditor {
     // save would need that position to check that nobody else has changed the key.
     if (position === null) return this.#hide('');
     this.#show(key, { ...this.#entry, key, value, position });
-    if (ttl === 'keep') return;
-    // The node computes the deadline by its own clock. A listing tells it without sending the value again.
-    const [listed] = (await db.page({ prefix: key, limit: 1 })).keys;
-    if (listed?.key === key) this.#show(key, { ...listed, value, position });
+    if (ttl !== 'keep') await this.#loadDeadline({ key, value, position });
+  }
+
+  /**
+   * Shows the deadline that the node has computed by its own clock. A listing tells it without sending the
+   * value again. If the listing fails or lacks the key, the form closes, because it has the old deadline.
+   */
+  async #loadDeadline(saved: StoredEntry): Promise<void> {
+    const page = await this.#access.db.page({ prefix: saved.key, limit: 1 }).catch(() => undefined);
+    const listed = page?.keys[0];
+    if (listed?.key === saved.key) this.#show(saved.key, { ...listed, ...saved });
     else this.#hide('');
   }
 
@@ -157,7 +171,8 @@ export class ValueEditor {
 
   #show(key: string, entry: StoredEntry | undefined): void {
     this.#entry = entry;
-    this.#key.value = entry === undefined ? key : visible(key);
+    this.#shownKey = key;
+    this.#key.value = visible(key);
     this.#key.readOnly = entry !== undefined;
     this.#ttl.value = '';
     for (const id of ['reload', 'download', 'delete']) byId('button', id).hidden = entry === undefined;

@@ -275,6 +275,17 @@ describe('the console', () => {
       .and.not.have.property('expires');
   });
 
+  it('says that a value is saved, also if its new deadline can not be read', async () => {
+    await db.set('unlisted', 'v');
+    await visit(primary, {}, '#key=unlisted');
+    await sees('does not expire');
+    await page.route(/\/keys\?.*limit=1$/, (route) => route.fulfill({ status: 400, body: '' }));
+    await field('Expires in').fill('1h');
+    await save();
+    expect(await page.getByText('does not expire').isVisible()).to.equal(false);
+    expect(await db.entry('unlisted')).to.have.property('expires');
+  });
+
   it('indents JSON, and stores nothing but the edits', async () => {
     const stored = '{"id": 12345678901234567890, "tags": []}';
     await db.set('json/a', stored);
@@ -337,6 +348,29 @@ describe('the console', () => {
     await sees('This key does not exist');
     await page.goBack();
     await sees('6 bytes');
+  });
+
+  it('makes the key that a link names, also one with a line break', async () => {
+    await visit(primary, {}, '#key=two%0Alines');
+    await sees('This key does not exist');
+    await field('Text').fill('v');
+    await save();
+    expect(await db.get('two\nlines')).to.equal('v');
+  });
+
+  it("keeps the browser's history if the user goes back while a value loads", async () => {
+    await db.batch(['a', 'bb', 'ccc'].map((name) => ({ set: `steps/${name}`, value: name })));
+    await visit(primary);
+    for (const name of ['a', 'bb', 'ccc']) await open(`steps/${name}`);
+    const loading = Promise.withResolvers<void>();
+    await page.route('**/get/*', (route) => loading.promise.then(() => route.continue()));
+    await page.goBack();
+    await sees('Loading …');
+    await page.goBack();
+    loading.resolve();
+    await sees('1 byte ·');
+    await page.goForward();
+    await sees('2 bytes ·');
   });
 
   it('fills the window with a list that follows deletes and keeps the focus', async () => {
