@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { formatPosition } from '../../lib/protocol/position.ts';
 import { ArchivingCluster, NO_KEYS, del, engineOf, put } from '../data/past/archiving-cluster.ts';
 import type { Machine } from '../support/memory-cluster.ts';
+import { until } from '../support/until.ts';
 import { TestServer, problemOf } from './test-server.ts';
 
 type Line = Record<string, unknown>;
@@ -85,6 +86,20 @@ describe('POST /undo and GET /history/KEY', () => {
     expect(lines[1]).to.include({ type: 'progress', phase: 'writing', keysFound: 2 });
     expect(lines.at(-1)).to.include({ type: 'failed', positionBefore: lines[0]!['positionBefore'] });
     expect(lines.at(-1)!['code']).to.be.oneOf(['ack-timeout', 'too-few-replicas']);
+  });
+
+  it('stops an undo as soon as its client has closed the connection', async () => {
+    const mayWrite = Promise.withResolvers<void>();
+    engineOf(cluster.primary).throttle.waitForBulk = () => mayWrite.promise;
+    const head = cluster.primary.node.reads.visiblePosition();
+    const client = await server.open();
+    await client.send(`POST /undo?all=yes&to=${good} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
+    while (server.streams.responses().length === 0) await cluster.clock.advance(0);
+    client.socket.end();
+    await until(() => server.streams.responses().length === 0);
+    mayWrite.resolve();
+    await cluster.clock.advance(1_000);
+    expect(cluster.primary.node.reads.visiblePosition()).to.deep.equal(head);
   });
 
   it('refuses a bad request with a status, before any line', async () => {

@@ -2,10 +2,11 @@
  * Handles a "half-close": the client has closed only its sending side. Such a client may still want its
  * response (RFC 9112, 9.6), as `nc -N` does, but it looks the same as a client that has left.
  *
- * The server normally finishes the request. In three cases it closes the connection instead:
+ * The server normally finishes the request. In four cases it closes the connection instead:
  *
  * - The response is a stream, such as `/watch`, that may be silent for a long time. If the client has left,
  *   the stream would count against the limit on open requests until a send finally fails.
+ * - The request is an undo. A user who interrupts a wrong undo expects it to stop at once.
  * - The request is a write that a replica has forwarded. A replica closes the connection only when it has
  *   given up on the write.
  * - The request can't start yet, for example because there is no primary. It could otherwise be executed long
@@ -49,7 +50,8 @@ export function handleHalfClose(res: ServerResponse, node: DataNode | undefined)
 function needsClient({ method, url, headers }: ReceivedHead, node: DataNode | undefined): boolean {
   try {
     const target = parseRequestTarget(url!);
-    if (SILENT_STREAM_ROUTES.has(target.route) || headers[FORWARDED_HEADER] !== undefined) return true;
+    if (SILENT_STREAM_ROUTES.has(target.route) || target.route === '/undo') return true;
+    if (headers[FORWARDED_HEADER] !== undefined) return true;
     if (node === undefined) return false;
 
     const query = new Query(target.search.slice(1));
