@@ -9,7 +9,7 @@ import { decodeEpochObject } from './format/epoch-object.ts';
 import { decodeManifest, type Manifest } from './format/manifest.ts';
 import { missingObject } from './format/object-errors.ts';
 import { type ArchiveObject, clusterFolder, epochName, parseListing } from './format/object-names.ts';
-import type { ObjectStore } from './object-store.ts';
+import { type ObjectStore, totalBytes } from './object-store.ts';
 import { readAhead } from './read-ahead.ts';
 import { describeSpans, spanOf } from './restore-plan.ts';
 
@@ -50,8 +50,9 @@ export async function turnIfLarge(clock: Clock, objects: readonly ArchiveObject[
 }
 
 /**
- * Loads the catalogs of all clusters in a store, or of those whose id begins with `cluster`.
- * @throws ShiplogError `archive-damaged` if a latest epoch's history can't be read; the store's errors.
+ * Loads the catalogs of all clusters in a store, or of those whose id begins with `cluster`. One damaged
+ * cluster does not keep the others from being listed.
+ * @throws ShiplogError `archive-damaged` if the history of the only cluster can't be read; the store's errors.
  */
 export async function loadCatalogs(
   store: ObjectStore,
@@ -60,16 +61,22 @@ export async function loadCatalogs(
   const listing = await store.list(isId(cluster) ? clusterFolder(cluster) : '', signal);
   const objects = parseListing(listing).filter(({ clusterId }) => clusterId.startsWith(cluster));
   const catalogs: Catalog[] = [];
-  for (const clusterId of new Set(objects.map((object) => object.clusterId))) {
+  const clusterIds = new Set(objects.map((object) => object.clusterId));
+  for (const clusterId of clusterIds) {
     const ownObjects = objects.filter((object) => object.clusterId === clusterId);
-    catalogs.push(await catalogOf(store, clusterId, ownObjects, { signal }));
+    try {
+      catalogs.push(await catalogOf(store, clusterId, ownObjects, { signal }));
+    } catch (error) {
+      if (clusterIds.size === 1 || !isShiplogError(error, 'archive-damaged')) throw error;
+      catalogs.push(unreadableCatalog(clusterId, ownObjects, error));
+    }
   }
   return catalogs;
 }
 
 /**
  * Loads the catalog of the only cluster that can be meant: the only one in the store, the one whose id begins
- * with `cluster`, or the only one that can restore `moment`.
+ * with `cluster`, or the only one that has the position `moment`.
  * @throws ShiplogError `not-archived` if there is none, and `bad-flag` if there are several.
  */
 export async function findCatalog(
@@ -95,17 +102,29 @@ export async function findCatalog(
   );
 }
 
-/** A cluster with a gap at the moment can be meant, too. Another cluster must not stand in for it. */
+/**
+ * Only a position tells clusters apart. A time does not: the cluster that is meant may have died before it,
+ * while another one went on. A cluster with a gap at the position can be meant, too.
+ */
 function canBeMeant(catalog: Catalog, moment: Moment | undefined): boolean {
-  if (moment === undefined || spanOf(catalog, moment) !== undefined) return true;
+  if (moment?.kind !== 'position' || spanOf(catalog, moment) !== undefined) return true;
   const { gaps, history } = catalog;
-  if (moment.kind === 'time') {
-    const { wallMs } = moment;
-    return gaps.some(({ afterMs, beforeMs }) => afterMs < wallMs && wallMs < (beforeMs ?? Infinity));
-  }
   const { lsn } = moment.position;
   const isInGap = gaps.some(({ afterLsn, beforeLsn }) => afterLsn < lsn && lsn < (beforeLsn ?? Infinity));
   return isInGap && history.contains(moment.position);
+}
+
+/** Describes a cluster whose history can't be read: it restores nothing, and has that as its problem. */
+function unreadableCatalog(
+  clusterId: string,
+  objects: readonly ArchiveObject[],
+  { message }: Error,
+): Catalog {
+  return {
+    ...buildCatalog({ clusterId, objects: [], history: EpochHistory.EMPTY, manifests: new Map() }),
+    problems: [{ name: epochName(clusterId, latestEpoch(objects)!), message }],
+    sizeBytes: totalBytes(objects),
+  };
 }
 
 async function catalogOf(

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { epochName } from '../../lib/archive/format/object-names.ts';
-import { findCatalog, loadCatalog } from '../../lib/archive/load-catalog.ts';
+import { findCatalog, loadCatalog, loadCatalogs } from '../../lib/archive/load-catalog.ts';
 import { planRestore } from '../../lib/archive/restore-plan.ts';
 import { testEpoch } from '../support/log-writer.ts';
 import { MemoryObjectStore } from '../support/memory-object-store.ts';
@@ -149,13 +149,28 @@ describe("an archive's catalog", () => {
       other.putLog(9, 20);
     });
 
-    it('is the one that is named, or the only one that has the moment', async () => {
+    it('is the one that is named, or the only one that has the position', async () => {
       expect(await findCatalog(log.store, { signal, cluster: 'dd' })).to.include({
         clusterId: other.clusterId,
       });
-      for (const moment of [time(15_000), other.position(15)]) {
-        expect(await findCatalog(log.store, { signal, moment })).to.include({ clusterId: other.clusterId });
+      const moment = other.position(15);
+      expect(await findCatalog(log.store, { signal, moment })).to.include({ clusterId: other.clusterId });
+    });
+
+    it('is not chosen by a time, because the cluster that is meant may have died before it', async () => {
+      const failure = await failureOf(findCatalog(log.store, { signal, moment: time(15_000) }));
+      expect(failure).to.contain('--cluster ID');
+    });
+
+    it('is listed beside a cluster whose folder is half deleted', async () => {
+      for (const name of log.store.objects.keys()) {
+        if (name.startsWith(log.clusterId) && !name.includes('/log/')) log.store.objects.delete(name);
       }
+      const [broken, sound] = await loadCatalogs(log.store, { signal });
+      const name = epochName(log.clusterId, testEpoch(1));
+      expect(broken).to.deep.include({ clusterId: log.clusterId, spans: [], rivalEpochs: [] });
+      expect(broken!.problems).to.eql([{ name, message: `the archive's object ${name} is missing` }]);
+      expect(sound!.spans).to.have.length(1);
     });
 
     it('is never guessed, not even if one of them has a gap at the moment', async () => {
