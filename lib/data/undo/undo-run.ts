@@ -71,6 +71,11 @@ export class UndoRun implements RunningUndo {
         `"to" is ${given}, expected a time in the past: it is now ${now}`,
       );
     }
+    const untilWallMs = request.until === undefined ? undefined : past.wallMsOf(request.until);
+    if (toWallMs !== undefined && untilWallMs !== undefined && untilWallMs < toWallMs) {
+      const [until, to] = [untilWallMs, toWallMs].map((wallMs) => new Date(wallMs).toISOString());
+      throw new ShiplogError('bad-request', `"until" is ${until}, expected it after "to", ${to}`);
+    }
     const toLsn = await unambiguousLsnOf(past, 'to', request.to);
     const untilLsn =
       request.until === undefined ? past.headLsn : await unambiguousLsnOf(past, 'until', request.until);

@@ -215,10 +215,13 @@ describe('an undo', () => {
     cluster = await ArchivingCluster.start();
     const early = await loseKeys(1);
     const head = cluster.primary.node.reads.visiblePosition();
+    await cluster.clock.advance(3_000);
+    const timeAgo = (ms: number) => ({ kind: 'time', wallMs: cluster.clock.wallMs() - ms }) as const;
     for (const [asked, message] of [
       [{ to: { kind: 'time', wallMs: cluster.clock.wallMs() + 1_000 } }, /expected a time in the past/],
       [{ to: at({ ...head, lsn: head.lsn + 1 }) }, `expected a position up to ${formatPosition(head)}`],
       [{ to: at(head), until: early }, /expected it after "to"/],
+      [{ to: timeAgo(1_000), until: timeAgo(2_000) }, /expected it after "to"/],
     ] as const) {
       const failure = await failureOf(cluster.undo(asked));
       expect(failure.code).to.equal('bad-request');
