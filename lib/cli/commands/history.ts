@@ -24,7 +24,7 @@ import {
 import type { CommandContext } from '../command-context.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
-import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
+import { type ClientFiles, commandLine, commandLineWithKey, flagsOf } from '../terminal/command-line.ts';
 import { describeValue } from '../terminal/describe-value.ts';
 import { localTime } from '../terminal/local-time.ts';
 import { writeResults } from '../terminal/write-results.ts';
@@ -141,14 +141,16 @@ function conclude({ terminal }: CommandContext, { key, listed, end }: Listing, f
   }
   if (flags.json === true) return;
   if (end.next !== null) {
-    const older = commandLine(['shiplog', 'history', key], { until: end.next, ...nodeFlags });
+    const older = commandLineWithKey(['shiplog', 'history'], key, { until: end.next, ...nodeFlags });
     terminal.note(printable(`For older writes: ${older}`));
   } else if (since !== '') {
     terminal.note(`Writes are known${since}.`);
   }
   const { earliest } = end;
   if (earliest === null) {
-    terminal.note("An undo can't go back to these values: the node has no complete archive or log.");
+    terminal.note(
+      "An undo can't go back to these values, unless the primary has the archive or the log that this node lacks.",
+    );
     return;
   }
   const undo = commandLine(['shiplog', 'undo'], { key, to: 'POSITION', ...nodeFlags });

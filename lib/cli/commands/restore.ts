@@ -12,6 +12,7 @@ import { SILENT_LOGGER } from '../../env/observe/logger.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { Moment } from '../../protocol/moment.ts';
 import { formatPosition } from '../../protocol/position.ts';
+import { RESTORE_MARK_FILE } from '../../storage/directory/data-directory.ts';
 import { ARCHIVE_HELP, CLUSTER_OPTION, parseArchive, withArchive } from '../archive/archive-access.ts';
 import { rivalryOf, summarize } from '../archive/catalog-summary.ts';
 import { JSON_OPTION } from '../arguments/common-options.ts';
@@ -80,7 +81,8 @@ Examples:
         } catch (error) {
           if (!isShiplogError(error, 'not-archived')) throw error;
           const list = commandLine(['shiplog', 'archive', 'list', store.url], {});
-          const advice = `Check --from and --at. To see what can be restored: ${list}`;
+          const ofMoment = at === undefined ? '' : ' and --at; without --at, you get the last archived write';
+          const advice = `Check --from${ofMoment}. To see what can be restored: ${list}`;
           throw new ShiplogError(error.code, `${error.message}\n${advice}`, { cause: error });
         }
       });
@@ -90,7 +92,8 @@ Examples:
 async function showPlan({ terminal, environment: { disk } }: CommandContext, job: RestoreJob): Promise<void> {
   const { plan, position, wallMs } = await resolveMoment(job);
   const source = sourceOf(job, plan, { position: formatPosition(position), wallMs });
-  if ((await disk.exists(job.path)) && (await disk.list(job.path)).length > 0) {
+  const entries = (await disk.exists(job.path)) ? await disk.list(job.path) : [];
+  if (entries.length > 0 && !entries.includes(RESTORE_MARK_FILE)) {
     terminal.warn(`${job.path} is not empty: restore into an empty or missing directory`);
   }
   const ambiguity = ambiguityOf(job.catalog, plan);

@@ -10,7 +10,7 @@ import type { UndoDone, UndoFailed, UndoReport } from '../../protocol/undo-docum
 import type { CommandContext } from '../command-context.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
-import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
+import { type ClientFiles, commandLine, commandLineWithKey, flagsOf } from '../terminal/command-line.ts';
 import { isConfirmed } from '../terminal/question.ts';
 import {
   SAMPLE_HEADING,
@@ -177,7 +177,8 @@ export class UndoRun {
 
   get #historyAdvice(): string {
     const { keys } = this.#options;
-    const history = commandLine(['shiplog', 'history', 'key' in keys ? keys.key : 'KEY'], this.#nodeFlags);
+    const key = 'key' in keys ? keys.key : 'KEY';
+    const history = commandLineWithKey(['shiplog', 'history'], key, this.#nodeFlags);
     return printable(`To find the last moment before the mistake: ${history}`);
   }
 

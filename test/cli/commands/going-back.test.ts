@@ -11,6 +11,7 @@ import { addRestoreCommand } from '../../../lib/cli/commands/restore.ts';
 import { addUndoCommand } from '../../../lib/cli/commands/undo.ts';
 import { exitCodeOf } from '../../../lib/cli/exit-codes.ts';
 import { messageOf } from '../../../lib/base/errors.ts';
+import { RESTORE_MARK_FILE } from '../../../lib/storage/directory/data-directory.ts';
 import { HOUR_MS, ScriptedPrimary } from '../../archive/retention/scripted-primary.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { createTestContext } from '../test-context.ts';
@@ -216,6 +217,15 @@ describe('the commands that go back, with a real node and its archive', () => {
       ]);
       expect(stderr).to.include(`(position ${beforeDeletion.position})`);
       expect(existsSync(path)).to.equal(false);
+    });
+
+    it('does not warn in a dry run of a directory that an interrupted restore has left', async () => {
+      const path = await newPath();
+      await mkdir(path);
+      await writeFile(join(path, RESTORE_MARK_FILE), '');
+      const { code, stderr } = await shiplog(['restore', '--from', archive, path, '--dry-run']);
+      expect(code).to.equal(0);
+      expect(stderr).not.to.include('not empty');
     });
 
     it('warns in a dry run if a clock was set back', async () => {
