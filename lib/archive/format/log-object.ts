@@ -34,6 +34,66 @@ export function contentBytesOfAll(batches: readonly Batch[]): number {
   return batches.reduce((sum, batch) => sum + contentBytesOf(batch), 0);
 }
 
+/** Encodes one log object batch by batch, so that a caller can spread the work over several turns. */
+export class LogEncoder {
+  readonly #clusterId: string;
+  readonly #epoch: EpochRef;
+  #content: Buffer;
+  #written: { readonly end: number; readonly chain: number };
+  #ref: LogRef | undefined;
+
+  /** @param scratch the encoder uses this buffer until `finish`, or a larger one if the frames don't fit. */
+  constructor(clusterId: string, epoch: EpochRef, chainBefore: number, scratch: Buffer) {
+    this.#clusterId = clusterId;
+    this.#epoch = epoch;
+    this.#content = scratch;
+    this.#written = { end: this.#content.writeUInt32LE(chainBefore), chain: chainBefore };
+  }
+
+  /** The size of the frames so far, before compression. */
+  get contentBytes(): number {
+    return this.#written.end - CHAIN_BYTES;
+  }
+
+  /** @throws ShiplogError `log-damaged` if the batch does not continue the chain. */
+  add(batch: Batch): void {
+    const { firstLsn, epochNumber, wallMs, payload } = batch;
+    assert(
+      epochNumber === this.#epoch.number,
+      `a batch of epoch ${epochNumber} in epoch ${this.#epoch.number}`,
+    );
+    const { end, chain } = this.#written;
+    this.#reserve(end + contentBytesOf(batch));
+    this.#written = encodeFrame(
+      { firstLsn, epochNumber, wallMs, operationCount: operationCount(batch), payloads: [payload] },
+      this.#content,
+      end,
+      { chain, seed: NO_SALT },
+    );
+    if (this.#written.chain !== batch.chain) {
+      throw new ShiplogError(
+        'log-damaged',
+        `the frame at LSN ${firstLsn} gives the chain ${hex32(this.#written.chain)}, expected ${hex32(batch.chain)}`,
+      );
+    }
+    this.#ref = extendedRef(this.#ref, this.#epoch, batch);
+  }
+
+  /** Compresses the frames, of which there must be at least one. */
+  finish(): EncodedObject & LogObject {
+    const clusterId = this.#clusterId;
+    const ref = this.#ref;
+    assert(ref !== undefined, 'a log object has a batch');
+    const body = packBinary('SHIPLOGL', this.#content.subarray(0, this.#written.end));
+    return { kind: 'log', name: logName(clusterId, ref), sizeBytes: body.length, clusterId, ...ref, body };
+  }
+
+  #reserve(sizeBytes: number): void {
+    if (sizeBytes <= this.#content.length) return;
+    this.#content = Buffer.concat([this.#content.subarray(0, this.#written.end)], sizeBytes);
+  }
+}
+
 /**
  * Encodes one or more consecutive batches of `epoch`.
  * @throws ShiplogError `log-damaged` if the batches don't continue `chainBefore`.
@@ -43,27 +103,10 @@ export function encodeLogObject(
   epoch: EpochRef,
   { chainBefore, batches }: LogContent,
 ): EncodedObject & LogObject {
-  const content = Buffer.allocUnsafe(CHAIN_BYTES + contentBytesOfAll(batches));
-  let written = { end: content.writeUInt32LE(chainBefore), chain: chainBefore };
-  for (const batch of batches) {
-    const { firstLsn, epochNumber, wallMs, payload } = batch;
-    assert(epochNumber === epoch.number, `a batch of epoch ${epochNumber} in epoch ${epoch.number}`);
-    written = encodeFrame(
-      { firstLsn, epochNumber, wallMs, operationCount: operationCount(batch), payloads: [payload] },
-      content,
-      written.end,
-      { chain: written.chain, seed: NO_SALT },
-    );
-    if (written.chain !== batch.chain) {
-      throw new ShiplogError(
-        'log-damaged',
-        `the frame at LSN ${firstLsn} gives the chain ${hex32(written.chain)}, expected ${hex32(batch.chain)}`,
-      );
-    }
-  }
-  const ref = refOf(epoch, batches);
-  const body = packBinary('SHIPLOGL', content);
-  return { kind: 'log', name: logName(clusterId, ref), sizeBytes: body.length, clusterId, ...ref, body };
+  const scratch = Buffer.allocUnsafe(CHAIN_BYTES + contentBytesOfAll(batches));
+  const encoder = new LogEncoder(clusterId, epoch, chainBefore, scratch);
+  for (const batch of batches) encoder.add(batch);
+  return encoder.finish();
 }
 
 /**
@@ -76,12 +119,14 @@ export function decodeLogObject(object: LogObject, body: Buffer): LogContent {
   if (content.length <= CHAIN_BYTES) throw damagedObject(name, 'it holds no frame');
   const chainBefore = content.readUInt32LE(0);
   const batches: Batch[] = [];
+  let ref: LogRef | undefined;
   for (let offset = CHAIN_BYTES; offset < content.length;) {
     const batch = decodeBatch(name, content.subarray(offset), batches.at(-1)?.chain ?? chainBefore);
     batches.push(batch);
+    ref = extendedRef(ref, epoch, batch);
     offset += contentBytesOf(batch);
   }
-  const ownName = logName(clusterId, refOf(epoch, batches));
+  const ownName = logName(clusterId, ref!);
   if (ownName !== name) throw damagedObject(name, `it has the content of ${ownName}`);
   return { chainBefore, batches };
 }
@@ -105,14 +150,13 @@ function decodeBatch(name: string, bytes: Buffer, chainBefore: number): Batch {
   return { firstLsn, lastLsn: lastLsnOf(header), epochNumber, wallMs, chain, payload };
 }
 
-function refOf(epoch: EpochRef, batches: readonly Batch[]): LogRef {
-  const last = batches.at(-1);
-  assert(last !== undefined, 'a log object has a batch');
+/** Describes an object that has the frames of `ref`, if any, and then `batch`. */
+function extendedRef(ref: LogRef | undefined, epoch: EpochRef, batch: Batch): LogRef {
   return {
-    epoch: { number: epoch.number, id: epoch.id },
-    firstLsn: batches[0]!.firstLsn,
-    lastLsn: last.lastLsn,
-    chain: last.chain,
-    wallMs: batches.reduce((latestMs, { wallMs }) => Math.max(latestMs, wallMs), 0),
+    epoch: ref?.epoch ?? { number: epoch.number, id: epoch.id },
+    firstLsn: ref?.firstLsn ?? batch.firstLsn,
+    lastLsn: batch.lastLsn,
+    chain: batch.chain,
+    wallMs: Math.max(ref?.wallMs ?? 0, batch.wallMs),
   };
 }

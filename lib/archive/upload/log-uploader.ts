@@ -1,10 +1,9 @@
 /** Uploads the log in order, one object at a time. */
 import { KIB } from '../../base/limits.ts';
 import { CONTENT_BYTES_TARGET } from '../format/envelope.ts';
-import { contentBytesOfAll, encodeLogObject } from '../format/log-object.ts';
 import type { EncodedObject } from '../format/object-names.ts';
 import type { ArchiveTerm } from './archive-term.ts';
-import { readLog } from './read-log.ts';
+import { LogReader } from './log-reader.ts';
 
 const OBJECT_BYTES_MIN = 4 * KIB;
 /** After this many refusals in a row, the archiver gives a piece of log up in favour of a snapshot. */
@@ -12,6 +11,7 @@ const REFUSAL_COUNT_MAX = 12;
 
 export class LogUploader {
   readonly #term: ArchiveTerm;
+  readonly #reader: LogReader;
   /** Each refusal halves this size. A smaller object has another name, and passes a slow or limited link. */
   #objectBytes = CONTENT_BYTES_TARGET;
   /** How often in a row the store has failed to take the next object, although it took another one. */
@@ -19,6 +19,7 @@ export class LogUploader {
 
   constructor(term: ArchiveTerm) {
     this.#term = term;
+    this.#reader = new LogReader(term.source);
   }
 
   get refusalCount(): number {
@@ -80,13 +81,13 @@ export class LogUploader {
 
   /** Returns false if no whole frame ends within the range. */
   async #uploadObject(afterLsn: number, throughLsn: number): Promise<boolean> {
-    const { source, progress, signal } = this.#term;
+    const { progress, signal } = this.#term;
     signal.throwIfAborted();
-    const content = await readLog(source, { afterLsn, throughLsn, sizeBytes: this.#objectBytes });
-    if (content.batches.length === 0) return false;
-    const object = encodeLogObject(source.clusterId, source.wal.history.epochAt(afterLsn + 1)!, content);
+    const encoder = await this.#reader.read({ afterLsn, throughLsn, sizeBytes: this.#objectBytes });
+    if (encoder === undefined) return false;
+    const object = encoder.finish();
     await this.#put(object);
-    progress.noteLog(afterLsn, object.lastLsn, contentBytesOfAll(content.batches));
+    progress.noteLog(afterLsn, object.lastLsn, encoder.contentBytes);
     return true;
   }
 

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { MIB } from '../../../lib/base/limits.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
+import { restoreInMemory } from '../restore-in-memory.ts';
 import { ArchivedCluster, type ArchiveSetup, SHORT_LOG, statusOf } from './archived-cluster.ts';
 
 describe('the archiver', () => {
@@ -60,6 +61,21 @@ describe('the archiver', () => {
       await cluster.untilArchived(a);
       expect(namesWith('/log/')).to.have.length(2);
       expect(await cluster.restoredKeys()).to.deep.equal(['a', 'b', 'c']);
+    });
+
+    it('keeps each value whole, although it reads in steps and encodes all objects in one buffer', async () => {
+      const a = await startPrimary({ segmentBytes: 4 * MIB });
+      const written = new Map<string, string>();
+      for (const sizes of [[300_000, 1, 200_000], [5], [70_000, 70_000, 6 * MIB, 9]]) {
+        for (const size of sizes) {
+          const [key, value] = [`key${written.size}`, String(written.size).repeat(size)];
+          written.set(key, value);
+          await cluster.clock.until(a.put(key, value));
+        }
+        await cluster.untilArchived(a);
+      }
+      const restored = await restoreInMemory(cluster.objectStore, await cluster.catalog());
+      for (const [key, value] of written) expect(restored.get(key) === value, key).to.equal(true);
     });
 
     it('writes ever fewer marks while the cluster is idle, and neither log nor snapshots', async () => {
