@@ -1,6 +1,6 @@
 /**
- * Syncs SQLite's files repeatedly during a long transaction or checkpoint. Otherwise one sync at the end
- * would write hundreds of megabytes, and delay the syncs of Shiplog's log.
+ * Syncs SQLite's files repeatedly during a long transaction, checkpoint or copy. Otherwise one sync at the
+ * end would write hundreds of megabytes, and delay the syncs of Shiplog's log.
  *
  * These syncs only spread the disk writes over time, so a file that can't be opened is skipped. A sync that
  * fails with an I/O error is fatal, though, because the kernel may have dropped the unwritten pages.
@@ -80,7 +80,8 @@ export class EarlyFlush {
   }
 
   async #flushDatabase(): Promise<void> {
-    this.#databaseFile ??= open(this.#path, 'r').catch(() => undefined);
+    // A copy's file may not exist yet, so the next flush tries again.
+    this.#databaseFile ??= open(this.#path, 'r').catch(() => (this.#databaseFile = undefined));
     await (await this.#databaseFile)?.datasync();
   }
 

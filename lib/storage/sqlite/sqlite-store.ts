@@ -553,8 +553,11 @@ export class SqliteStore implements Store {
   async copyTable(path: string): Promise<TableCopy> {
     const thread = await this.#beginTask('copy');
     this.#copies.set(thread, path);
+    // The kernel would otherwise write the whole copy in one burst, behind which the log's syncs would wait.
+    const flush = new EarlyFlush(path, new RealClock());
     try {
-      const { rowCount, ...applied } = await thread.call('copyTable', { path });
+      const copying = flush.during(thread.call('copyTable', { path }));
+      const { rowCount, ...applied } = await copying.finally(() => flush.close());
       return {
         ...stateOf(applied),
         rowCount,

@@ -1,5 +1,6 @@
 import { readdirSync, readlinkSync, renameSync, writeFileSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
+import { setTimeout } from 'node:timers/promises';
 import { expect } from 'chai';
 import { stub } from 'sinon';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
@@ -32,6 +33,20 @@ describe('the early flush', () => {
     renameSync(`${path}.new`, path);
     await flush.closeIfReplaced();
     expect(openFiles().filter((file) => file.startsWith(path))).to.deep.equal([]);
+    await remove();
+  });
+
+  it('syncs a file that appears only after the work has begun', async () => {
+    const { path: directory, remove } = await makeTemporaryDirectory();
+    const path = `${directory}/copy.sqlite`;
+    const flush = new EarlyFlush(path, new RealClock());
+    const copying = setTimeout(200).then(() => {
+      writeFileSync(path, 'copy');
+      return until(() => openFiles().includes(path));
+    });
+    await flush.during(copying);
+    await flush.close();
+    expect(openFiles()).not.to.include(path);
     await remove();
   });
 
