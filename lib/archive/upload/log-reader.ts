@@ -1,4 +1,4 @@
-/** Reads the node's log for the archive, one object at a time, and in steps that hold up no request. */
+/** Reads the node's log for the archive, one object at a time, and in small steps between requests. */
 import { assert } from '../../base/errors.ts';
 import { KIB, MIB } from '../../base/limits.ts';
 import { type Clock, nextTurn } from '../../env/time/clock.ts';

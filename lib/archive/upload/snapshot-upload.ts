@@ -5,6 +5,7 @@
 import { ShiplogError, assert } from '../../base/errors.ts';
 import { GIB, MIB } from '../../base/limits.ts';
 import { sleep } from '../../env/time/clock.ts';
+import type { KeyedRow } from '../../protocol/row.ts';
 import { ProgressMeter } from '../../storage/snapshot/progress-meter.ts';
 import type { TableCopy } from '../../storage/table/store.ts';
 import { snapshotRefOf } from '../format/manifest.ts';
@@ -17,6 +18,10 @@ const MARGIN_BYTES_MIN = 64 * MIB;
 const MARGIN_BYTES_MAX = GIB;
 /** A new attempt would copy the table again, so each object gets several tries, with these pauses. */
 const RETRY_PAUSES_MS = [250, 1_000, 2_000, 4_000, 8_000];
+/** The snapshot pauses after this many rows, or rows of this length. That leaves clients most of the time. */
+const STEP_ROWS_MAX = 1_000;
+const STEP_LENGTH_MAX = MIB;
+const PAUSE_MS = 20;
 
 export class SnapshotUpload {
   /** How long the copy of the table took. */
@@ -75,13 +80,27 @@ export class SnapshotUpload {
     }
     const point = { clusterId, lsn, chain, history, wallMs: source.nowMs() };
     const snapshot = snapshotRefOf(point);
-    for await (const object of encodeSnapshot(point, copy.rows(''))) {
+    for await (const object of encodeSnapshot(point, this.#paced(copy.rows('')))) {
       if (object.name === manifestName(clusterId, snapshot)) return { snapshot, manifest: object };
       await this.#requireFreeBytes(MARGIN_BYTES_MIN);
       await this.#put(object);
       this.meter.add(object.body.length);
     }
     assert(false, 'a snapshot ends with its manifest');
+  }
+
+  /** Passes the rows on with pauses, because the thread that encodes them also serves the clients. */
+  async *#paced(rows: AsyncIterable<KeyedRow>): AsyncGenerator<KeyedRow, void> {
+    const { source, signal } = this.#term;
+    let step = { rowCount: 0, length: 0 };
+    for await (const row of rows) {
+      yield row;
+      step.rowCount += 1;
+      step.length += row.key.length + row.value.length;
+      if (step.rowCount < STEP_ROWS_MAX && step.length < STEP_LENGTH_MAX) continue;
+      await sleep(source.environment.clock, PAUSE_MS, signal);
+      step = { rowCount: 0, length: 0 };
+    }
   }
 
   async #requireFreeBytes(neededBytes: number): Promise<void> {
