@@ -556,8 +556,7 @@ export class SqliteStore implements Store {
     // The kernel would otherwise write the whole copy in one burst, behind which the log's syncs would wait.
     const flush = new EarlyFlush(path, new RealClock());
     try {
-      const copying = flush.during(thread.call('copyTable', { path }));
-      const { rowCount, ...applied } = await copying.finally(() => flush.close());
+      const { rowCount, ...applied } = await flush.during(thread.call('copyTable', { path }));
       return {
         ...stateOf(applied),
         rowCount,
@@ -567,6 +566,8 @@ export class SqliteStore implements Store {
     } catch (error) {
       await this.#endTask(thread);
       throw error;
+    } finally {
+      await flush.close();
     }
   }
 
