@@ -11,8 +11,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { globSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { bundleProgram } from './support/bundled-program.ts';
+import { launcherFor } from './support/own-network.ts';
 import { type Batch, batchesOf } from './support/test-batches.ts';
 
 const ROOT = join(import.meta.dirname, '..');
@@ -22,6 +23,8 @@ const SLOW_TITLE = '(slow)';
 interface Check {
   readonly name: string;
   readonly command: readonly [string, ...string[]];
+  /** A command that executes `command`. */
+  readonly launcher?: readonly string[];
 }
 
 interface Result {
@@ -104,6 +107,7 @@ function mochaOn(batch: Batch): Check {
   const threads = isBundled ? ['--require', './test/support/bundled-threads.ts'] : [];
   return {
     name: batch.join(' '),
+    launcher: launcherFor(batch.map((file) => resolve(ROOT, file))),
     command: [
       'mocha',
       ...threads,
@@ -128,8 +132,9 @@ function hasSlowTests(file: string): boolean {
 }
 
 /** Runs a check, and prints its output when it ends, so that parallel checks do not interleave. */
-async function run({ name, command: [program, ...args] }: Check): Promise<Result> {
-  const child = spawn(join(PROGRAMS, program), args, {
+async function run({ name, command: [program, ...args], launcher = [] }: Check): Promise<Result> {
+  const [executable, ...words] = [...launcher, join(PROGRAMS, program), ...args];
+  const child = spawn(executable!, words, {
     cwd: ROOT,
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, ...variables },

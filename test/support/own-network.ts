@@ -1,0 +1,20 @@
+/**
+ * Gives the tests with a browser a network of their own. Chromium aborts its requests whenever an address of
+ * the machine changes, and other tests add and remove network interfaces.
+ */
+import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+
+const LAUNCHER = ['unshare', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'] as const;
+
+/** Returns the words to put before the command that runs these files. Without root, there are none. */
+export function launcherFor(paths: readonly string[]): readonly string[] {
+  if (!paths.some(usesBrowser)) return [];
+  const [program, ...args] = LAUNCHER;
+  return spawnSync(program, [...args, 'true']).status === 0 ? LAUNCHER : [];
+}
+
+/** A missing file is left for mocha to report. */
+function usesBrowser(path: string): boolean {
+  return existsSync(path) && /requires\(.*'chromium'/.test(readFileSync(path, 'utf8'));
+}
