@@ -50,6 +50,7 @@ import type {
 } from '../table/store.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 import { ColdReads } from './cold-reads.ts';
+import { flushingCopy } from './copy-flush.ts';
 import { EarlyFlush } from './early-flush.ts';
 import { createSchema } from './schema.ts';
 import { removeCopy } from './snapshot-export.ts';
@@ -449,7 +450,8 @@ export class SqliteStore implements Store {
     const thread = await this.#beginTask('export');
     this.#copies.set(thread, path);
     try {
-      const { epochs, clusterId, lsn, chain, sizeBytes } = await thread.call('exportSnapshot', { path });
+      const exporting = flushingCopy(path, thread.call('exportSnapshot', { path }));
+      const { epochs, clusterId, lsn, chain, sizeBytes } = await exporting;
       const sha256 = this.#digestFile(thread, path);
       // The caller may never await the hash, so avoid an unhandled rejection.
       sha256.catch(() => {});
@@ -553,10 +555,8 @@ export class SqliteStore implements Store {
   async copyTable(path: string): Promise<TableCopy> {
     const thread = await this.#beginTask('copy');
     this.#copies.set(thread, path);
-    // The kernel would otherwise write the whole copy in one burst, behind which the log's syncs would wait.
-    const flush = new EarlyFlush(path, new RealClock());
     try {
-      const { rowCount, ...applied } = await flush.during(thread.call('copyTable', { path }));
+      const { rowCount, ...applied } = await flushingCopy(path, thread.call('copyTable', { path }));
       return {
         ...stateOf(applied),
         rowCount,
@@ -566,8 +566,6 @@ export class SqliteStore implements Store {
     } catch (error) {
       await this.#endTask(thread);
       throw error;
-    } finally {
-      await flush.close();
     }
   }
 

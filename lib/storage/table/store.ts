@@ -196,7 +196,7 @@ export interface Store {
 
   /**
    * Writes a consistent copy of the table to `path`, which must not exist. The copy includes at least
-   * everything applied so far; the result gives its exact position. The file is not synced, because only this
+   * everything applied so far; the result gives its exact position. The file need not be durable: only this
    * process uses it.
    */
   exportSnapshot(path: string): Promise<SnapshotFile>;
@@ -276,7 +276,7 @@ export interface Store {
 
   /**
    * Copies the table to `path`, which must not exist, and opens the copy. The copy includes at least
-   * everything applied so far. Its file is not synced. Closing the store also closes the copy.
+   * everything applied so far. Its file need not be durable. Closing the store also closes the copy.
    * @throws ShiplogError `store-failed`, `disk-full`.
    */
   copyTable(path: string): Promise<TableCopy>;

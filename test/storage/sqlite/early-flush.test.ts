@@ -4,6 +4,7 @@ import { setTimeout } from 'node:timers/promises';
 import { expect } from 'chai';
 import { stub } from 'sinon';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
+import { flushingCopy } from '../../../lib/storage/sqlite/copy-flush.ts';
 import { EarlyFlush } from '../../../lib/storage/sqlite/early-flush.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
@@ -62,6 +63,22 @@ describe('the early flush', () => {
     } finally {
       datasync.restore();
       await flush.close();
+      await remove();
+    }
+  });
+
+  it('removes a copy of the table whose sync meets an I/O error', async () => {
+    const { path: directory, remove } = await makeTemporaryDirectory();
+    const path = `${directory}/copy.sqlite`;
+    await using file = await open(path, 'w');
+    const ioError = Object.assign(new Error('i/o error'), { code: 'EIO', syscall: 'fdatasync' });
+    const datasync = stub(Object.getPrototypeOf(file) as FileHandle, 'datasync').rejects(ioError);
+    try {
+      const copying = until(() => datasync.callCount >= 2);
+      expect(await rejectionOf(flushingCopy(path, copying))).to.include({ code: 'store-failed' });
+      expect(readdirSync(directory)).to.deep.equal([]);
+    } finally {
+      datasync.restore();
       await remove();
     }
   });
