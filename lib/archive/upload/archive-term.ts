@@ -12,6 +12,8 @@ export interface ArchiveTerm {
   readonly progress: ArchiveProgress;
   /** Aborts when the archiver ends. */
   readonly signal: AbortSignal;
+  /** Returns true once a stop or a handover waits for the last upload. */
+  isFinishing(): boolean;
   /** Returns the LSN through which the log may go into the archive. It never falls. */
   uploadableLsn(): number;
   put(object: EncodedObject): Promise<void>;

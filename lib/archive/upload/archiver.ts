@@ -71,6 +71,7 @@ export class Archiver {
       epoch,
       signal,
       progress: new ArchiveProgress(),
+      isFinishing: () => this.#finishing !== undefined,
       uploadableLsn: () => this.#updateUploadableLsn(),
       put: async ({ name, body }) => {
         await archive.store.put(name, body, signal);

@@ -23,7 +23,7 @@ export interface LogRange {
 
 export class LogReader {
   readonly #source: Pick<ArchiveSource, 'wal' | 'environment' | 'clusterId'>;
-  /** All objects are encoded here. A new buffer for each would cause a full garbage collection. */
+  /** Objects are encoded here if they fit. A new buffer for each would cause a full garbage collection. */
   #scratch = Buffer.alloc(0);
 
   constructor(source: Pick<ArchiveSource, 'wal' | 'environment' | 'clusterId'>) {
@@ -33,9 +33,9 @@ export class LogReader {
   /**
    * Encodes the first whole frames of the range, all of one epoch. Returns undefined if there are none. The
    * caller must finish the encoder before it reads again.
-   * @throws ShiplogError `position-gone`, `log-damaged`.
+   * @throws ShiplogError `position-gone`, `log-damaged`; the signal's reason.
    */
-  async read(range: LogRange): Promise<LogEncoder | undefined> {
+  async read(range: LogRange, signal: AbortSignal): Promise<LogEncoder | undefined> {
     const { wal, environment, clusterId } = this.#source;
     const epoch = wal.history.epochAt(range.afterLsn + 1)!;
     const throughLsn = Math.min(range.throughLsn, epoch.lastLsn ?? Infinity);
@@ -48,6 +48,7 @@ export class LogReader {
     try {
       const encoder = new LogEncoder(clusterId, epoch, cursor.point.chain, this.#scratch);
       for await (const batch of framesOf(cursor, throughLsn, environment.clock)) {
+        signal.throwIfAborted();
         if (batch.lastLsn > throughLsn) break;
         encoder.add(batch);
         if (encoder.contentBytes >= range.sizeBytes) break;

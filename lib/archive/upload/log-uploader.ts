@@ -83,7 +83,7 @@ export class LogUploader {
   async #uploadObject(afterLsn: number, throughLsn: number): Promise<boolean> {
     const { progress, signal } = this.#term;
     signal.throwIfAborted();
-    const encoder = await this.#reader.read({ afterLsn, throughLsn, sizeBytes: this.#objectBytes });
+    const encoder = await this.#reader.read({ afterLsn, throughLsn, sizeBytes: this.#objectBytes }, signal);
     if (encoder === undefined) return false;
     const object = encoder.finish();
     await this.#put(object);

@@ -98,7 +98,8 @@ export class SnapshotUpload {
       step.rowCount += 1;
       step.length += row.key.length + row.value.length;
       if (step.rowCount < STEP_ROWS_MAX && step.length < STEP_LENGTH_MAX) continue;
-      await sleep(source.environment.clock, PAUSE_MS, signal);
+      const pauseMs = PAUSE_MS * Math.max(1, step.length / STEP_LENGTH_MAX);
+      if (!this.#term.isFinishing()) await sleep(source.environment.clock, pauseMs, signal);
       step = { rowCount: 0, length: 0 };
     }
   }

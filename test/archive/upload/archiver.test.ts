@@ -101,6 +101,35 @@ describe('the archiver', () => {
       expect(namesWith('/manifest')).to.have.length(2);
     });
 
+    describe('with a first snapshot of 6 MiB', () => {
+      let a: Machine;
+      const hasSnapshot = (): boolean => namesWith('/manifest').length > 0;
+
+      beforeEach(async () => {
+        a = cluster.machine('a', { segmentBytes: 16 * MIB });
+        await a.start();
+        for (const key of ['a', 'b']) await cluster.clock.until(a.put(key, 'v'.repeat(3 * MIB)));
+        await a.stop();
+        a.archive = {};
+        await a.start();
+        await cluster.until(() => a.node.report.status().tasks.length > 0 || hasSnapshot());
+      });
+
+      it('pauses for the clients in proportion to that size', async () => {
+        await cluster.clock.advance(80);
+        expect(hasSnapshot()).to.equal(false);
+        await cluster.clock.advance(80);
+        expect(hasSnapshot()).to.equal(true);
+      });
+
+      it('pauses no more once a stop waits for the snapshot', async () => {
+        const beganMs = cluster.clock.monotonicMs();
+        await a.stop();
+        expect(hasSnapshot()).to.equal(true);
+        expect(cluster.clock.monotonicMs() - beganMs).to.be.below(100);
+      });
+    });
+
     it('shows a snapshot as a task while it is under way', async () => {
       cluster.objectStore.latencyMsOf = () => 500;
       const a = await cluster.start('a');
