@@ -46,7 +46,7 @@ const PAGE_KEYS = 1_000;
 const GROUP_BYTES_MAX = 4 * MIB;
 const DEADLINE_MS_MAX = Date.UTC(10_000, 0) - 1;
 /** PTTL counts down, so two replies for one deadline differ a little. */
-const DEADLINE_TOLERANCE_MS = 1_000;
+const PTTL_TOLERANCE_MS = 1_000;
 /** A key whose deadline still changes after this many further reads gets its latest deadline. */
 const REREADS_MAX = 3;
 const SHOWN_KEY_BYTES_MAX = 80;
@@ -155,7 +155,7 @@ export class RedisScan {
       else if (time instanceof RedisRefusal) this.#leaveOutRefused([this.#deadlineCommand, key], key, time);
       else if (value === null || time === NO_KEY) this.#leaveOut(key, VANISHED);
       else if (value.length > LIMITS.valueBytesMax) this.#leaveOut(key, VALUE_TOO_LARGE);
-      else if (rereadsLeft > 0 && !isSameDeadline(timeBefore, time)) changedKeys.push(key);
+      else if (rereadsLeft > 0 && !this.#isSameDeadline(timeBefore, time)) changedKeys.push(key);
       else {
         const expiresAtMs = this.#deadlineOf(key, time, askedAtMs);
         entries.push({ key: this.#options.addedPrefix + key, value, expiresAtMs });
@@ -163,6 +163,12 @@ export class RedisScan {
     }
     if (changedKeys.length > 0) entries.push(...(await this.#read(changedKeys, rereadsLeft - 1)));
     return entries;
+  }
+
+  #isSameDeadline(before: number | RedisRefusal, after: number): boolean {
+    if (before instanceof RedisRefusal) return false;
+    const isCountingDown = this.#deadlineCommand === 'PTTL' && before >= 0 && after >= 0;
+    return isCountingDown ? Math.abs(before - after) <= PTTL_TOLERANCE_MS : before === after;
   }
 
   #deadlineOf(key: string, time: number, askedAtMs: number): number | undefined {
@@ -187,12 +193,6 @@ export class RedisScan {
   #leaveOut(key: string | Buffer, reason: string): void {
     this.#options.notices.addLeftOut(reason, shownKey(key));
   }
-}
-
-function isSameDeadline(before: number | RedisRefusal, after: number): boolean {
-  if (before instanceof RedisRefusal) return false;
-  const areTimes = before >= 0 && after >= 0;
-  return areTimes ? Math.abs(before - after) <= DEADLINE_TOLERANCE_MS : before === after;
 }
 
 /** Splits keys into groups of at most `GROUP_BYTES_MAX`. Without keys, it yields one empty group. */
