@@ -46,16 +46,7 @@ export class ValueEditor {
   }
 
   open(key: string): Promise<void> {
-    return this.#inTurn(async () => {
-      if (!(await this.#mayLeave())) return;
-      this.key = key;
-      // Hide the form while loading, because anything typed meanwhile would be overwritten.
-      this.#hide('Loading …');
-      const found = await this.#access.db.entryBytes(key);
-      this.#show(key, found && { ...found, key, value: textOf(found.value) ?? found.value });
-      if (found === undefined) say(this.#note, 'This key does not exist. Save to make it.');
-      this.#field.focus();
-    });
+    return this.#inTurn(() => this.#load(key));
   }
 
   create(prefix: string): Promise<void> {
@@ -68,10 +59,10 @@ export class ValueEditor {
   }
 
   /** Opens a key, or closes the editor if there is none. A form that shows this key keeps its edits. */
-  async goTo(key: string | undefined): Promise<void> {
-    if (key === this.key && !this.#form.hidden) return;
-    if (key !== undefined) return this.open(key);
+  goTo(key: string | undefined): Promise<void> {
     return this.#inTurn(async () => {
+      if (key === this.key && !this.#form.hidden) return;
+      if (key !== undefined) return this.#load(key);
       if (!(await this.#mayLeave())) return;
       this.key = undefined;
       this.#hide('Choose a key, or make a new one.');
@@ -107,12 +98,26 @@ export class ValueEditor {
   }
 
   get #typedKey(): string {
-    const [typed, escaped] = [this.#key.value, visible(this.#shownKey)];
-    return typed.startsWith(escaped) ? this.#shownKey + typed.slice(escaped.length) : typed;
+    if (this.#entry !== undefined) return this.#entry.key;
+    let key = this.#key.value;
+    for (const character of new Set(this.#shownKey))
+      key = key.replaceAll(visible(character), () => character);
+    return key;
   }
 
   async #mayLeave(): Promise<boolean> {
     return !this.#isChanged || ask('Discard your changes?', 'Discard');
+  }
+
+  async #load(key: string): Promise<void> {
+    if (!(await this.#mayLeave())) return;
+    this.key = key;
+    // Hide the form while loading, because anything typed meanwhile would be overwritten.
+    this.#hide('Loading …');
+    const found = await this.#access.db.entryBytes(key);
+    this.#show(key, found && { ...found, key, value: textOf(found.value) ?? found.value });
+    if (found === undefined) say(this.#note, 'This key does not exist. Save to make it.');
+    this.#field.focus();
   }
 
   async #save(): Promise<void> {
