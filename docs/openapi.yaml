@@ -628,7 +628,8 @@ paths:
       summary: Put keys back to what they were at an earlier moment
       description: |
         Name the keys by a range, by `key`, or by `all=yes`. The node writes in batches, so readers can see an
-        undo half done. To finish an interrupted undo, send the `to` and `until` of its last line.
+        undo half done. It stops if the client closes the connection, or only its sending side. To finish an
+        interrupted undo, send the `to` and `until` of its last line.
       security: [{ token: [client-write] }, {}]
       parameters:
         - name: to
