@@ -13,9 +13,6 @@ import { ValueEditor } from './value-editor.ts';
 
 const STATUS_INTERVAL_MS = 2_000;
 
-/** How many changes of the address the editor has yet to follow. Until then, it must not write the address. */
-let unfollowedCount = 0;
-
 const access = new Access(() => void start());
 const cluster = new ClusterView(access);
 const usage = new UsageView(access);
@@ -23,7 +20,8 @@ const editor: ValueEditor = new ValueEditor(access, {
   onWritten: () => void keys.refresh(),
   onKey(key) {
     keys.mark(key);
-    if (unfollowedCount === 0) writeAddress('pushState');
+    // An address that the editor has yet to follow must stay, or the browser's history would lose a step.
+    if (!editor.isUnderWay) writeAddress('pushState');
   },
 });
 const keys: KeyList = new KeyList(access, {
@@ -35,7 +33,7 @@ const changes = new ChangeList(access, (key) => void editor.open(key));
 
 byId('button', 'new').addEventListener('click', () => void editor.create(keys.prefix));
 byId('button', 'watch').addEventListener('click', () => void changes.toggle(keys.prefix));
-addEventListener('hashchange', () => void followAddress());
+addEventListener('hashchange', followAddress);
 setInterval(() => {
   if (!document.hidden && !access.isRefused) void poll();
 }, STATUS_INTERVAL_MS);
@@ -46,7 +44,7 @@ async function start(): Promise<void> {
   const status = await cluster.refresh();
   if (access.isRefused) return;
   if (status !== undefined) usage.show(status);
-  await followAddress();
+  followAddress();
 }
 
 async function poll(): Promise<void> {
@@ -57,14 +55,10 @@ async function poll(): Promise<void> {
   keys.follow(status.positions.visible);
 }
 
-async function followAddress(): Promise<void> {
+function followAddress(): void {
   const { prefix, key } = parseAddress(location.hash);
   void keys.goTo(prefix);
-  unfollowedCount += 1;
-  await editor.goTo(key);
-  unfollowedCount -= 1;
-  // The user may have chosen to stay with unsaved changes.
-  if (unfollowedCount === 0) writeAddress('pushState');
+  void editor.goTo(key);
 }
 
 function writeAddress(method: 'pushState' | 'replaceState'): void {

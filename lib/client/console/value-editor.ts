@@ -27,6 +27,8 @@ export class ValueEditor {
   #entry: StoredEntry | undefined;
   /** The text with which the field for the key began. The field shows its control characters as escapes. */
   #shownKey = '';
+  /** The number of calls of `goTo` that have not ended. */
+  #goingCount = 0;
   #work: Promise<void> = Promise.resolve();
 
   constructor(access: Access, listener: ValueEditorListener) {
@@ -60,13 +62,20 @@ export class ValueEditor {
 
   /** Opens a key, or closes the editor if there is none. A form that shows this key keeps its edits. */
   goTo(key: string | undefined): Promise<void> {
+    this.#goingCount += 1;
     return this.#inTurn(async () => {
-      if (key === this.key && !this.#form.hidden) return;
-      if (key !== undefined) return this.#load(key);
-      if (!(await this.#mayLeave())) return;
-      this.key = undefined;
-      this.#hide('Choose a key, or make a new one.');
+      try {
+        if (key === undefined) await this.#close();
+        else if (key !== this.key || this.#form.hidden) await this.#load(key);
+      } finally {
+        this.#goingCount -= 1;
+      }
     });
+  }
+
+  /** True until the editor has reached the key of the latest `goTo`, or the user has chosen to stay. */
+  get isUnderWay(): boolean {
+    return this.#goingCount > 0;
   }
 
   /** Shows the deadline of the open key, and the time that is left until then. */
@@ -118,6 +127,13 @@ export class ValueEditor {
     this.#show(key, found && { ...found, key, value: textOf(found.value) ?? found.value });
     if (found === undefined) say(this.#note, 'This key does not exist. Save to make it.');
     this.#field.focus();
+  }
+
+  async #close(): Promise<void> {
+    const isNewKey = this.key === undefined && !this.#form.hidden;
+    if (isNewKey || !(await this.#mayLeave())) return;
+    this.key = undefined;
+    this.#hide('Choose a key, or make a new one.');
   }
 
   async #save(): Promise<void> {
