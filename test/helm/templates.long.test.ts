@@ -93,6 +93,7 @@ describe("the chart's templates", () => {
   for (const [values, message] of [
     [{ replicaCount: 2 }, 'replicaCount'],
     [{ replicas: 0 }, 'replicas'],
+    [{ allowedHosts: ['*.example.com'] }, 'allowedHosts'],
     [{ archive: { url: 'backups/shop' } }, 'archive'],
     [{ config: { newCluster: true } }, 'config.newCluster is an option that the chart decides'],
   ] as const) {

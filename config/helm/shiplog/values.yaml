@@ -40,7 +40,7 @@ tls:
   existingSecret: ''
 
 archive:
-  # For example: s3://backups/shop?region=eu-west-1
+  # For example: s3://backups/shop?region=eu-west-1. A directory would have to be the same for all pods.
   url: ''
   # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   existingSecret: ''
