@@ -77,6 +77,9 @@ archive=$(sed -n 's/^ReadWritePaths=-//p' init.conf)
 if [ -n "$archive" ] && [ ! -e "$archive" ]; then
   install -d -m 700 -o shiplog -g shiplog "$archive"
 fi
+if [ -n "$archive" ] && ! runuser -u shiplog -- test -w "$archive"; then
+  fail "shiplog can't write to $archive: make it the owner, with the same user id on all nodes (here $(id -u shiplog))"
+fi
 
 # The unit
 if cmp -s init.conf "$drop_in"; then needs_restart=no; else needs_restart=yes; fi

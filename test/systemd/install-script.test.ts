@@ -121,6 +121,14 @@ describe('config/systemd/install.sh', () => {
     expect(existsSync(onMachine('calls'))).to.equal(false);
   });
 
+  it("starts no node that can't write to the directory of its archive", () => {
+    mkdirSync(onMachine('srv/archive'), { recursive: true, mode: 0o755 });
+    const { status, stderr } = install('0');
+    expect(stderr).to.include("shiplog can't write to /srv/archive");
+    expect(status).to.equal(1);
+    expect(existsSync(onMachine('calls'))).to.equal(false);
+  });
+
   it('installs nothing on a machine without the program', () => {
     rmSync(join(checkout, 'bin/shiplog'));
     expect(install('0').stderr).to.include('/opt/shiplog/bin/shiplog is missing');
