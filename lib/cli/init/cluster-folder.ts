@@ -21,6 +21,7 @@ import { type MachineFacts, configurationOf, dropInOf, isWitness } from './machi
 import { type Machine, urlOfMachine } from './machine.ts';
 import { type Files, createFiles, createFolder, jsonText, replaceFiles } from './private-files.ts';
 import { SHARED_FILES } from './shared-files.ts';
+import { isBucketUrl } from './store-urls.ts';
 
 export interface FolderOptions {
   readonly directory: string;
@@ -93,8 +94,7 @@ export class ClusterFolder {
         );
       }
     }
-    await readTokens(disk, this.#path('shared', SHARED_FILES.tokens));
-    const shared = await readFiles(this.#path('shared'), await disk.list(this.#path('shared')));
+    const shared = await this.#readSharedFiles(cluster);
     for (const machine of added) await this.#createMachine(cluster, machine, shared);
     await replaceFiles(this.#path(), { [DESCRIPTION_FILE]: jsonText(cluster) });
 
@@ -103,6 +103,17 @@ export class ClusterFolder {
     for (const machine of machinesOf(cluster)) {
       const dropIn = dropInOf({ cluster, machine, sharedNames: Object.keys(shared) });
       await this.#update(machine.name, { [DROP_IN_FILE]: dropIn });
+    }
+  }
+
+  /** @throws ShiplogError `bad-config` if the machine's folder lacks what install.sh needs. */
+  async checkRenewable({ name }: Machine): Promise<void> {
+    for (const path of [this.#path(name), this.#path(name, `${name}.json`), this.#path(name, DROP_IN_FILE)]) {
+      if (await this.#context.environment.disk.exists(path)) continue;
+      throw new ShiplogError(
+        'bad-config',
+        `${path} is missing: put it back, or name the other machines after --renew`,
+      );
     }
   }
 
@@ -118,6 +129,24 @@ export class ClusterFolder {
     const certificate = await this.#certify({ cluster, machine }, keyFile);
     await replaceFiles(this.#path(name), { [`${name}.pem`]: certificate, ...(await this.#systemdFiles()) });
     return { until: new X509Certificate(certificate).validToDate, hasNewKey };
+  }
+
+  /** @throws ShiplogError `bad-config` if a file is missing without which a new node would not work. */
+  async #readSharedFiles({ witness, arbiter, archive }: ClusterDescription): Promise<Files> {
+    const { disk } = this.#context.environment;
+    await readTokens(disk, this.#path('shared', SHARED_FILES.tokens));
+    const present = await disk.list(this.#path('shared'));
+    const needed = [
+      ...(witness === undefined ? [] : [SHARED_FILES.arbiterCredentials]),
+      ...(isBucketUrl(arbiter) || isBucketUrl(archive) ? [SHARED_FILES.bucketCredentials] : []),
+    ];
+    const missing = needed.find((name) => !present.includes(name));
+    if (missing !== undefined) {
+      const advice = `copy it from /etc/shiplog/${missing} on one of the nodes`;
+      throw new ShiplogError('bad-config', `${this.#path('shared', missing)} is missing: ${advice}`);
+    }
+    const names = Object.values(SHARED_FILES).filter((name) => present.includes(name));
+    return readFiles(this.#path('shared'), names);
   }
 
   async #fill(cluster: ClusterDescription, userFiles: Files): Promise<void> {

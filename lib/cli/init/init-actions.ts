@@ -1,4 +1,5 @@
 /** The three things that `shiplog init` does: set up a cluster, add machines, and renew certificates. */
+import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { ShiplogError } from '../../base/errors.ts';
@@ -6,7 +7,7 @@ import type { CommandContext } from '../command-context.ts';
 import { allowedNetworksOf } from './allowed-networks.ts';
 import { type ClusterDescription, machinesOf, readDescription } from './cluster-description.ts';
 import { ClusterFolder, type FolderOptions } from './cluster-folder.ts';
-import { type Machine, parseMachine } from './machine.ts';
+import { type Machine, WITNESS_NAME, parseHost, parseMachine } from './machine.ts';
 import { installCommands, statusCommand } from './next-commands.ts';
 import { type FileFlags, collectSharedFiles } from './shared-files.ts';
 import { type StoreFlags, isBucketUrl, storeUrlsFrom } from './store-urls.ts';
@@ -26,10 +27,11 @@ export async function setUpCluster(
   const { terminal } = context;
   const { directory } = options;
   const nodes = parseNodes(machineTexts, []);
-  const witness = flags.witness === undefined ? undefined : parseMachine(flags.witness, nodes, 'witness');
+  const witness = flags.witness === undefined ? undefined : parseMachine(flags.witness, nodes, WITNESS_NAME);
   const stores = storeUrlsFrom(flags, witness);
   const cluster = { nodes, witness, ...stores, aliases: flags.alias ?? [], networks: flags.allow ?? [] };
   checkPlaceOfWitness(cluster);
+  checkListenAddress(options.listenAddress, machinesOf(cluster));
   await ClusterFolder.create(context, options, cluster, await collectSharedFiles(context, flags, stores));
 
   terminal.success(`wrote ${directory}, with a folder for each machine and one for clients`);
@@ -41,7 +43,8 @@ export async function setUpCluster(
   }
   if (cluster.archive !== undefined && !isBucketUrl(cluster.archive) && nodes.length > 1) {
     terminal.note(
-      'Any node may write to the archive: mount the same network file system there on all nodes.',
+      'Any node may write to the archive: mount the same network file system there on all nodes, ' +
+        'and give the account shiplog the same user id on all of them.',
     );
   }
   warnOfPublicNames(context, cluster);
@@ -60,6 +63,7 @@ export async function addMachines(
   const added = parseNodes(machineTexts, machinesOf(before));
   const cluster = { ...before, nodes: [...before.nodes, ...added] };
   checkPlaceOfWitness(cluster);
+  checkListenAddress(options.listenAddress, added);
   await (await ClusterFolder.open(context, options)).add(cluster, added);
 
   for (const { name } of added) terminal.success(`wrote ${join(directory, name)}`);
@@ -91,15 +95,8 @@ export async function renewCertificates(
   const cluster = await readDescription(environment.disk, directory);
   const all = machinesOf(cluster);
   const machines = names.length === 0 ? all : [...new Set(names.map((name) => machineNamed(all, name)))];
-  for (const { name } of machines) {
-    if (!(await environment.disk.exists(join(directory, name)))) {
-      throw new ShiplogError(
-        'bad-config',
-        `${join(directory, name)} is missing: put it back, or name the other machines after --renew`,
-      );
-    }
-  }
   const folder = await ClusterFolder.open(context, options);
+  for (const machine of machines) await folder.checkRenewable(machine);
   for (const machine of machines) {
     const { until, hasNewKey } = await folder.renew(cluster, machine);
     terminal.success(`the new certificate of ${machine.name} is valid until ${until.toISOString()}`);
@@ -125,6 +122,22 @@ function checkPlaceOfWitness({ nodes, witness }: ClusterDescription): void {
     `the witness and ${neighbour.name} are both on ${neighbour.host}, and would fail together: ` +
       'give the witness a machine of its own',
   );
+}
+
+/** All `machines` will listen on `address`, so each of them has to be able to. */
+function checkListenAddress(address: string | undefined, machines: readonly Machine[]): void {
+  if (address === undefined || parseHost(address) === '::') return;
+  const hosts = [...new Set(machines.map(({ host }) => host))];
+  if (address !== '0.0.0.0' && hosts.length > 1) {
+    throw new ShiplogError(
+      'bad-flag',
+      `only one machine can have ${address}: use --listen 0.0.0.0 or --listen ::`,
+    );
+  }
+  const ipv6Host = hosts.find((host) => isIPv6(host));
+  if (address === '0.0.0.0' && ipv6Host !== undefined) {
+    throw new ShiplogError('bad-flag', `0.0.0.0 takes no connection to ${ipv6Host}: use --listen ::`);
+  }
 }
 
 function machineNamed(machines: readonly Machine[], name: string): Machine {

@@ -13,6 +13,7 @@ export interface Machine {
 
 /** A machine's name is also a DNS name in its certificate, so it has to be a valid label. */
 export const MACHINE_NAME = /^[a-z]([a-z\d-]{0,61}[a-z\d])?$/;
+export const WITNESS_NAME = 'witness';
 /** The cluster's folder and the machines' folders use these names for other things. */
 const RESERVED_NAMES: readonly string[] = ['ca', 'client', 'shared', 'bucket-ca', 'arbiter-ca'];
 
@@ -90,7 +91,7 @@ function splitAtPort(address: string): readonly [host: string, port?: string | u
 function nameFor(host: string, others: readonly Machine[]): string {
   const label = host.split('.')[0]!;
   if (MACHINE_NAME.test(label)) return label;
-  let number = others.length + 1;
+  let number = others.filter(({ name }) => name !== WITNESS_NAME).length + 1;
   while (others.some(({ name }) => name === `node${number}`)) number += 1;
   return `node${number}`;
 }

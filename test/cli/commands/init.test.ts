@@ -318,6 +318,8 @@ describe('shiplog init', () => {
       ['db1 --allow 10.0.0.0/33', 'Expected a network'],
       ['db1 --alias kv:4400', 'without a port'],
       ['db1 --listen db1', 'Expected an IP address'],
+      ['10.0.0.1 10.0.0.2 --listen 10.0.0.1', 'only one machine can have'],
+      ['fd00::1 fd00::2 --listen 0.0.0.0', 'use --listen ::'],
       ['--add db1', 'name the folder that `shiplog init` wrote'],
       ['--add db1 --alias kv', 'cannot be used with'],
     ] as const) {
@@ -328,6 +330,15 @@ describe('shiplog init', () => {
         expect(readdirSync(folder.scratch)).to.deep.equal([]);
       });
     }
+  });
+
+  it('does not count the witness when it numbers a new node, and needs the token for it', async () => {
+    await folder.init(...PAIR, '--witness', '10.0.0.9');
+    await folder.init('--add', '10.0.0.3');
+    expect(folder.configuration('node3')).to.include({ host: '10.0.0.3' });
+
+    rmSync(folder.path('shared/arbiter-credentials'));
+    expect(await refusalOf('--add', '10.0.0.4')).to.include('shared/arbiter-credentials is missing');
   });
 
   describe('for an existing cluster', () => {
@@ -349,6 +360,15 @@ describe('shiplog init', () => {
       expect(folder.configuration('node3')['firstPrimary']).to.equal('https://10.0.0.1:4455');
       await expectValid('node3');
       expect(stdout.match(/\w+(?=\/install.sh)/g)).to.deep.equal(['node3']);
+    });
+
+    it("gives a new machine no stray file from shared/, and adds none without the bucket's key", async () => {
+      folder.userFile('cluster/shared/tokens~', 'revoked');
+      await folder.init('--add', '10.0.0.3');
+      expect(folder.files()).not.to.have.property('node3/tokens~');
+
+      rmSync(folder.path('shared/aws-credentials'));
+      expect(await refusalOf('--add', '10.0.0.4')).to.include('shared/aws-credentials is missing');
     });
 
     it('opens the other machines to a public address that it adds', async () => {
@@ -388,6 +408,8 @@ describe('shiplog init', () => {
       expect(await refusalOf('--renew', 'node1', 'node9')).to.include('expected one of node1, node2');
       expect(folder.files()).to.deep.equal(before);
 
+      rmSync(folder.path('node2/init.conf'));
+      expect(await refusalOf('--renew')).to.include('node2/init.conf is missing');
       rmSync(folder.path('node2'), { recursive: true });
       expect(await refusalOf('--renew')).to.include('node2 is missing');
       expect(folder.read('node1/node1.pem')).to.equal(before['node1/node1.pem']);
