@@ -109,8 +109,9 @@ export class ValueEditor {
   get #typedKey(): string {
     if (this.#entry !== undefined) return this.#entry.key;
     let key = this.#key.value;
-    for (const character of new Set(this.#shownKey))
+    for (const character of new Set(this.#shownKey)) {
       key = key.replaceAll(visible(character), () => character);
+    }
     return key;
   }
 
