@@ -17,12 +17,21 @@ const RETRY_MS = 500;
 
 /**
  * Returns the URL of a node to follow, or undefined if this node may found a cluster.
- * @throws ShiplogError `no-primary` if the arbiter does not answer, or no node of its cluster does.
+ * @throws ShiplogError `no-primary` if the arbiter does not answer, if this node can't read its entry, or if
+ * no node of its cluster answers.
  */
 export async function findCluster(node: ClusterOptions, arbiter: Arbiter): Promise<string | undefined> {
   const stored = await readPatiently(node, arbiter);
-  const record = stored === null ? undefined : parseRecord(stored.text);
-  if (record === undefined || typeof record === 'string') return undefined;
+  if (stored === null) return undefined;
+  const record = parseRecord(stored.text);
+  if (typeof record === 'string') {
+    throw new ShiplogError(
+      'no-primary',
+      `this node has no data, and can't tell whether its cluster exists: the arbiter ${arbiter.url} holds ` +
+        `${record}; run the release that wrote it, give this cluster a place of its own there, ` +
+        'or delete the entry if no cluster uses it',
+    );
+  }
   const urls = record.urls.filter((url) => url !== node.advertiseUrl);
   try {
     return await findUpstream(urls, { ...node.environment, logger: node.logger });

@@ -105,4 +105,17 @@ describe('a pair with an arbiter', () => {
     cluster.arbiter.fault = 'refusing';
     expect(await messageOf(a.start())).to.match(/can't ask the arbiter .* --new-cluster/);
   });
+
+  for (const [text, found] of [
+    ['{"format":2}', 'a record of format 2'],
+    ['{"format":1}', 'a damaged record'],
+    ['{"form', 'a text that is not JSON'],
+    ['{}', 'a text that is not a record of Shiplog'],
+  ] as const) {
+    it(`founds no cluster if the arbiter holds ${found}`, async () => {
+      const cluster = new ArbitratedCluster();
+      cluster.arbiter.stored = { text, version: 'unreadable' };
+      expect(await messageOf(cluster.member('a').start())).to.include(`holds ${found}`);
+    });
+  }
 });
