@@ -1,6 +1,7 @@
 /**
- * Gives the tests with a browser a network of their own. Chromium aborts its requests whenever an address of
- * the machine changes, and other tests add and remove network interfaces.
+ * Gives some tests a network of their own. Chromium aborts its requests whenever an address of the machine
+ * changes, and other tests add and remove network interfaces. The manual's commands use fixed ports, on which
+ * a developer's own cluster may listen.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -9,9 +10,13 @@ const LAUNCHER = ['unshare', '--net', 'sh', '-c', 'ip link set lo up && exec "$@
 
 /** Returns the words to put before the command that runs these files. Without root, there are none. */
 export function launcherFor(paths: readonly string[]): readonly string[] {
-  if (!paths.some(usesBrowser)) return [];
+  if (!paths.some(usesBrowser) && !paths.every(typesManual)) return [];
   const [program, ...args] = LAUNCHER;
   return spawnSync(program, [...args, 'true']).status === 0 ? LAUNCHER : [];
+}
+
+function typesManual(path: string): boolean {
+  return path.endsWith('test/docs/docs.test.ts');
 }
 
 /** A missing file is left for mocha to report. */
