@@ -109,12 +109,6 @@ describe('the manual', () => {
 
   for (const { name, blocks, lines } of PAGES) {
     describe(name, () => {
-      let shell: TypingShell;
-      before(() => {
-        shell = new TypingShell(directory);
-      });
-      after(() => shell.end());
-
       it(`has these blocks that are not typed: ${blocks
         .filter((block) => block.language === 'console')
         .map((block) => block.code.trim().split('\n')[0])
@@ -125,27 +119,47 @@ describe('the manual', () => {
           ),
         ).to.deep.equal([]);
       });
+    });
+
+    describe(name === README.name ? `${name}, typed` : `${name}, typed (slow)`, () => {
+      let shell: TypingShell;
+      before(async () => {
+        shell = new TypingShell(directory);
+        // A run that leaves out the README's tests still needs its cluster and its keys.
+        if (name !== README.name && cluster === undefined) {
+          for (const line of README.lines) await type(shell, line);
+        }
+      });
+      after(() => shell.end());
 
       for (const [index, line] of lines.entries()) {
-        const [, command, , expected] = /^(.*?)(\s+# (?:→ (.*)|.*))?$/.exec(line)!;
-        it(`line ${index + 1} works: ${command}`, async () => {
-          if (command!.startsWith('npm start')) {
-            cluster = startCluster(directory, command!);
-            await ready(cluster);
-            return;
-          }
-          let output = await run(shell, command!);
-          // A replica may be behind for a moment, as the manual says: a read that asks for no position may be
-          // repeated.
-          for (let tries = 0; tries < 20 && isPlainRead(command!) && output !== expected; tries += 1) {
-            output = await run(shell, `sleep 0.1; ${command}`);
-          }
-          if (expected !== undefined) expect(output).to.equal(expected);
-        });
+        it(`line ${index + 1} works: ${parseLine(line).command}`, () => type(shell, line));
       }
     });
   }
+
+  async function type(shell: TypingShell, line: string): Promise<void> {
+    const { command, expected } = parseLine(line);
+    if (command.startsWith('npm start')) {
+      cluster = startCluster(directory, command);
+      await ready(cluster);
+      return;
+    }
+    let output = await run(shell, command);
+    if (expected === undefined) return;
+    // A replica may be behind for a moment, as the manual says: a read that asks for no position may be
+    // repeated.
+    for (let tries = 0; tries < 100 && isPlainRead(command) && output !== expected; tries += 1) {
+      output = await run(shell, `sleep 0.1; ${command}`);
+    }
+    expect(output).to.equal(expected);
+  }
 });
+
+function parseLine(line: string): { readonly command: string; readonly expected: string | undefined } {
+  const [, command, expected] = /^(.*?)(?:\s+# (?:→ (.*)|.*))?$/.exec(line)!;
+  return { command: command!, expected };
+}
 
 /** As anchors, in the way of GitHub. */
 function headingsOf(text: string): readonly string[] {
