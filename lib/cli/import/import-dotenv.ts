@@ -2,46 +2,81 @@ import { parseEnv } from 'node:util';
 import { ShiplogError } from '../../base/errors.ts';
 import type { KeyValue } from './key-value.ts';
 
-/** Matches a blank line, a comment line or an assignment. A quoted value may span several lines. */
-const ENTRY =
-  /[^\S\n]*(?:(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=([^\S\n]*(?:"[^"]*"|'[^']*'|`[^`]*`|(?!["'`])[^\n]*))[^\S\n]*(?:#[^\n]*)?|#[^\n]*|)(?:\n|$)/y;
+const BLANK_OR_COMMENT = /[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
+const NAME = /[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=[^\S\n]*/y;
 
 /**
- * Matches a dotenv value with a `#` that has no space before it, as in `a#b`. Node.js would read the value as
- * `a`, but a shell would read `a#b`. The import refuses such a value rather than guess.
+ * The ways to read a value. The first one counts after which the line holds no more than a comment. Their
+ * order lets `\"` be a quotation mark in `"a \"b\""`, and the end of the value in `"C:\dir\"`.
  */
-const AMBIGUOUS = /^(?:\s*(?:"[^"]*"|'[^']*'|`[^`]*`)|(?!\s*["'`])[^#]*(?<!\s))#/;
+const VALUE_FORMS = [
+  // A value without quotation marks ends at a comment.
+  /(?!["'`])[^#\n]*/y,
+  // A quoted value on one line may have escapes.
+  /"[^"\\\n]*(?:\\.[^"\\\n]*)*"|'[^'\\\n]*(?:\\.[^'\\\n]*)*'/y,
+  // Node.js ends a value at the next quotation mark, on whichever line.
+  /"[^"]*"|'[^']*'|`[^`]*`/y,
+  // A quoted value of several lines may have escapes, too.
+  /"[^"\\]*(?:\\.[^"\\]*)*"|'[^'\\]*(?:\\.[^'\\]*)*'/sy,
+];
+
+const QUOTED = /^["'`]/;
 
 /**
  * Parses a dotenv file. This function checks the syntax of each line itself, because `parseEnv` of Node.js
- * silently skips invalid lines. It uses `parseEnv` only to decode the values.
+ * silently skips invalid lines, and cuts a value at an escaped quotation mark.
  * @throws ShiplogError `bad-request` with the number of the invalid line.
  */
-export function dotenvEntries(text: string): readonly KeyValue[] {
+export function dotenvEntries(content: string): readonly KeyValue[] {
   const entries: KeyValue[] = [];
-  const lines = text.replaceAll(/\r\n?/g, '\n');
-  const lineAt = (index: number): number => lines.slice(0, index).split('\n').length;
-  for (let index = 0; index < lines.length; index = ENTRY.lastIndex) {
-    ENTRY.lastIndex = index;
-    const match = ENTRY.exec(lines);
-    if (match === null) {
-      throw new ShiplogError(
-        'bad-request',
-        `line ${lineAt(index)} of the dotenv file is not like NAME=value, ` +
-          'or has a quotation mark too few or too many',
-      );
+  const text = content.replaceAll(/\r\n?/g, '\n');
+  let index = 0;
+  const fail = (fault: string): never => {
+    const line = text.slice(0, index).split('\n').length;
+    throw new ShiplogError('bad-request', `line ${line} of the dotenv file ${fault}`);
+  };
+  while (index < text.length) {
+    const skipped = matchAt(BLANK_OR_COMMENT, text, index);
+    if (skipped !== null) {
+      index += skipped[0].length;
+      continue;
     }
-    const [, key, value] = match;
-    if (key === undefined) continue;
-    const afterEqualsSign = match[0].slice(match[0].indexOf('=') + 1);
-    if (AMBIGUOUS.test(afterEqualsSign)) {
-      throw new ShiplogError(
-        'bad-request',
-        `line ${lineAt(index)} of the dotenv file has a # within its value: ` +
-          'put the value in quotation marks, or a space before a comment',
+    const [start, key] = matchAt(NAME, text, index) ?? fail('is not like NAME=value');
+    const value =
+      valueAt(text, index + start.length) ??
+      fail(
+        'has a quotation mark that is not closed, or text after the closing one: write \\" within a value',
       );
+    index += start.length + value.length;
+    // Node.js reads `a#b` as `a`, but a shell reads `a#b`. The import refuses such a value rather than guess.
+    if (!QUOTED.test(value) && /\S#/.test(text.slice(index - 1, index + 1))) {
+      fail('has a # within its value: put the value in quotation marks, or a space before a comment');
     }
-    entries.push({ key, value: parseEnv(`VALUE=${value}`)['VALUE'] });
+    entries.push({ key, value: decoded(value) });
   }
   return entries;
+}
+
+function valueAt(text: string, index: number): string | undefined {
+  for (const form of VALUE_FORMS) {
+    const value = matchAt(form, text, index)?.[0];
+    if (value !== undefined && matchAt(BLANK_OR_COMMENT, text, index + value.length) !== null) return value;
+  }
+  return undefined;
+}
+
+function decoded(value: string): string | undefined {
+  const mark = QUOTED.exec(value)?.[0];
+  const inner = value.slice(1, -1);
+  if (mark === undefined || !inner.includes(mark)) return parseEnv(`VALUE=${value}`)['VALUE'];
+  // An author who escapes quotation marks also escapes backslashes.
+  return inner.replaceAll(/\\(.)/g, (escape, character: string) => {
+    if (character === mark || character === '\\') return character;
+    return character === 'n' && mark === '"' ? '\n' : escape;
+  });
+}
+
+function matchAt(stickyPattern: RegExp, text: string, index: number): RegExpExecArray | null {
+  stickyPattern.lastIndex = index;
+  return stickyPattern.exec(text);
 }

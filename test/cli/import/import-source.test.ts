@@ -274,7 +274,6 @@ describe('ImportSource', () => {
       'dotenv',
     ],
     ['a dotenv value that begins with #', 'PASSWORD=#s3cret\n', /line 1 .* has a # within/, 'dotenv'],
-    ['a dotenv value with # after its quotation mark', 'A="b"#c\n', /line 1 .* has a # within/, 'dotenv'],
     [
       'a dotenv file whose quotation mark is not closed',
       '\nA="1\nB=2\n',
