@@ -1,5 +1,6 @@
 /** Reads the passwords and tokens with which a node signs in at its arbiter. No message quotes them. */
 import { ShiplogError } from '../base/errors.ts';
+import { type TypedLine, contentLines, unquoted, wordsOf } from '../base/typed-text.ts';
 import type { CredentialFile } from '../env/disk/credential-file.ts';
 import { type Variables, variable } from '../env/variables.ts';
 
@@ -17,7 +18,9 @@ export async function readEtcdUser(
   variables: Variables,
 ): Promise<EtcdUser | undefined> {
   if (file !== undefined) {
-    const user = parseUser((await file.read()).replace(/[\r\n]+$/, ''));
+    // A password may hold any character, so its line can't have a comment.
+    const line = await onlyLineOf(file);
+    const user = line && parseUser(unquoted(line.text));
     if (user !== undefined) return user;
     throw new ShiplogError('bad-config', `${file.path} has no user of etcd, expected one line USER:PASSWORD`);
   }
@@ -33,13 +36,19 @@ export async function readEtcdUser(
 }
 
 /**
- * Returns the bearer token in a file. A scope may precede it, as in the output of `shiplog token new`.
+ * Returns the bearer token in a file. A scope and a name may precede it, as from `shiplog token new`.
  * @throws ShiplogError `bad-config` if the file holds anything else.
  */
 export async function readBearerToken(file: CredentialFile): Promise<string> {
-  const token = /^\s*(?:[a-z-]+ +)?([!-~]+)\s*$/.exec(await file.read())?.[1];
+  const line = await onlyLineOf(file);
+  const token = line && /^(?:[a-z-]+ (?:(?:name|prefix)=\S+ )*)?([!-~]+)$/.exec(wordsOf(line).join(' '))?.[1];
   if (token !== undefined) return token;
   throw new ShiplogError('bad-config', `${file.path} has no single token, expected one line with the token`);
+}
+
+async function onlyLineOf(file: CredentialFile): Promise<TypedLine | undefined> {
+  const lines = contentLines(await file.read());
+  return lines.length === 1 ? lines[0] : undefined;
 }
 
 function parseUser(text: string): EtcdUser | undefined {

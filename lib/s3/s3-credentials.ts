@@ -6,6 +6,7 @@ import { ShiplogError } from '../base/errors.ts';
 import { CredentialFile } from '../env/disk/credential-file.ts';
 import type { Disk } from '../env/disk/disk.ts';
 import { type Variables, variable } from '../env/variables.ts';
+import { profileIn } from './aws-profile.ts';
 
 export interface S3Credentials {
   readonly accessKeyId: string;
@@ -39,7 +40,7 @@ export async function findS3Credentials(
   );
   const profile = variable(variables, 'AWS_PROFILE') ?? 'default';
   return async () => {
-    const settings = settingsOf(await file.read(), profile);
+    const settings = profileIn({ path: file.path, text: await file.read() }, profile);
     return credentialsOf(`${file.path}: the section [${profile}]`, (name) => settings.get(name));
   };
 }
@@ -55,24 +56,16 @@ async function fileInHome(disk: Disk, variables: Variables): Promise<string> {
   );
 }
 
-/** Returns the settings in one section of an AWS credentials file, with names in upper case. */
-function settingsOf(text: string, profile: string): ReadonlyMap<string, string> {
-  const settings = new Map<string, string>();
-  let section: string | undefined;
-  for (const line of text.split('\n').map((each) => each.trim())) {
-    section = /^\[(.*?)\]/.exec(line)?.[1]?.trim() ?? section;
-    const setting = /^(\w+)\s*=\s*(.+)$/.exec(line);
-    if (setting !== null && section === profile) settings.set(setting[1]!.toUpperCase(), setting[2]!);
-  }
-  return settings;
-}
-
 function credentialsOf(place: string, valueOf: (name: string) => string | undefined): S3Credentials {
   const accessKeyId = valueOf('AWS_ACCESS_KEY_ID');
   const secretAccessKey = valueOf('AWS_SECRET_ACCESS_KEY');
   if (accessKeyId === undefined || secretAccessKey === undefined) {
     const missing = accessKeyId === undefined ? 'AWS_ACCESS_KEY_ID' : 'AWS_SECRET_ACCESS_KEY';
     throw new ShiplogError('bad-config', `${place} has no ${missing}`);
+  }
+  // A word processor makes quotation marks curly, and `docker --env-file` keeps them in a variable.
+  if (/^["'“„‘]|["'”’]$/.test(accessKeyId) || /^[“„‘].*[”“’]$/.test(secretAccessKey)) {
+    throw new ShiplogError('bad-config', `${place} has quotation marks as a part of its key: remove them`);
   }
   return { accessKeyId, secretAccessKey, sessionToken: valueOf('AWS_SESSION_TOKEN') };
 }

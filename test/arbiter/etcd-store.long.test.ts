@@ -61,7 +61,7 @@ describe('etcd as the arbiter', () => {
             { arbiter: etcd.arbiterUrl(name) },
             { ETCDCTL_USER: 'shiplog', ETCDCTL_PASSWORD: WRONG_SECRET },
           ),
-        refusal: /invalid user ID or password/,
+        refusal: /invalid user ID or password; .* are a part of the password/,
       },
     });
 

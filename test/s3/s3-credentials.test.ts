@@ -55,7 +55,7 @@ describe('the credentials for S3', () => {
   it('are refused if a part is missing', async () => {
     place('/file', 'id');
     expect((await rejectionOf(find({ AWS_PROFILE: 'shop' }, '/file'))).message).to.equal(
-      '/file: the section [shop] has no AWS_ACCESS_KEY_ID',
+      '/file: the section [shop] has no AWS_ACCESS_KEY_ID; the file has [default], and AWS_PROFILE chooses the section',
     );
     expect((await rejectionOf(find({ AWS_ACCESS_KEY_ID: 'id' }))).message).to.equal(
       'the environment has no AWS_SECRET_ACCESS_KEY',

@@ -32,6 +32,10 @@ const FAILURE = v.object({ message: v.string() });
 /** What to do about the refusals whose words don't say it. */
 const ADVICE = [
   ['user name is empty', '; put USER:PASSWORD into arbiterCredentialsFile'],
+  [
+    'invalid user ID or password',
+    '; in USER:PASSWORD, spaces, quotation marks and # are a part of the password',
+  ],
   ['permission denied', '; the user needs readwrite on the key, and on the key with the suffix .probe'],
   ['CommonName', '; use a client certificate without a common name'],
 ] as const;

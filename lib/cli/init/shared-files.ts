@@ -4,6 +4,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { GIB } from '../../base/limits.ts';
 import { CredentialFile } from '../../env/disk/credential-file.ts';
 import { variable } from '../../env/variables.ts';
+import { formatSetting } from '../../s3/aws-profile.ts';
 import { findS3Credentials } from '../../s3/s3-credentials.ts';
 import { certificatesIn, readTls } from '../../server/config/tls-files.ts';
 import type { CommandContext } from '../command-context.ts';
@@ -88,8 +89,8 @@ async function bucketCredentials(
   const { accessKeyId, secretAccessKey, sessionToken } = await readKey();
   const lines = [
     '[default]',
-    `aws_access_key_id = ${accessKeyId}`,
-    `aws_secret_access_key = ${secretAccessKey}`,
+    `aws_access_key_id = ${formatSetting(accessKeyId)}`,
+    `aws_secret_access_key = ${formatSetting(secretAccessKey)}`,
   ];
   if (sessionToken !== undefined) {
     lines.push(`aws_session_token = ${sessionToken}`);

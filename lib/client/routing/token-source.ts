@@ -1,4 +1,5 @@
 import { CodedError } from '../../base/coded-error.ts';
+import { isUtf16, unquoted } from '../../base/typed-text.ts';
 
 /** Holds the client's access token, which the program passes directly or in a file. */
 export class TokenSource {
@@ -26,7 +27,13 @@ export class TokenSource {
   /** Reads the token file again, if there is one. The token is the last word of the file's first entry. */
   async reload(): Promise<void> {
     if (this.#file === undefined) return;
-    const text = await process.getBuiltinModule('node:fs/promises').readFile(this.#file, 'utf8');
-    this.#token = /(\S+)\s*$/m.exec(text.replace(/#.*/g, ''))?.[1];
+    const bytes = await process.getBuiltinModule('node:fs/promises').readFile(this.#file);
+    if (isUtf16(bytes)) {
+      throw new CodedError('token-required', `${this.#file} is UTF-16 text: save it as UTF-8`, {
+        status: 401,
+      });
+    }
+    const word = /(\S+)\s*$/m.exec(bytes.toString().replace(/#.*/g, ''))?.[1];
+    this.#token = word && unquoted(word);
   }
 }

@@ -1,5 +1,6 @@
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
+import { isUtf16 } from '../../base/typed-text.ts';
 import type { Disk } from './disk.ts';
 
 const BYTES_MAX = 1 * MIB;
@@ -19,7 +20,7 @@ export class CredentialFile {
     this.path = path;
   }
 
-  /** @throws ShiplogError `bad-config` if the file is unreadable or too large. */
+  /** @throws ShiplogError `bad-config` if the file is unreadable, too large or UTF-16. */
   read(): Promise<string> {
     this.#reading ??= this.#readNow();
     return this.#reading;
@@ -30,6 +31,7 @@ export class CredentialFile {
     try {
       const bytes = await this.#disk.readAll(this.path, BYTES_MAX);
       if (bytes.length > BYTES_MAX) throw new Error(`it is longer than ${BYTES_MAX / MIB} MiB`);
+      if (isUtf16(bytes)) throw new Error('it is UTF-16 text: save it as UTF-8');
       return bytes.toString();
     } catch (error) {
       throw new ShiplogError('bad-config', `${this.path} can't be read: ${messageOf(error)}`, {

@@ -1,6 +1,7 @@
 /** Reads the text files of a configuration: options, access tokens, certificates and keys. */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
+import { isUtf16 } from '../../base/typed-text.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 
 /**
@@ -34,9 +35,6 @@ export function decodeConfigFile(path: string, bytes: Buffer): string {
       `${path} is longer than ${BYTES_MAX / MIB} MiB: expected a configuration file`,
     );
   }
-  // Detect UTF-16 by its byte order mark, or by a zero in the first two bytes. A configuration file starts
-  // with an ASCII character, and UTF-16 pads that with a zero byte.
-  const isUtf16 = /^(fffe|feff|00..|..00)/.test(bytes.toString('hex', 0, 2));
-  if (isUtf16) throw new ShiplogError('bad-config', `${path} is UTF-16 text: save it as UTF-8`);
+  if (isUtf16(bytes)) throw new ShiplogError('bad-config', `${path} is UTF-16 text: save it as UTF-8`);
   return bytes.toString('utf8');
 }

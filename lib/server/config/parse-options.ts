@@ -26,7 +26,7 @@ export function parseOptions(path: string, text: string): ParsedOptions {
   try {
     content = JSON.parse(text.replace(/^\uFEFF/, ''));
   } catch (error) {
-    return refused(`${path} is not JSON: ${messageOf(error)}`);
+    return refused(`${path} is not JSON: ${messageOf(error)}${adviceFor(text)}`);
   }
   if (typeof content !== 'object' || content === null || Array.isArray(content)) {
     return refused(`${path} is ${shown(content)}, expected a JSON object of options`);
@@ -38,6 +38,14 @@ export function parseOptions(path: string, text: string): ParsedOptions {
       (name) => `${path}: ${shortened(name)} is there more than once, expected one value`,
     ),
   };
+}
+
+/** Names a habit from other formats, if the invalid JSON shows one outside its strings. */
+function adviceFor(text: string): string {
+  const syntax = text.replaceAll(/"[^"\\\n]*(?:\\.[^"\\\n]*)*"/g, '""');
+  if (/(?:^|[\s,{])(?:\/[/*]|#)/.test(syntax)) return '; JSON has no comments';
+  if (/['“”„]/.test(syntax)) return '; JSON needs straight double quotation marks';
+  return /,\s*[}\]]/.test(syntax) ? '; JSON has no comma after the last entry' : '';
 }
 
 /**

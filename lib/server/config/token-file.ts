@@ -15,6 +15,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type AccessToken, SCOPES, type Scope, isScope } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
+import { contentLines, wordsOf } from '../../base/typed-text.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { Random } from '../../env/random.ts';
 import { readConfigFile } from './config-file.ts';
@@ -103,8 +104,5 @@ function tokenOf([scope, ...words]: readonly string[], fail: (fault: string) => 
 }
 
 function linesOf(text: string): readonly { readonly number: number; readonly words: readonly string[] }[] {
-  return text
-    .split('\n')
-    .map((line, index) => ({ number: index + 1, words: line.trim().split(/\s+/) }))
-    .filter(({ words: [first] }) => first !== '' && !first!.startsWith('#'));
+  return contentLines(text).map((line) => ({ number: line.number, words: wordsOf(line) }));
 }
