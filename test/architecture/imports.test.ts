@@ -28,6 +28,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   winston: ['env/observe'],
   'prom-client': ['env/observe'],
   commander: ['cli'],
+  'chrono-node': ['cli'],
   'csv-parse': ['cli'],
   ioredis: ['cli/import/redis'],
   'cli-table3': ['cli'],

@@ -20,6 +20,7 @@ import {
   type MomentArgument,
   momentParameter,
   momentParser,
+  showMoment,
 } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
 import { connectionOf } from '../connection/node-client.ts';
@@ -84,6 +85,7 @@ async function showHistory(
   const { terminal } = context;
   const { limit, url, json = false } = flags;
   const until = flags.until === undefined ? undefined : momentParameter(flags.until);
+  showMoment(context, '--until', flags.until);
   const activity = terminal.activity();
   const listed: HistoryEntry[] = [];
   let end: HistoryDone | HistoryFailed | undefined;

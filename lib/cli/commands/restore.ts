@@ -16,7 +16,13 @@ import { RESTORE_MARK_FILE } from '../../storage/directory/data-directory.ts';
 import { ARCHIVE_HELP, CLUSTER_OPTION, parseArchive, withArchive } from '../archive/archive-access.ts';
 import { rivalryOf, summarize } from '../archive/catalog-summary.ts';
 import { JSON_OPTION } from '../arguments/common-options.ts';
-import { MOMENT_HELP, type MomentArgument, momentAt, momentParser } from '../arguments/moment-argument.ts';
+import {
+  MOMENT_HELP,
+  type MomentArgument,
+  momentAt,
+  momentParser,
+  showMoment,
+} from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { commandLine } from '../terminal/command-line.ts';
@@ -71,6 +77,7 @@ Examples:
     )
     .action((path: string, { from, at, cluster, dryRun, json }: RestoreFlags) => {
       const moment = at === undefined ? undefined : momentAt(at, clock.wallMs());
+      showMoment(context, '--at', moment);
       return withArchive(context, from, async (store, signal) => {
         try {
           const catalog = await findCatalog(store, { cluster, moment, signal });
