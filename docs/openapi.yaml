@@ -629,7 +629,8 @@ paths:
       description: |
         Name the keys by a range, by `key`, or by `all=yes`. The node writes in batches, so readers can see an
         undo half done. It stops if the client closes the connection, or only its sending side. To finish an
-        interrupted undo, send the `to` and `until` of its last line.
+        interrupted undo, send the `to` and `until` of its last line. Locks, the keys under `lock/` that have a
+        deadline, stay as they are unless the whole range lies under `lock/`.
       security: [{ token: [client-write] }, {}]
       parameters:
         - name: to
@@ -1351,6 +1352,7 @@ components:
           description: An undo to this position takes this undo back.
         position: { $ref: '#/components/schemas/Position', description: The position of the last write so far. }
         counts: { $ref: '#/components/schemas/UndoCounts' }
+        locksKept: { type: integer, description: So many of the `kept` keys are locks. Absent if there are none. }
         phase: { type: string, enum: [reading, writing], description: Only in `progress`. }
         operationsRead: { type: integer, format: int64, description: Only in `progress`. }
         keysFound: { type: integer, format: int64, description: Only in `progress`. }
@@ -1358,6 +1360,10 @@ components:
           description: Only in `done`. A few keys of each outcome except `unchanged`.
           type: array
           items: { $ref: '#/components/schemas/UndoSample' }
+        lastChanges:
+          description: Only in `done`, if there is nothing to change. The last changes of the range, newest first.
+          type: array
+          items: { $ref: '#/components/schemas/RangeChange' }
         step: { $ref: '#/components/schemas/Doubt' }
         code: { $ref: '#/components/schemas/ErrorCode' }
         message: { type: string }
@@ -1371,7 +1377,18 @@ components:
         deleted: { type: integer, description: 'The key did not exist at `to`, or its old deadline has passed.' }
         unchanged: { type: integer, description: The key already is as it was at `to`. }
         expired: { type: integer, description: 'The key stays gone, because its old deadline has passed.' }
-        kept: { type: integer, description: 'The key stays as it is, because it was written after `until`.' }
+        kept: { type: integer, description: 'The key stays as it is, because it was written after `until`, or is a lock.' }
+    RangeChange:
+      description: Writes of one type that followed each other closely. `key` and `time` are those of the first.
+      type: object
+      required: [type, count, key, time, positionBefore, position]
+      properties:
+        type: { type: string, enum: [set, delete] }
+        count: { type: integer, format: int64 }
+        key: { $ref: '#/components/schemas/Key' }
+        time: { $ref: '#/components/schemas/Time' }
+        positionBefore: { $ref: '#/components/schemas/Position' }
+        position: { $ref: '#/components/schemas/Position' }
     UndoSample:
       description: '`current` and `old` are null where the key is missing.'
       type: object

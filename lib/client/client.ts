@@ -7,6 +7,7 @@
  * 4. `RetriedRequest` chooses a node, and retries on the others.
  * 5. `Exchange` sends one attempt. The calls for operators, in `admin/`, use this layer too.
  */
+import { LOCK_PREFIX } from '../protocol/lock-prefix.ts';
 import type {
   BatchOperation,
   BatchWritten,
@@ -240,7 +241,7 @@ export class Client {
    * @throws ShiplogError `timeout`, whose message says why the lock was not acquired.
    */
   lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    return takeLock(this.session, `lock/${name}`, options);
+    return takeLock(this.session, `${LOCK_PREFIX}${name}`, options);
   }
 
   /** Returns a view of the keys under `prefix` that stores its values as JSON. */

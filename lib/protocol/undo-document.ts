@@ -14,13 +14,18 @@ import type { ValueDocument } from './value.ts';
  *   deleted     the key is deleted, because it did not exist at `to` or its old deadline has passed
  *   unchanged   the key already is as it was at `to`
  *   expired     the key stays gone, because its old deadline has passed
- *   kept        the key stays as it is, because it was written after `until`
+ *   kept        the key stays as it is, because it was written after `until`, or is a lock
  */
 export const UNDO_OUTCOMES = ['restored', 'reverted', 'deleted', 'unchanged', 'expired', 'kept'] as const;
 
 export type UndoOutcome = (typeof UNDO_OUTCOMES)[number];
 
 export type UndoCounts = Readonly<Record<UndoOutcome, number>>;
+
+/** Returns the number of keys that an undo writes. */
+export function changedCount({ restored, reverted, deleted }: UndoCounts): number {
+  return restored + reverted + deleted;
+}
 
 /** A value in a sample, or its beginning if `isTruncated` is set. */
 export type SampledValue = ValueDocument & {
@@ -36,6 +41,19 @@ export interface UndoSample {
   readonly current: SampledValue | null;
   /** What the key held at `to`, or null if it was missing. */
   readonly old: SampledValue | null;
+}
+
+/** Writes of one type that followed each other closely, such as those of one import. */
+export interface RangeChange {
+  readonly type: 'set' | 'delete';
+  readonly count: number;
+  /** The key of the first write. */
+  readonly key: string;
+  /** The time of the first write, ISO 8601. */
+  readonly time: string;
+  /** An undo to this position, until `position`, takes the writes back. */
+  readonly positionBefore: string;
+  readonly position: string;
 }
 
 export interface UndoReport {
@@ -55,6 +73,8 @@ export interface UndoReport {
   /** The position of the undo's last acknowledged write, or `positionBefore` if there is none. */
   readonly position: string;
   readonly counts: UndoCounts;
+  /** So many of the keys that are `kept` are locks. It is absent if there are none. */
+  readonly locksKept?: number;
 }
 
 export interface UndoProgress extends UndoReport {
@@ -71,6 +91,8 @@ export interface UndoDone extends UndoReport {
   readonly type: 'done';
   /** A few keys of each outcome except `unchanged`. */
   readonly samples: readonly UndoSample[];
+  /** If there is nothing to change, these are the last changes that were found in the range, newest first. */
+  readonly lastChanges?: readonly RangeChange[];
 }
 
 /** The counted writes stay in place. After `ack-timeout` or `outcome-unknown`, one more batch may, too. */

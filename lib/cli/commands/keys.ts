@@ -16,10 +16,12 @@ import {
   parseText,
 } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
+import type { ClientFiles } from '../terminal/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import { writeResults } from '../terminal/write-results.ts';
+import { undoCommand } from '../undo/undo-command.ts';
 
-interface KeysCommandOptions extends KeysRange {
+interface KeysCommandOptions extends KeysRange, ClientFiles {
   readonly url?: string;
   readonly reverse?: boolean;
   readonly limit?: number;
@@ -70,7 +72,7 @@ Examples:
   $ shiplog keys user/ --json --values | jq -r .value
   $ shiplog keys cache/ --delete
 
-\`shiplog undo\` brings deleted keys back.`,
+A delete prints the \`shiplog undo\` command that brings the keys back.`,
     )
     .action(async (prefix: string | undefined, options: KeysCommandOptions) => {
       const { terminal } = context;
@@ -176,8 +178,9 @@ interface Deletion {
 async function deleteKeys(
   command: Command,
   context: CommandContext,
-  { client, range, options: { all = false, yes, json, min } }: Deletion,
+  { client, range, options }: Deletion,
 ): Promise<void> {
+  const { all = false, yes, json, min } = options;
   const { terminal } = context;
   const isWhole = Object.values(range).every((text) => text === undefined || text === '');
   // Require `--all` to delete everything, because an empty prefix often comes from an unset shell variable.
@@ -202,10 +205,14 @@ async function deleteKeys(
     context.exitWith('failed');
     return;
   }
+  const selected = all ? ({ all: 'yes' } as const) : range;
+  // The position only serves a hint. If the primary can't be asked, the deletion itself reports why.
+  const to = json === true ? undefined : await client.primaryPosition().catch(() => undefined);
   const bar = terminal.progress('delete', (keys) => counted(keys, 'key'));
   let deleted = 0;
+  let until: string | undefined;
   try {
-    for await (deleted of client.deleteKeys(all ? { all: 'yes' } : range)) {
+    for await ({ deleted, position: until } of client.deleteKeys(selected)) {
       if (count !== undefined) bar.show(Math.min(deleted, count), count);
     }
   } finally {
@@ -213,4 +220,7 @@ async function deleteKeys(
   }
   if (json === true) terminal.json({ deleted });
   else terminal.success(`OK, ${counted(deleted, 'key')} deleted`);
+  if (deleted > 0 && to !== undefined) {
+    terminal.note(`To take it back: ${undoCommand({ keys: selected, to, until }, options)}`);
+  }
 }

@@ -14,6 +14,7 @@ import {
   type MomentArgument,
   momentParameter,
   momentParser,
+  showMoment,
 } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
 import { type ClientFiles, commandLine } from '../terminal/command-line.ts';
@@ -23,6 +24,8 @@ import { UndoRun } from '../undo/undo-run.ts';
 interface UndoFlags extends ClientFiles {
   readonly prefix?: string;
   readonly key?: string;
+  readonly fromKey?: string;
+  readonly beforeKey?: string;
   readonly all?: boolean;
   readonly to?: MomentArgument;
   readonly until?: MomentArgument;
@@ -48,7 +51,17 @@ export function addUndoCommand(program: Command, context: CommandContext): void 
         .conflicts(['key', 'all']),
     )
     .addOption(new Option('--key <key>', 'only this key').argParser(parseText).conflicts('all'))
-    .option('--all', 'every key there is')
+    .addOption(
+      new Option('--from-key <key>', 'only this key and those behind it')
+        .argParser(parseText)
+        .conflicts(['key', 'all']),
+    )
+    .addOption(
+      new Option('--before-key <key>', 'only keys before this one')
+        .argParser(parseText)
+        .conflicts(['key', 'all']),
+    )
+    .option('--all', 'every key there is, except locks')
     .option('--to <moment>', 'a moment before the mistake', parseMoment)
     .option('--until <moment>', 'keys that were written after this moment stay (default: now)', parseMoment)
     .option('--dry-run', 'only show what would change')
@@ -75,6 +88,7 @@ Examples:
   $ shiplog undo --key order/7 --to 1.c04d-42 --yes
 
 "ago" counts on the cluster's clock. An undo prints the command that takes it back.
+Locks, the keys under lock/ that have a deadline, stay as they are unless --key or --prefix lock/ names them.
 Exit code 6: the undo did not finish; the message has the command that finishes it.`,
     )
     .action(async (flags: UndoFlags) => {
@@ -86,6 +100,9 @@ Exit code 6: the undo did not finish; the message has the command that finishes 
           'error: there is no terminal to ask at: add --dry-run to see what would change, or --yes to do it',
         );
       }
+      // A preview shows the time of `--to` itself.
+      if (yes && !dryRun) showMoment(context, '--to', to);
+      showMoment(context, '--until', until);
       await new UndoRun(context, {
         ...flags,
         keys,
@@ -100,7 +117,7 @@ Exit code 6: the undo did not finish; the message has the command that finishes 
     });
 }
 
-function keysOf(command: Command, { prefix, key, all }: UndoFlags): UndoKeys {
+function keysOf(command: Command, { prefix, key, fromKey, beforeKey, all }: UndoFlags): UndoKeys {
   const [argument] = command.args;
   if (argument !== undefined) {
     const asPrefix = commandLine([], { prefix: argument });
@@ -113,8 +130,9 @@ function keysOf(command: Command, { prefix, key, all }: UndoFlags): UndoKeys {
   if (key !== undefined) return { key };
   // An empty prefix often comes from an unset shell variable, so it does not stand for all keys.
   if (prefix === '') command.error('error: --prefix is empty; to put every key back, use --all');
-  if (prefix === undefined) {
+  if (fromKey === '' || beforeKey === '') command.error('error: --from-key and --before-key need a key');
+  if ((prefix ?? fromKey ?? beforeKey) === undefined) {
     command.error('error: say which keys to put back: --prefix PREFIX, --key KEY or --all');
   }
-  return { prefix };
+  return { prefix, from: fromKey, before: beforeKey };
 }

@@ -6,34 +6,54 @@ import type { AckLevel } from '../../protocol/ack-level.ts';
 import type { CommandContext } from '../command-context.ts';
 import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { exitCodeOf } from '../exit-codes.ts';
+import type { ClientFiles } from '../terminal/command-line.ts';
+import { undoCommand } from '../undo/undo-command.ts';
+import { ImportedKeys } from './imported-keys.ts';
 
-export interface UploadOptions {
+export interface UploadOptions extends ClientFiles {
   readonly url?: string;
   readonly ack?: AckLevel;
   readonly skip: number;
+  readonly json?: boolean;
+}
+
+export interface NodeUpload {
+  readonly upload: ImportUpload;
+  /** Prints the command that takes the finished upload back, if it had keys and `json` is not set. */
+  readonly showUndo: () => void;
 }
 
 /** Prepares the upload of `lines`. From now on, a signal aborts the upload, and a second one ends the process. */
 export function createUpload(
   context: CommandContext,
-  { url, ack, skip }: UploadOptions,
+  options: UploadOptions,
   lines: AsyncIterable<Uint8Array>,
-): ImportUpload {
+): NodeUpload {
+  const { url, ack, skip, json } = options;
   const { clock, random } = context.environment;
   const leave = new AbortController();
   const { stop, stopNow } = context.takeSignals();
   void stop.then((signal) => leave.abort(new Error(`ended by ${signal}`)));
   void stopNow.then(() => context.exitNow('outcomeUnknown'));
-  return new ImportUpload({
+  const imported = new ImportedKeys();
+  const upload = new ImportUpload({
     transport: nodeTransport(context),
     clock,
     url: url ?? defaultUrl(context),
     id: randomId(random),
     skip,
     ...(ack !== undefined && { ack }),
-    lines,
+    lines: json === true ? lines : imported.noting(lines),
     leave: leave.signal,
   });
+  const showUndo = (): void => {
+    const { range: keys } = imported;
+    const { positionBefore: to, account } = upload;
+    if (keys === undefined || to === undefined || account.position === null || account.lines <= skip) return;
+    const command = undoCommand({ keys, to, until: account.position }, options);
+    context.terminal.note(`To take ${skip === 0 ? 'it' : 'this part'} back: ${command}`);
+  };
+  return { upload, showUndo };
 }
 
 /**

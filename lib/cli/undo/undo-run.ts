@@ -6,16 +6,22 @@ import { isResponseLost } from '../../client/admin/lost-response.ts';
 import { type UndoRequest, undoLines } from '../../client/admin/past-calls.ts';
 import { outcomeUnknown } from '../../client/errors.ts';
 import { printable } from '../../env/observe/printable.ts';
-import type { UndoDone, UndoFailed, UndoReport } from '../../protocol/undo-document.ts';
+import {
+  type UndoDone,
+  type UndoFailed,
+  type UndoReport,
+  changedCount,
+} from '../../protocol/undo-document.ts';
 import type { CommandContext } from '../command-context.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
-import { type ClientFiles, commandLine, commandLineWithKey, flagsOf } from '../terminal/command-line.ts';
+import { type ClientFiles, commandLineWithKey, flagsOf } from '../terminal/command-line.ts';
 import { isConfirmed } from '../terminal/question.ts';
+import { undoCommand } from './undo-command.ts';
 import {
   SAMPLE_HEADING,
-  changedCount,
   countLines,
+  describeChange,
   describeKeys,
   describeProgress,
   describeTarget,
@@ -112,9 +118,17 @@ export class UndoRun {
     terminal.note(printable(`Nothing to change for ${describeKeys(keys)} since ${describeTarget(report)}.`));
     this.#showCounts(report);
     const { unchanged } = report.counts;
-    // The keys of a repeated undo are back already, and an earlier moment would take back too much.
+    const { lastChanges = [] } = report;
+    const [newest] = lastChanges;
     if (unchanged > 0) terminal.note(`  ${unchanged} already as they were then`);
-    else terminal.note(`Check the spelling, or give an earlier --to. ${this.#historyAdvice}`);
+    if (newest !== undefined) {
+      terminal.note('The last changes there, each with the moment before it:');
+      for (const change of lastChanges) terminal.note(printable(describeChange(change)));
+      terminal.note(`To take the newest back: ${this.#command(newest.positionBefore, newest.position)}`);
+    } else if (unchanged === 0) {
+      // A repeated undo gets no such advice, because an earlier moment would take back too much.
+      terminal.note(`Check the spelling, or give an earlier --to. ${this.#historyAdvice}`);
+    }
   }
 
   #showDone(done: UndoDone): void {
@@ -151,7 +165,7 @@ export class UndoRun {
     for (const line of countLines(report)) this.#context.terminal.note(line);
   }
 
-  #printJson(report: UndoReport & Partial<Pick<UndoDone, 'samples'>>, error?: string): void {
+  #printJson(report: UndoReport & Partial<Pick<UndoDone, 'samples' | 'lastChanges'>>, error?: string): void {
     const { isDryRun, to, toTime, until, positionBefore, position, counts, samples } = report;
     this.#context.terminal.json({
       isDryRun,
@@ -161,18 +175,16 @@ export class UndoRun {
       positionBefore,
       position,
       counts,
+      locksKept: report.locksKept,
       samples,
+      lastChanges: report.lastChanges,
       error,
     });
   }
 
   /** Returns the command for an undo of the same keys on the same node. */
   #command(to: string, until?: string): string {
-    const { keys, ack } = this.#options;
-    const words = ['shiplog', 'undo', ...('all' in keys ? ['--all'] : [])];
-    return printable(
-      commandLine(words, { ...('all' in keys ? {} : keys), to, until, ack, ...this.#nodeFlags }),
-    );
+    return undoCommand({ keys: this.#options.keys, to, until }, this.#options);
   }
 
   get #historyAdvice(): string {

@@ -1,13 +1,15 @@
 /** Pure functions that put the reports of an undo into words. */
 import { counted } from '../../base/counted.ts';
 import type { UndoKeys } from '../../client/admin/past-calls.ts';
-import type {
-  SampledValue,
-  UndoCounts,
-  UndoOutcome,
-  UndoProgress,
-  UndoReport,
-  UndoSample,
+import { LOCK_PREFIX } from '../../protocol/lock-prefix.ts';
+import {
+  type RangeChange,
+  type SampledValue,
+  type UndoOutcome,
+  type UndoProgress,
+  type UndoReport,
+  type UndoSample,
+  changedCount,
 } from '../../protocol/undo-document.ts';
 import { leadingHex } from '../terminal/describe-value.ts';
 import { localTime } from '../terminal/local-time.ts';
@@ -27,14 +29,13 @@ const SHOWN_OUTCOMES = Object.keys(WORDS) as readonly ShownOutcome[];
 
 export const SAMPLE_HEADING: readonly string[] = ['for example', 'undo will', 'value now', 'value then'];
 
-/** Returns the number of keys that an undo writes. */
-export function changedCount({ restored, reverted, deleted }: UndoCounts): number {
-  return restored + reverted + deleted;
-}
-
 export function describeKeys(keys: UndoKeys): string {
   if ('key' in keys) return `the key ${JSON.stringify(keys.key)}`;
-  return 'prefix' in keys ? `the keys that begin with ${JSON.stringify(keys.prefix)}` : 'all keys';
+  if ('all' in keys) return 'all keys';
+  const limits = Object.entries({ 'that begin with': keys.prefix, from: keys.from, before: keys.before })
+    .filter(([, key]) => key !== undefined)
+    .map(([words, key]) => `${words} ${JSON.stringify(key)}`);
+  return `the keys ${limits.join(', ')}`;
 }
 
 export function describeTarget({ to, toTime }: UndoReport): string {
@@ -42,13 +43,22 @@ export function describeTarget({ to, toTime }: UndoReport): string {
 }
 
 /** Returns one line for each outcome that occurs, such as `  12 to bring back (deleted since then)`. */
-export function countLines({ counts, isDryRun }: UndoReport): readonly string[] {
-  const outcomes = SHOWN_OUTCOMES.filter((outcome) => counts[outcome] > 0);
-  const width = Math.max(0, ...outcomes.map((outcome) => String(counts[outcome]).length));
-  return outcomes.map((outcome) => {
-    const { plan, done, reason } = WORDS[outcome];
-    return `  ${String(counts[outcome]).padStart(width)} ${isDryRun ? `to ${plan}` : done} (${reason})`;
-  });
+export function countLines({ counts, locksKept = 0, isDryRun }: UndoReport): readonly string[] {
+  const withoutLocks = { ...counts, kept: counts.kept - locksKept };
+  const rows = [
+    ...SHOWN_OUTCOMES.map((outcome) => ({ ...WORDS[outcome], count: withoutLocks[outcome] })),
+    { ...WORDS.kept, reason: `locks; only --key or --prefix ${LOCK_PREFIX} changes them`, count: locksKept },
+  ].filter(({ count }) => count > 0);
+  const width = Math.max(0, ...rows.map(({ count }) => String(count).length));
+  return rows.map(
+    ({ count, plan, done, reason }) =>
+      `  ${String(count).padStart(width)} ${isDryRun ? `to ${plan}` : done} (${reason})`,
+  );
+}
+
+export function describeChange({ type, count, key, time, positionBefore }: RangeChange): string {
+  const keys = `${JSON.stringify(key)}${count > 1 ? ` and ${count - 1} more` : ''}`;
+  return `  ${localTime(time)}  ${type === 'set' ? 'set' : 'deleted'} ${keys} (--to ${positionBefore})`;
 }
 
 export function sampleRows(samples: readonly UndoSample[]): readonly (readonly string[])[] {

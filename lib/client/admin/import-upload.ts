@@ -10,6 +10,7 @@ import { Exchange, type ExchangeOptions } from '../request/exchange.ts';
 import { jsonLines } from '../request/json-lines.ts';
 import { REDIRECT_STATUS } from '../request/redirect.ts';
 import { isResponseLost } from './lost-response.ts';
+import { probePrimary } from './probe-primary.ts';
 import { transportChannel } from './transport-channel.ts';
 
 export interface ImportUploadOptions {
@@ -62,6 +63,7 @@ export class ImportUpload {
   readonly #options: ImportUploadOptions;
   #url: string;
   #account: ImportAccount;
+  #positionBefore: string | undefined;
   /** The error that reading the input threw, if any. It ends the upload early. */
   #sourceError: Error | undefined;
 
@@ -69,6 +71,11 @@ export class ImportUpload {
     this.#options = options;
     this.#url = options.url;
     this.#account = { lines: options.skip, position: null, isExact: true };
+  }
+
+  /** The position that the primary had before the upload began. */
+  get positionBefore(): string | undefined {
+    return this.#positionBefore;
   }
 
   /** The progress that the node has reported so far. */
@@ -116,12 +123,11 @@ export class ImportUpload {
   async #findPrimary(): Promise<void> {
     const exchange = this.#exchange({ headMs: ASK_MS_MAX, idleMs: ASK_MS_MAX, signal: this.#options.leave });
     try {
-      await exchange.sendExpectingOk({ method: 'POST', target: `/import${this.#query()}`, body: '' });
+      this.#positionBefore = await probePrimary(exchange, this.#query());
     } catch (error) {
       const isEndlessRedirect = isShiplogError(error) && httpStatusOf(error) === REDIRECT_STATUS;
       throw isEndlessRedirect ? new ShiplogError('no-primary', error.message) : error;
     }
-    await exchange.text();
     this.#url = exchange.url;
   }
 

@@ -10,6 +10,7 @@ import type { SyncedAck } from '../../protocol/ack-level.ts';
 import type { HistoryLine } from '../../protocol/history-document.ts';
 import { UNDO_OUTCOMES, type UndoLine } from '../../protocol/undo-document.ts';
 import { isBase64 } from '../../protocol/value.ts';
+import type { KeysRange } from '../call-types.ts';
 import { askingForBytes } from '../calls/bytes.ts';
 import { queryOf } from '../calls/calls.ts';
 import { protocolError, unexpected } from '../errors.ts';
@@ -24,7 +25,7 @@ export interface NodeConnection {
   readonly url: string;
 }
 
-export type UndoKeys = { readonly prefix: string } | { readonly key: string } | { readonly all: 'yes' };
+export type UndoKeys = KeysRange | { readonly key: string } | { readonly all: 'yes' };
 
 /** A moment is an ISO 8601 time with a zone, a position, or a duration followed by ` ago`. */
 export interface UndoRequest {

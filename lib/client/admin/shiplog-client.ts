@@ -29,6 +29,7 @@ import { Exchange, type ExchangeOptions } from '../request/exchange.ts';
 import { jsonLines } from '../request/json-lines.ts';
 import { isResponseLost } from './lost-response.ts';
 import { type StatusDocument, readStatus } from './status-document.ts';
+import { probePrimary } from './probe-primary.ts';
 import { transportChannel } from './transport-channel.ts';
 
 export interface ShiplogClientOptions {
@@ -141,14 +142,19 @@ export class ShiplogClient {
     return this.#run(calls.count(range), KEYS_TIMEOUT_MS);
   }
 
+  /** Returns the position of the primary, also if this node is a replica that lags. It needs the right to write. */
+  primaryPosition(): Promise<string | undefined> {
+    return probePrimary(this.#exchange({ totalMs: this.#timeoutMs }));
+  }
+
   /**
-   * Deletes the keys in a range, and yields the running count. The last count is the total.
+   * Deletes the keys in a range, and yields the running count with its position. The last count is the total.
    * @throws the same errors as `set`.
    */
   async *deleteKeys(
     range: KeysRange | { readonly all: 'yes' },
     { ack }: { readonly ack?: AckLevel } = {},
-  ): AsyncGenerator<number, void> {
+  ): AsyncGenerator<{ readonly deleted: number; readonly position: string }, void> {
     const exchange = this.#exchange({ headMs: KEYS_TIMEOUT_MS, idleMs: KEYS_TIMEOUT_MS });
     try {
       await exchange.sendExpectingOk({
@@ -156,13 +162,13 @@ export class ShiplogClient {
         target: `/keys${calls.queryOf({ ...range, ack })}`,
       });
       for await (const document of jsonLines(exchange.chunks())) {
-        const { type, deleted, message } = (document ?? {}) as Readonly<Record<string, unknown>>;
+        const { type, deleted, position, message } = (document ?? {}) as Readonly<Record<string, unknown>>;
         if (type === 'failed') {
           throw outcomeUnknown(
             `the deletion broke off after ${String(deleted)} keys: ${String(message)}; run it again`,
           );
         }
-        yield Number(deleted);
+        yield { deleted: Number(deleted), position: String(position) };
         if (type === 'done') return;
       }
       throw protocolError('the answer ended too early');

@@ -3,7 +3,7 @@ import type { HistoryDone, HistoryEntry } from '../../protocol/history-document.
 import type { KeyRange } from '../../protocol/key-range.ts';
 import type { Moment } from '../../protocol/moment.ts';
 import type { Position } from '../../protocol/position.ts';
-import type { UndoCounts, UndoProgress, UndoSample } from '../../protocol/undo-document.ts';
+import type { RangeChange, UndoCounts, UndoProgress, UndoSample } from '../../protocol/undo-document.ts';
 import type { WriteDurability } from '../write-api.ts';
 
 /** A request may give a moment as an age. The node then goes by the cluster's clock, not by the client's. */
@@ -46,7 +46,9 @@ export interface RunningUndo extends Pick<UndoProgress, 'phase' | 'operationsRea
   readonly positionBefore: Position;
   readonly position: Position;
   readonly counts: UndoCounts;
+  readonly locksKept: number;
   readonly samples: readonly UndoSample[];
+  readonly lastChanges: readonly RangeChange[];
 }
 
 export interface HistoryRequest {

@@ -3,6 +3,7 @@ import type { DataOperation } from '../../protocol/operation.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import type { UndoOutcome } from '../../protocol/undo-document.ts';
 import { isSameValue } from '../../protocol/value.ts';
+import { isLock } from './spared-locks.ts';
 
 export interface KeyFacts {
   readonly key: string;
@@ -12,21 +13,30 @@ export interface KeyFacts {
   readonly current: StoredRow | null;
   /** True if a client has written the key after the last write that is taken back. */
   readonly isWrittenLater: boolean;
+  /** True if the key has to stay as it is, should it be a lock. */
+  readonly sparesLocks: boolean;
 }
 
+/** A report counts a `lock` among the keys that are `kept`. */
+export type KeyOutcome = UndoOutcome | 'lock';
+
 export interface UndoDecision {
-  readonly outcome: UndoOutcome;
+  readonly outcome: KeyOutcome;
   /** Absent if the key stays as it is. */
   readonly operation?: DataOperation;
 }
 
-export function decideUndo({ key, old, current, isWrittenLater }: KeyFacts, nowMs: number): UndoDecision {
+export function decideUndo(
+  { key, old, current, isWrittenLater, sparesLocks }: KeyFacts,
+  nowMs: number,
+): UndoDecision {
   const wanted = unlessExpired(old, nowMs);
   // This check comes before that of later writes. So a repeated undo counts the keys that the first attempt
   // has written as unchanged.
   if (isSameValue(wanted?.value, current?.value) && wanted?.expiresAtMs === current?.expiresAtMs) {
     return { outcome: wanted === old ? 'unchanged' : 'expired' };
   }
+  if (sparesLocks && (isLock(key, current) || isLock(key, wanted))) return { outcome: 'lock' };
   if (isWrittenLater) return { outcome: 'kept' };
   if (wanted === null) return { outcome: 'deleted', operation: { kind: 'delete', key } };
   const { value, expiresAtMs } = wanted;

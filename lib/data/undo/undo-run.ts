@@ -15,13 +15,19 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { type KeyBounds, boundsOf } from '../../protocol/key-range.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
-import type { UndoCounts, UndoSample } from '../../protocol/undo-document.ts';
+import {
+  type RangeChange,
+  type UndoCounts,
+  type UndoSample,
+  changedCount,
+} from '../../protocol/undo-document.ts';
 import { type PastSnapshot, storedRowOf } from '../past/archived-past.ts';
 import type { LogSpan } from '../past/log-spans.ts';
 import { type LoggedWrite, visitWrites } from '../past/logged-writes.ts';
 import type { RequestedMoment, RunningUndo, UndoRequest } from '../past/past-api.ts';
 import type { Past } from '../past/past.ts';
 import { ChangedKeys } from './changed-keys.ts';
+import { findLastChanges } from './last-changes.ts';
 import { BATCH_KEYS, UndoWriter, type UndoWriterParts, type UndoneKey } from './undo-writer.ts';
 
 export interface UndoParts extends UndoWriterParts {
@@ -43,6 +49,7 @@ export class UndoRun implements RunningUndo {
   readonly until: Position;
   phase: RunningUndo['phase'] = 'reading';
   operationsRead = 0;
+  lastChanges: readonly RangeChange[] = [];
   readonly #parts: UndoParts;
   readonly #request: UndoRequest;
   readonly #base: PastSnapshot | undefined;
@@ -94,6 +101,10 @@ export class UndoRun implements RunningUndo {
     return this.#writer.tally.counts;
   }
 
+  get locksKept(): number {
+    return this.#writer.tally.locksKept;
+  }
+
   get samples(): readonly UndoSample[] {
     return this.#writer.tally.samples;
   }
@@ -112,6 +123,9 @@ export class UndoRun implements RunningUndo {
   async run(): Promise<void> {
     const { low: lowest, high } = boundsOf(this.#request.range);
     for (let low = lowest; Buffer.compare(low, high) < 0;) low = await this.#undoSlice({ low, high });
+    if (changedCount(this.counts) > 0) return;
+    this.phase = 'reading';
+    this.lastChanges = await findLastChanges(this.#parts.past, this.#request.range, this.#base?.lsn ?? 0);
   }
 
   /** Undoes as much of the range as fits into memory, and returns where the rest begins. */

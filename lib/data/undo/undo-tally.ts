@@ -4,11 +4,10 @@ import {
   type SampledValue,
   UNDO_OUTCOMES,
   type UndoCounts,
-  type UndoOutcome,
   type UndoSample,
 } from '../../protocol/undo-document.ts';
 import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
-import type { KeyFacts } from './undo-decision.ts';
+import type { KeyFacts, KeyOutcome } from './undo-decision.ts';
 
 const SAMPLES_PER_OUTCOME = 5;
 const SAMPLE_CHARACTERS_MAX = 200;
@@ -18,6 +17,11 @@ const SAMPLE_BYTES_MAX = 150;
 export class UndoTally {
   readonly #counts = { restored: 0, reverted: 0, deleted: 0, unchanged: 0, expired: 0, kept: 0 };
   readonly #samples: UndoSample[] = [];
+  #locksKept = 0;
+
+  get locksKept(): number {
+    return this.#locksKept;
+  }
 
   get counts(): UndoCounts {
     return { ...this.#counts };
@@ -27,7 +31,9 @@ export class UndoTally {
     return UNDO_OUTCOMES.flatMap((outcome) => this.#samples.filter((sample) => sample.outcome === outcome));
   }
 
-  count(outcome: UndoOutcome, { key, current, old }: KeyFacts): void {
+  count(decided: KeyOutcome, { key, current, old }: KeyFacts): void {
+    if (decided === 'lock') this.#locksKept += 1;
+    const outcome = decided === 'lock' ? 'kept' : decided;
     this.#counts[outcome] += 1;
     if (outcome === 'unchanged' || this.#counts[outcome] > SAMPLES_PER_OUTCOME) return;
     this.#samples.push({ key, outcome, current: current && sampled(current), old: old && sampled(old) });

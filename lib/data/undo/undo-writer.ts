@@ -10,6 +10,7 @@ import type { Engine } from '../../storage/engine.ts';
 import type { UndoRequest } from '../past/past-api.ts';
 import type { WriteService } from '../write-service.ts';
 import type { ChangedKey } from './changed-keys.ts';
+import { sparesLocks } from './spared-locks.ts';
 import { type KeyFacts, type UndoDecision, decideUndo, unlessExpired } from './undo-decision.ts';
 import { UndoTally } from './undo-tally.ts';
 
@@ -36,6 +37,7 @@ export class UndoWriter {
   readonly tally = new UndoTally();
   readonly #parts: UndoWriterParts;
   readonly #request: UndoRequest;
+  readonly #sparesLocks: boolean;
   #pending = new Map<string, PendingWrite>();
   /** The keys that were looked up since the last commit, and the length of their old and current values. */
   #batch = { keyCount: 0, length: 0 };
@@ -44,6 +46,7 @@ export class UndoWriter {
   constructor(parts: UndoWriterParts, request: UndoRequest) {
     this.#parts = parts;
     this.#request = request;
+    this.#sparesLocks = sparesLocks(request.range);
   }
 
   /** The LSNs of the first and the last acknowledged write, or undefined while there is none. */
@@ -68,7 +71,7 @@ export class UndoWriter {
     const nowMs = table.nowMs();
     // `storedRow` leaves the row cache to the keys that clients read.
     const current = mayExist(changed) ? unlessExpired(table.storedRow(key) ?? null, nowMs) : null;
-    const facts = { key, old, current, isWrittenLater };
+    const facts = { key, old, current, isWrittenLater, sparesLocks: this.#sparesLocks };
     const { outcome, operation } = decideUndo(facts, nowMs);
     this.#batch.keyCount += 1;
     this.#batch.length += (old?.value.length ?? 0) + (current?.value.length ?? 0);

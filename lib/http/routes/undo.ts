@@ -60,7 +60,13 @@ export function addUndoRoute(
     if (!asked.isDryRun) logger.info('an undo is done', logFields());
     // The undo has succeeded, so a sample that the client can't read is no reason for an error.
     const samples = hasBase64 ? undo!.samples : undo!.samples.filter(hasOnlyText);
-    await progress.end({ type: 'done', ...report(), samples });
+    const { lastChanges } = undo!;
+    await progress.end({
+      type: 'done',
+      ...report(),
+      samples,
+      ...(lastChanges.length > 0 && { lastChanges }),
+    });
   });
 }
 
@@ -95,6 +101,7 @@ function reportOf(undo: RunningUndo, isDryRun: boolean): Omit<UndoReport, 'posit
     positionBefore: formatPosition(undo.positionBefore),
     position: undo.position,
     counts: undo.counts,
+    ...(undo.locksKept > 0 && { locksKept: undo.locksKept }),
   };
 }
 

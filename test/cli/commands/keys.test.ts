@@ -32,9 +32,9 @@ describe('shiplog keys', () => {
 
     it('makes --delete wait for the position', async () => {
       expect(await keys('--delete', '--yes', '--min', SHOWN)).to.include({ code: 0 });
-      expect(node.requests).to.have.length(2);
+      expect(node.requests).to.have.length(3);
       expect(node.requests[0]).to.match(/^GET /).and.include(`min=${SHOWN}`);
-      expect(node.requests[1]).to.equal('DELETE /keys?prefix=user');
+      expect(node.requests.slice(1)).to.deep.equal(['POST /import', 'DELETE /keys?prefix=user']);
     });
 
     it('keeps --delete from deleting if the position is lost', async () => {

@@ -51,11 +51,15 @@ describe('shiplog export and import', () => {
       expect(await readFile(file, 'utf8')).to.equal((await source.request('GET', '/export')).body);
       expect(await readdir(directory)).to.deep.equal(['all.ndjson']);
 
+      const before = (await target.status()).positions.visible;
       const read = await shiplog(['import', file, '--url', replica.url, '--ack', 'all']);
+      const after = (await target.status()).positions.visible;
       expect(read).to.deep.equal({
         code: 0,
         stdout: '',
-        stderr: `✓ 502 lines are in the cluster, at ${(await target.status()).positions.visible}\n`,
+        stderr:
+          `✓ 502 lines are in the cluster, at ${after}\n` +
+          `To take it back: shiplog undo --prefix key --to ${before} --until ${after} --ack all --url ${replica.url}\n`,
       });
       expect(await rowsOf(target)).to.deep.equal(await rowsOf(source));
     });

@@ -59,7 +59,8 @@ export async function importRedis(
     const totalCount = pattern === ALL_KEYS ? source.keyCount : undefined;
     activity.show(describeProgress(lines.keyCount + notices.leftOutCount, totalCount));
   };
-  const end = await createUpload(context, options, lines.chunks(source.groups(), showProgress))
+  const { upload, showUndo } = createUpload(context, options, lines.chunks(source.groups(), showProgress));
+  const end = await upload
     .run()
     .catch(endBeforeFirstKey)
     .finally(() => {
@@ -68,6 +69,7 @@ export async function importRedis(
     });
   for (const notice of notices.lines) terminal.warn(notice);
   report(context, options, { ...end, keys: lines.keysIn(end.account.lines), leftOut: notices.leftOutCount });
+  if (end.error === undefined) showUndo();
 }
 
 function patternOf({ match, prefix = '' }: RedisImportOptions): string {

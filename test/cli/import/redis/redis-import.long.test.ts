@@ -99,8 +99,10 @@ describe('shiplog import redis://…', () => {
       .set('elsewhere', '1')
       .move('elsewhere', 2)
       .exec();
+    const before = (await node.status()).positions.visible;
     const { code, stderr } = await runImport([redis.url]);
     expect(code, stderr).to.equal(0);
+    const after = (await node.status()).positions.visible;
     expect(stderr.trimEnd().split('\n')).to.have.members([
       'left out, type hash: "user:1"',
       'left out, type list: "queue\\u000a"',
@@ -110,7 +112,8 @@ describe('shiplog import redis://…', () => {
       'left out, value larger than 16.0 MiB: "huge"',
       'made permanent, deadline after the year 9999: "far"',
       'other databases were not read; to import one, end the URL with its number: /2 (1 key)',
-      `✓ 2 keys are in the cluster, at ${(await node.status()).positions.visible}; 6 left out`,
+      `✓ 2 keys are in the cluster, at ${after}; 6 left out`,
+      `To take it back: shiplog undo --all --to ${before} --until ${after} --url ${node.url}`,
     ]);
     expect(await storedKeys()).to.deep.equal(['far', 'kept']);
   });

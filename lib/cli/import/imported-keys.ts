@@ -1,0 +1,62 @@
+/**
+ * Finds the prefix that all keys of an import share. An undo of that prefix touches fewer writes of other
+ * clients than one of all keys, and a token that is limited to the prefix may run it.
+ */
+import { LIMITS } from '../../base/limits.ts';
+import { LineSplitter } from '../../base/line-splitter.ts';
+import type { UndoKeys } from '../../client/admin/past-calls.ts';
+
+export class ImportedKeys {
+  /** The prefix is undefined until the first key has passed. */
+  #prefix: string | undefined;
+  /** A line that begins with these bytes has a key with the prefix, and need not be parsed. */
+  #lineStart: Buffer | undefined;
+
+  /** The keys that an undo has to cover, or undefined if no key has passed. */
+  get range(): UndoKeys | undefined {
+    if (this.#prefix === undefined) return undefined;
+    return this.#prefix === '' ? { all: 'yes' } : { prefix: this.#prefix };
+  }
+
+  /** Yields the chunks of JSON lines unchanged, and notes their keys. */
+  async *noting(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+    const splitter = new LineSplitter({ lineBytesMax: LIMITS.importLineBytesMax });
+    for await (const chunk of chunks) {
+      this.#noteAll(splitter.lines(chunk));
+      yield chunk;
+    }
+    const rest = splitter.end();
+    if (rest !== undefined) this.#noteAll([rest]);
+  }
+
+  #noteAll(lines: Iterable<Buffer>): void {
+    if (this.#prefix === '') return;
+    try {
+      for (const line of lines) this.#note(line);
+    } catch {
+      // The node judges the lines, and names an invalid one. The range of all keys is right in any case.
+      this.#prefix = '';
+    }
+  }
+
+  #note(line: Buffer): void {
+    if (this.#lineStart?.every((byte, index) => byte === line[index]) === true) return;
+    const text = line.toString().trim();
+    if (text === '') return;
+    const { del, key = del } = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    if (typeof key !== 'string') return;
+    if (this.#prefix !== undefined && key.startsWith(this.#prefix)) return;
+    this.#prefix = commonPrefix(this.#prefix ?? key, key);
+    this.#lineStart = Buffer.from(JSON.stringify({ key: this.#prefix }).slice(0, -'"}'.length));
+  }
+}
+
+/** The prefix ends between characters, and before a NUL, which no argument of a command can hold. */
+function commonPrefix(one: string, other: string): string {
+  let prefix = '';
+  for (const character of one) {
+    if (character === '\0' || !other.startsWith(character, prefix.length)) break;
+    prefix += character;
+  }
+  return prefix;
+}
