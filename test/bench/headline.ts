@@ -84,13 +84,16 @@ export function renderHeadline(result: HeadlineResult): ReadonlyMap<string, stri
 }
 
 /** Returns the README's section on speed. */
-export function renderSummary({ peers, lag }: HeadlineResult): string {
-  const rates = (store: StoreName): string =>
-    `${roughly(rateOf(pairsOf(peers, 'get'), store))} reads/s and ` +
-    `${roughly(rateOf(pairsOf(peers, 'set'), store))} synced writes/s`;
+export function renderSummary({ peers, replicated, lag }: HeadlineResult): string {
+  const rates = (pairs: readonly Pair[], unit: string): string =>
+    `${roughly(rateOf(pairs, 'shiplog'))} ${unit} (${roughly(rateOf(pairs, 'peer'))})`;
+  const confirmed = replicated.map((round) => round[0]!);
   return [
-    `${CAN_PIN ? 'On one core, with' : 'With'} ${peers.options.connections} connections and small keys, for a few seconds: ${rates('shiplog')}.`,
-    `${storeLabel('peer')} with \`appendfsync always\` reaches ${rates('peer')} from the same load generator.`,
+    `These loads have ${peers.options.connections} connections and small keys, and last a few seconds. ` +
+      `In brackets is ${storeLabel('peer')} with \`appendfsync always\`.`,
+    `**With two copies**, as after \`npm start\` or \`shiplog init\`, a pair takes ${rates(confirmed, 'writes/s')}, each synced on both nodes.`,
+    `**With one copy**, a single node${CAN_PIN ? ' on one core' : ''} takes ${rates(pairsOf(peers, 'set'), 'synced writes/s')}. ` +
+      `It answers ${rates(pairsOf(peers, 'get'), 'reads/s')}.`,
     `At ${roughly(lag.writesPerS)} writes/s, a replica is ${median(lag.lagsMs).toFixed(1)} ms behind (median).`,
   ].join('\n');
 }

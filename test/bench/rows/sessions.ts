@@ -183,7 +183,7 @@ export function renderSessions(runs: readonly SessionsRun[], options: RowsOption
     conditions: conditionsOf(options, DURATION_S),
     text: text.join('\n'),
     summary:
-      `Storing new sessions of 300 bytes for ${durationOf(options, DURATION_S)} s without a pause, it takes ` +
+      `Storing new sessions of 300 bytes for ${durationOf(options, DURATION_S)} s without a pause, a single node takes ` +
       `${rateOf('shiplog')} writes/s, and ${PEER.name} ${rateOf('peer')}.\n` +
       '[Benchmarks](docs/benchmarks.md) has the hardware, the method and more figures.',
   };
