@@ -133,7 +133,7 @@ describe("the client's locks", () => {
 
   it('abort their signal soon after a long suspend, and let the next caller in', async () => {
     const lock = await db.lock('suspended', { ttl: '1h' });
-    const aborted = once(lock.signal, 'abort');
+    const aborted = once(lock.signal, 'abort', { signal: AbortSignal.timeout(30_000) });
     suspendFor(2 * 3_600_000);
     await aborted;
     await db.del('lock/suspended');

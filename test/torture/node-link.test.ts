@@ -66,6 +66,7 @@ describe('NodeLink', () => {
     link.silence(['to-peer']);
     client.write('two');
     const answer = once(client, 'data');
+    while (link.heldBytes === 0) await pause(1);
     expect(await Promise.race([answer, pause(50)])).to.equal('nothing');
     expect(received).to.equal('onetwo');
     expect(link.heldBytes).to.equal('answer'.length);

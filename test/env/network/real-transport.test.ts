@@ -240,14 +240,16 @@ for (const { of, asked } of WAYS) {
     });
 
     it('does not end the process when the reader leaves a body in the same turn in which it ends', async () => {
+      const firstRead = Promise.withResolvers<void>();
       const url = await serve((_request, response) => {
         response.write('first');
-        setTimeout(() => response.end('last'), 20);
+        void firstRead.promise.then(() => response.end('last'));
       });
       const { body } = await transport.request(url, get('/'));
       const seen: string[] = [];
       for await (const bytes of body) {
         seen.push(Buffer.from(bytes).toString());
+        firstRead.resolve();
         if (seen.at(-1) === 'last') break;
       }
       // An error that nobody hears comes a turn later, and mocha would report it for this test.

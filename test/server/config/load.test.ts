@@ -12,6 +12,7 @@ import { OPTIONS, OPTION_NAMES, flagOf, variableOf } from '../../../lib/server/c
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
 import { rejectionOf } from '../../env/rejection.ts';
+import { timeSince } from '../../support/test-times.ts';
 
 const nothing: ConfigInput = { environment: {}, flags: {} };
 
@@ -186,14 +187,14 @@ describe('configuration', () => {
 
   it('names the first few of many unknown options, in a moment', () => {
     const many = Object.fromEntries(Array.from({ length: 25_000 }, (_, index) => [`option${index}`, 'x']));
-    const startedMs = performance.now();
+    const start = timeSince();
     const lines = complaintOf({ ...nothing, file: 'n.json' }, JSON.stringify(many)).split('\n');
     expect(lines).to.have.lengthOf(6);
     expect(lines.at(-1)).to.equal('n.json: 24995 more options are unknown');
     expect(
       complaintOf({ ...nothing, file: 'n.json' }, JSON.stringify({ ['x'.repeat(1_000_000)]: 1 })).length,
     ).to.be.below(200);
-    expect(performance.now() - startedMs).to.be.below(1_000);
+    expect(timeSince(start).cpuSeconds).to.be.below(1);
   });
 
   it('names an option that the file has twice, however it is spelt there', () => {

@@ -6,6 +6,7 @@ import { isShiplogError } from '../../../lib/base/errors.ts';
 import { readBody, type TransportResponse } from '../../../lib/env/network/transport.ts';
 import { verifySnapshot } from '../../../lib/storage/snapshot/install.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
+import { eventually } from '../../support/cluster.ts';
 import { testEpoch } from '../../support/log-writer.ts';
 import { digestOf } from '../../support/memory-store.ts';
 import { rejectionOf } from '../../env/rejection.ts';
@@ -91,8 +92,7 @@ describe('SnapshotService', () => {
     );
     reject(new Error('the disk can not read it'));
     expect(await asked).to.contain('the disk can not read it');
-    await new Promise((resolve) => setTimeout(resolve, 50));
-    expect(readdirSync(fixture.snapshotDirectory)).to.deep.equal([]);
+    await eventually(() => readdirSync(fixture.snapshotDirectory).length === 0);
     await service.close();
   });
 
