@@ -5,65 +5,64 @@
  * Several mocha processes run at a time, each with a batch of files. The runner prints a line when a batch
  * ends, repeats failures and skipped tests at the end, and prints the totals on the last line.
  *
- *   node test/main.ts [--long] [--titles] [--times] [FILE…] [mocha option…]
+ *   node test/main.ts [--static] [--regular] [--long] [--titles] [--times] [FILE…] [mocha option…]
  *
- * A named file runs with its slow tests. `--titles` prints the title and the output of each test, and
- * `--times` lists the slow tests and files.
+ * The first three options choose what runs, and can be combined. A named file runs with its slow tests.
+ * `--titles` prints the title and the output of each test, and `--times` lists the slow tests and files.
  */
 import { globSync, readFileSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { join, resolve } from 'node:path';
 import { bundleProgram } from './support/bundled-program.ts';
 import { type Check, formatCounts, type Result, runCheck } from './support/check.ts';
 import { launcherFor } from './support/own-network.ts';
-import { type Batch, batchesOf } from './support/test-batches.ts';
+import { type Batch, batchesOf, isLongFile, type Suite } from './support/test-batches.ts';
 import { formatTime, slowestOf, timeSince } from './support/test-times.ts';
+import { workThrough } from './support/work-queue.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const SLOW_TITLE = '(slow)';
-const OWN_OPTIONS = new Set(['--long', '--titles', '--times']);
+/** The parts start in this order, so that the short batches of the regular suite fill the end of a run. */
+const PARTS = ['static', 'long', 'regular'] as const;
+const OWN_OPTIONS = new Set([...PARTS, 'titles', 'times'].map((name) => `--${name}`));
+const STATIC_CHECKS: readonly Check[] = [
+  // The compiler's threads would repeat much of each other's work, and the other cores are busy anyway.
+  { name: 'types', command: ['tsc', '--singleThreaded'] },
+  { name: 'types of the console', command: ['tsc', '--singleThreaded', '-p', 'lib/client/console'] },
+  { name: 'lint', command: ['oxlint'] },
+  { name: 'format', command: ['oxfmt', '--check', '{lib,test,examples}/**/*.{ts,js}'] },
+];
+/** Bundling does not pay off for fewer files. */
+const BUNDLED_FILES_MIN = 10;
 
 const given = process.argv.slice(2);
-const isLong = given.includes('--long');
 const named = given.filter((argument) => argument.endsWith('.ts'));
 const options = given.filter((argument) => !OWN_OPTIONS.has(argument) && !argument.endsWith('.ts'));
-const files =
-  named.length > 0
-    ? named
-    : globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] }).filter(isInSuite);
-
 const isCoverage = Boolean(process.env['NODE_V8_COVERAGE']);
-// Bundling does not pay off for a few files, and coverage has to see the files of lib/ themselves.
-const isBundled = named.length === 0 && !isCoverage;
-
-const sources: readonly Check[] =
-  isLong || isCoverage || named.length > 0
-    ? []
-    : [
-        { name: 'types', command: ['tsc'] },
-        { name: 'types of the console', command: ['tsc', '-p', 'lib/client/console'] },
-        { name: 'lint', command: ['oxlint'] },
-        { name: 'format', command: ['oxfmt', '--check', '{lib,test,examples}/**/*.{ts,js}'] },
-      ];
-const batches = batchesOf(files, { isLong });
-const idle = batches.idle.map(mochaOn);
-const busy = [...sources, ...batches.busy.map(mochaOn)];
-const checkCount = idle.length + busy.length;
-const results: (Result & Check)[] = [];
+const parts = chosenParts();
+const staticChecks = parts.includes('static') ? STATIC_CHECKS : [];
+const batches = parts.flatMap((part) => (part === 'static' ? [] : batchesOf(filesOf(part), part)));
+// Coverage has to see the files of lib/ themselves.
+const isBundled = batches.flatMap(({ files }) => files).length >= BUNDLED_FILES_MIN && !isCoverage;
 // V8 reports less precise coverage for code from the compile cache.
 const compileCache = isCoverage ? {} : { NODE_COMPILE_CACHE: join(ROOT, 'node_modules/.cache/tests') };
 const variables = isBundled ? await bundleProgram() : compileCache;
-// The long suite uses one worker fewer, because each campaign starts several processes.
-await Promise.all([
-  work(idle).then(() => work(busy)),
-  ...Array.from({ length: availableParallelism() + (isLong ? 0 : 1) }, () => work(busy)),
-]);
+
+const idle = batches.filter(({ isIdle }) => isIdle).map(mochaOn);
+const busy = [...staticChecks, ...batches.filter(({ isIdle }) => !isIdle).map(mochaOn)];
+const checkCount = idle.length + busy.length;
+const results: (Result & Check)[] = [];
+await workThrough({
+  idle: idle.map((check) => () => run(check)),
+  busy: busy.map((check) => () => run(check)),
+});
 
 if (given.includes('--times')) {
   printList('Slow tests', slowestOf(results.flatMap(({ times }) => times?.tests ?? [])));
   printList('Slow files', slowestOf(results.flatMap(({ times }) => times?.files ?? [])));
 }
-for (const { name, failed, failures } of results) if (failed > 0) printList(`Failed in ${name}`, [failures]);
+for (const { name, failed, failures } of results) {
+  if (failed > 0 && checkCount > 1) printList(`Failed in ${name}`, [failures]);
+}
 const skips = Map.groupBy(
   results.flatMap((each) => each.skips),
   (reason) => reason,
@@ -80,53 +79,61 @@ console.log(`\nin ${seconds.toFixed(0)} s, with ${cpuSeconds.toFixed(0)} s of CP
 console.log(formatCounts({ passed, failed, skipped }));
 process.exitCode = failed > 0 || passed === 0 ? 1 : 0;
 
-async function work(waiting: Check[]): Promise<void> {
-  for (let check = waiting.shift(); check !== undefined; check = waiting.shift()) {
-    const start = timeSince();
-    const result = await runCheck(check, variables);
-    results.push({ ...check, ...result });
-    const progress = `${results.length}/${checkCount}`.padStart(7);
-    const elapsed = new Date(process.uptime() * 1_000).toISOString().slice(11, 19);
-    const time = formatTime(result.times?.total ?? { seconds: timeSince(start).seconds });
-    console.log(`${progress} ${elapsed} ${result.failed > 0 ? 'FAIL' : 'ok  '} ${time}  ${check.name}`);
-    if (given.includes('--titles')) console.log(result.output);
-    // A failure shows at once, unless the summary follows anyway.
-    else if (result.failed > 0 && results.length < checkCount) console.log(`\n${result.failures}\n`);
-  }
+function chosenParts(): readonly (typeof PARTS)[number][] {
+  const chosen = PARTS.filter((part) => given.includes(`--${part}`));
+  if (chosen.length > 0) return chosen;
+  return isCoverage || named.length > 0 ? ['regular'] : ['static', 'regular'];
+}
+
+function filesOf(suite: Suite): readonly string[] {
+  if (named.length > 0) return named;
+  return globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] }).filter((file) =>
+    suite === 'long' ? isLongFile(file) || hasSlowTests(file) : !isLongFile(file),
+  );
+}
+
+function hasSlowTests(file: string): boolean {
+  return / \(slow\)['"`]/.test(readFileSync(join(ROOT, file), 'utf8'));
+}
+
+async function run(check: Check): Promise<void> {
+  const start = timeSince();
+  const result = await runCheck(check, variables);
+  results.push({ ...check, ...result });
+  const progress = `${results.length}/${checkCount}`.padStart(7);
+  const elapsed = new Date(process.uptime() * 1_000).toISOString().slice(11, 19);
+  const time = formatTime(result.times?.total ?? { seconds: timeSince(start).seconds });
+  console.log(`${progress} ${elapsed} ${result.failed > 0 ? 'FAIL' : 'ok  '} ${time}  ${check.name}`);
+  if (given.includes('--titles')) console.log(result.output);
+  else if (result.failed > 0) console.log(withoutPassedTests(result.output));
+}
+
+/** Keeps the failures, and the logs that a failing test prints. */
+function withoutPassedTests(output: string): string {
+  return output.replaceAll(/^ +(?:\S+m +)?✔.*\n/gm, '');
 }
 
 function printList(heading: string, lines: readonly string[]): void {
   if (lines.length > 0) console.log(`\n${heading}:\n${lines.join('\n')}`);
 }
 
-function mochaOn(batch: Batch): Check {
+function mochaOn({ suite, files }: Batch): Check {
   const isWhole =
-    named.length > 0 || batch.every(isLongFile) || options.some((option) => /^(-[fg]|--f?grep)/.test(option));
-  const titles = isWhole ? [] : ['--fgrep', SLOW_TITLE, ...(isLong ? [] : ['--invert'])];
+    named.length > 0 || files.every(isLongFile) || options.some((option) => /^(-[fg]|--f?grep)/.test(option));
+  const titles = isWhole ? [] : ['--fgrep', SLOW_TITLE, ...(suite === 'long' ? [] : ['--invert'])];
   const threads = isBundled ? ['--require', './test/support/bundled-threads.ts'] : [];
+  const name = files.length > 2 ? `${files[0]} and ${files.length - 1} more files` : files.join(' ');
   return {
-    name: batch.length > 2 ? `${batch[0]} and ${batch.length - 1} more files` : batch.join(' '),
-    launcher: launcherFor(batch.map((file) => resolve(ROOT, file))),
+    name: suite === 'long' && !isWhole ? `${name} ${SLOW_TITLE}` : name,
+    launcher: launcherFor(files.map((file) => resolve(ROOT, file))),
     command: [
       'mocha',
       ...threads,
-      ...batch,
+      ...files,
       '--reporter-option=times',
       process.stdout.isTTY ? '--color' : '--no-color',
       ...titles,
       ...options,
     ],
   };
-}
-
-function isInSuite(file: string): boolean {
-  return isLong ? isLongFile(file) || hasSlowTests(file) : !isLongFile(file);
-}
-
-function isLongFile(file: string): boolean {
-  return file.endsWith('.long.test.ts');
-}
-
-function hasSlowTests(file: string): boolean {
-  return /\(slow\)['`], /.test(readFileSync(join(ROOT, file), 'utf8'));
 }

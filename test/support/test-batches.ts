@@ -2,8 +2,8 @@
 
 /** These files mostly wait: for timeouts, for health checks, or for threads of low priority. */
 const MOSTLY_IDLE =
-  /\/(sqlite-store|snapshot-service|(suites|haproxy|installed-chart|slow-followers)\.long)\.test\./;
-/** These files take a minute or more. They start first, in this order, so that the run does not end with one. */
+  /\/(sqlite-store|snapshot-service|slow-clients|(suites|haproxy|installed-chart|slow-followers|steady-readers)\.long)\.test\./;
+/** These files take longest. They start first, in this order, so that the run does not end with one. */
 const LONGEST = [
   'test/docs/docs.test.ts',
   'test/package/installed-package.long.test.ts',
@@ -17,32 +17,45 @@ const LONGEST = [
   'test/http/fast/differential.long.test.ts',
 ];
 /** Files of one batch share the time that a process takes to load and to compile `lib/`. */
-const FILES_PER_BATCH = 32;
+const FILES_PER_BATCH = { regular: 32, long: 8 } as const;
+/** These tests spend their time in other processes. As small batches, they fill the end of the run. */
+const WITH_PROCESSES = /^test\/(cli|integration)\//;
+const FILES_PER_SMALL_BATCH = 8;
 
-export type Batch = readonly string[];
+export type Suite = keyof typeof FILES_PER_BATCH;
 
-export interface Batches {
-  /** These batches run one after another, beside the busy ones. */
-  readonly idle: readonly Batch[];
-  readonly busy: readonly Batch[];
+export interface Batch {
+  readonly suite: Suite;
+  readonly files: readonly string[];
+  /** Idle batches run one after another, beside the others. */
+  readonly isIdle: boolean;
 }
 
-/** In the long suite, each file is a batch of its own. */
-export function batchesOf(files: readonly string[], { isLong }: { readonly isLong: boolean }): Batches {
-  const idle = files.filter((file) => MOSTLY_IDLE.test(file));
+export function batchesOf(files: readonly string[], suite: Suite): readonly Batch[] {
+  const inBatchesOf = (size: number, group: readonly string[] = [], isIdle = false): readonly Batch[] =>
+    Array.from({ length: Math.ceil(group.length / size) }, (_, index) => ({
+      suite,
+      files: group.slice(index * size, (index + 1) * size),
+      isIdle,
+    }));
   const longest = LONGEST.filter((file) => files.includes(file));
-  const others = files.filter((file) => !idle.includes(file) && !longest.includes(file));
-  // Integration tests spend their time in other processes. As small batches, they fill the end of the run.
-  const single = others.filter((file) => isLong || file.startsWith('test/integration/'));
-  const shared = others.filter((file) => !single.includes(file));
-  return {
-    idle: inBatchesOf(1, idle),
-    busy: [...inBatchesOf(1, longest), ...inBatchesOf(FILES_PER_BATCH, shared), ...inBatchesOf(1, single)],
-  };
+  const others = files.filter((file) => !longest.includes(file));
+  const { idle, single, shared, small } = Object.groupBy(others, kindOf);
+  return [
+    ...inBatchesOf(1, idle, true),
+    ...inBatchesOf(1, longest),
+    ...inBatchesOf(1, single),
+    ...inBatchesOf(FILES_PER_BATCH[suite], shared),
+    ...inBatchesOf(FILES_PER_SMALL_BATCH, small),
+  ];
 }
 
-function inBatchesOf(size: number, files: readonly string[]): readonly Batch[] {
-  return Array.from({ length: Math.ceil(files.length / size) }, (_, index) =>
-    files.slice(index * size, (index + 1) * size),
-  );
+export function isLongFile(file: string): boolean {
+  return file.endsWith('.long.test.ts');
+}
+
+function kindOf(file: string): 'idle' | 'single' | 'shared' | 'small' {
+  if (MOSTLY_IDLE.test(file)) return 'idle';
+  if (isLongFile(file)) return 'single';
+  return WITH_PROCESSES.test(file) ? 'small' : 'shared';
 }
