@@ -7,6 +7,7 @@ import { formatPosition } from '../../lib/protocol/position.ts';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { until } from '../support/until.ts';
 import { TestServer, problemOf, rawProblemOf } from './test-server.ts';
+import { ANY_CHARACTER } from '../support/any-character.ts';
 
 describe('the data routes', () => {
   let server: TestServer;
@@ -464,7 +465,7 @@ describe('the data routes', () => {
   });
 
   it('bring back any value under any key, in every form', async () => {
-    const texts = fc.string({ unit: 'binary', maxLength: 100 });
+    const texts = fc.string({ unit: ANY_CHARACTER, maxLength: 100 });
     await fc.assert(
       fc.asyncProperty(
         texts.filter((key) => key !== ''),

@@ -4,6 +4,7 @@ import * as fc from 'fast-check';
 import { isShiplogError } from '../../lib/base/errors.ts';
 import { textOf } from '../../lib/protocol/operation-codec.ts';
 import { decodeKey as decodeBytes } from '../../lib/http/request/key.ts';
+import { ANY_CHARACTER } from '../support/any-character.ts';
 
 /** As a request target has it: one byte per character. */
 function decodeKey(raw: string): string {
@@ -93,7 +94,7 @@ describe('decodeKey', () => {
 
   it('gives back every key that was encoded the usual way', () => {
     const keys = fc
-      .string({ unit: 'binary', minLength: 1, maxLength: 200 })
+      .string({ unit: ANY_CHARACTER, minLength: 1, maxLength: 200 })
       .filter((key) => key.isWellFormed());
     fc.assert(fc.property(keys, (key) => decodeKey(encodeURIComponent(key)) === key));
   });

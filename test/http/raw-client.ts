@@ -12,14 +12,19 @@ export interface RawAnswer {
 export class RawClient {
   readonly socket: Socket;
   #received: Buffer = Buffer.alloc(0);
+  /** These chunks follow `#received`. Joining each at once would copy a large answer hundreds of times. */
+  readonly #chunks: Buffer[] = [];
+  /** The answer that has begun needs this many more bytes. */
+  #missingBytes = 0;
   #ended = false;
   #wake: () => void = () => {};
 
   private constructor(socket: Socket) {
     this.socket = socket;
     socket.on('data', (chunk: Buffer) => {
-      this.#received = Buffer.concat([this.#received, chunk]);
-      this.#wake();
+      this.#chunks.push(chunk);
+      this.#missingBytes -= chunk.length;
+      if (this.#missingBytes <= 0) this.#wake();
     });
     const onEnd = (): void => {
       this.#ended = true;
@@ -66,6 +71,7 @@ export class RawClient {
    */
   async ended(): Promise<string> {
     while (!this.#ended) await this.#more();
+    this.#joinChunks();
     return this.#received.toString('latin1');
   }
 
@@ -79,7 +85,12 @@ export class RawClient {
     });
   }
 
+  #joinChunks(): void {
+    if (this.#chunks.length > 0) this.#received = Buffer.concat([this.#received, ...this.#chunks.splice(0)]);
+  }
+
   #parse(bodiless: boolean): RawAnswer | undefined {
+    this.#joinChunks();
     const end = this.#received.indexOf('\r\n\r\n');
     if (end === -1) return undefined;
     const [statusLine, ...lines] = this.#received.toString('latin1', 0, end).split('\r\n');
@@ -93,7 +104,8 @@ export class RawClient {
     if (bodiless || status < 200 || status === 304) return this.#taken({ status, headers, body: '' }, rest);
 
     const length = Number(headers['content-length'] ?? 0);
-    if (rest.length < length) return undefined;
+    this.#missingBytes = length - rest.length;
+    if (this.#missingBytes > 0) return undefined;
     return this.#taken({ status, headers, body: rest.toString('utf8', 0, length) }, rest.subarray(length));
   }
 

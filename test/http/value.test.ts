@@ -7,6 +7,7 @@ import { type ErrorCode, isShiplogError } from '../../lib/base/errors.ts';
 import { MIB } from '../../lib/base/limits.ts';
 import { decodeUtf8 } from '../../lib/base/utf8.ts';
 import { type BodyKind, type TextKind, bodyKindOf, decodeValue } from '../../lib/http/request/value.ts';
+import { ANY_CHARACTER } from '../support/any-character.ts';
 
 describe('the value in a body', () => {
   describe('kinds', () => {
@@ -89,7 +90,7 @@ describe('the value in a body', () => {
     it('gives back every string that was written as JSON', () => {
       fc.assert(
         fc.property(
-          fc.string({ unit: 'binary' }),
+          fc.string({ unit: ANY_CHARACTER }),
           (value) => decode('json', JSON.stringify(value)) === value,
         ),
       );
@@ -182,7 +183,7 @@ describe('the value in a body', () => {
     });
 
     it('gives back every value that was encoded as a form', () => {
-      const values = fc.string({ unit: 'binary' });
+      const values = fc.string({ unit: ANY_CHARACTER });
       fc.assert(
         fc.property(values, (value) => decode('form', String(new URLSearchParams({ value }))) === value),
       );
@@ -213,7 +214,7 @@ describe('the value in a body', () => {
     });
   });
 
-  it('is refused above 16 MiB of UTF-8, however it was written', () => {
+  it('is refused above 16 MiB of UTF-8, however it was written (slow)', () => {
     expect(decodeValue('json', Buffer.from(`"${'\\u0001'.repeat(16 * MIB)}"`))).to.have.length(16 * MIB);
     expect(decodeValue('form', Buffer.from(`value=${'%01'.repeat(16 * MIB)}`))).to.have.length(16 * MIB);
     failure('value-too-large', () => decodeValue('form', Buffer.from(`value=${'%01'.repeat(16 * MIB + 1)}`)));

@@ -5,6 +5,7 @@ import * as fc from 'fast-check';
 import { KIB, LIMITS } from '../../lib/base/limits.ts';
 import { ByteCalls, type Line, linesIn, memberOf, positionOf } from '../support/byte-calls.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
+import { ANY_CHARACTER } from '../support/any-character.ts';
 
 const BINARY = Buffer.from([0xff, 0x00, 0xfe]);
 const AS_JSON = { accept: 'application/json' };
@@ -13,7 +14,7 @@ const AS_JSON = { accept: 'application/json' };
 const TRAPS = ['eda080', 'c080', 'f09f90', 'efbbbf', 'efbfbd', '00', '0d0a', '225c'];
 const piece = fc.oneof(
   fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes)),
-  fc.string({ unit: 'binary' }).map((text) => Buffer.from(text)),
+  fc.string({ unit: ANY_CHARACTER }).map((text) => Buffer.from(text)),
   fc.constantFrom(...TRAPS).map((hex) => Buffer.from(hex, 'hex')),
 );
 /** The longer values pass the sizes at which a node changes how it copies, forwards and sends them. */

@@ -9,12 +9,13 @@ import type {
 } from '../../lib/protocol/operation.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
 import { binaryValue } from '../support/binary-values.ts';
+import { ANY_CHARACTER } from '../support/any-character.ts';
 
 const id = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => Buffer.from(bytes).toString('hex'));
 const number = fc.maxSafeNat();
 
 const text = fc.oneof(
-  fc.string({ unit: 'binary', maxLength: 40 }),
+  fc.string({ unit: ANY_CHARACTER, maxLength: 40 }),
   fc.constantFrom(
     '',
     '\0',

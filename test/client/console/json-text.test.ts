@@ -1,11 +1,12 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { compactJson, indentJson, isJsonDocument } from '../../../lib/client/console/json-text.ts';
+import { ANY_CHARACTER } from '../../support/any-character.ts';
 
 describe('JSON in the console', () => {
   it('is indented and compacted as JSON.stringify does it', () => {
     fc.assert(
-      fc.property(fc.array(fc.jsonValue({ maxDepth: 4, stringUnit: 'binary' })), (value) => {
+      fc.property(fc.array(fc.jsonValue({ maxDepth: 4, stringUnit: ANY_CHARACTER })), (value) => {
         const [compact, indented] = [JSON.stringify(value), JSON.stringify(value, null, 2)];
         expect([indentJson(compact), compactJson(indented)]).to.deep.equal([indented, compact]);
       }),

@@ -11,6 +11,7 @@ import {
   type LoggerOptions,
   type NodeLogger,
 } from '../../../lib/env/observe/winston-logger.ts';
+import { ANY_CHARACTER } from '../../support/any-character.ts';
 
 /** All that could end a line, move a cursor or turn text around. */
 const HOSTILE = [
@@ -32,7 +33,7 @@ const UNSAFE = /[\u0000-\u0009\u000b-\u001f\u007f-\u009f\u2028\u2029\u202e\u2066
 describe('printable', () => {
   it('leaves no character that ends a line or steers a terminal, and every other as it is', () => {
     assert(
-      property(string({ unit: 'binary' }), (original) => {
+      property(string({ unit: ANY_CHARACTER }), (original) => {
         const escaped = printable(original);
         expect(escaped).not.to.match(UNSAFE);
         expect(escaped).not.to.contain('\n');
