@@ -121,7 +121,7 @@ describe('a batch', () => {
   });
 
   for (const kind of ['kill', 'power cut'] as const) {
-    it(`is there as a whole or not at all after a ${kind} at any call to the disk, on the primary and on a replica`, async () => {
+    it(`is there as a whole or not at all after a ${kind} at any call to the disk, on the primary and on a replica (slow)`, async () => {
       const outcomes = { old: 0, new: 0 };
       for (let run = 0; run < 40; run += 1) {
         const haltAtCall = 1 + Math.floor(run / 4);

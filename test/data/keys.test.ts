@@ -49,7 +49,7 @@ describe('keys of a node', () => {
   });
 
   // consul#1278
-  it('are deleted with one sync for a hundred or more, also over several turns of the store', async () => {
+  it('are deleted with one sync for a hundred or more, also over several turns of the store (slow)', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair({
       segmentBytes: 1 << 22,
       checkpointOperations: 100_000,

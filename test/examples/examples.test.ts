@@ -38,7 +38,7 @@ describe('the examples', () => {
   });
   after(() => cluster.dispose());
 
-  it('are all run, here or by web-app.test.ts', () => {
+  it('are all run, here or by web-app.long.test.ts', () => {
     expect(globSync('*.ts', { cwd: EXAMPLES })).to.have.members([...Object.keys(OUTPUTS), 'web-app.ts']);
   });
 

@@ -58,7 +58,7 @@ describe('a hostile peer', () => {
     };
   }
 
-  it('is forgotten if it reports very many node ids', async () => {
+  it('is forgotten if it reports very many node ids (slow)', async () => {
     const members = Array.from({ length: LIMITS.membersMax }, (_, index) => ({
       nodeId: String(index).padStart(32, '0'),
       name: `${index}`.padEnd(100, 'n'),

@@ -254,7 +254,7 @@ describe('the batch route', () => {
     expect(server.node.batches).to.have.length(1);
   });
 
-  it('takes one operation with the largest value, however JSON spells it', async () => {
+  it('takes one operation with the largest value, however JSON spells it (slow)', async () => {
     const value = '\u0001'.repeat(LIMITS.valueBytesMax);
     expect((await batch([{ set: 'a', value }])).status).to.equal(200);
     expect(server.node.rows.get('a')!.value === value).to.equal(true);
@@ -426,7 +426,7 @@ describe('the mget route', () => {
     );
   });
 
-  it('says how many keys fit if their values are too large for one answer, and sends the largest that fits', async () => {
+  it('says how many keys fit if their values are too large for one answer, and sends the largest that fits (slow)', async () => {
     const value = 'ü'.repeat(3 * MIB);
     for (const key of ['a', 'b', 'c']) await server.post(`/set/${key}`, value);
     const problem = await problemOf(await mget(['a', 'b', 'c']), 413, 'answer-too-large');

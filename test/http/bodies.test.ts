@@ -55,7 +55,7 @@ describe('request bodies', () => {
     ).to.equal(200);
   });
 
-  it('of 400 MiB in chunks get their 413, even where the client reads it only at the end, and memory stays flat', async () => {
+  it('of 400 MiB in chunks get their 413, even where the client reads it only at the end, and memory stays flat (slow)', async () => {
     await start();
     const client = await server.open();
     const answer = client.answer();
@@ -77,7 +77,7 @@ describe('request bodies', () => {
     client.close();
   });
 
-  it('of many tiny chunks take no more memory than their bytes', async () => {
+  it('of many tiny chunks take no more memory than their bytes (slow)', async () => {
     await start();
     const client = await server.open();
     await client.send(`POST /set/k HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n`);
@@ -89,7 +89,7 @@ describe('request bodies', () => {
     client.close();
   });
 
-  it('are counted against one budget: of a thousand large ones at once, those beyond it get 503 and memory stays bounded', async () => {
+  it('are counted against one budget: of a thousand large ones at once, those beyond it get 503 and memory stays bounded (slow)', async () => {
     const requestBodies = new BodyBudget(8 * MIB);
     // A thousand clients live in this process too: on a busy machine they are slow to speak and to read.
     await start({

@@ -169,7 +169,7 @@ describe('the import route', () => {
     expect(bytes.length).to.be.greaterThan(4);
   });
 
-  it('takes the largest value with every byte escaped', async () => {
+  it('takes the largest value with every byte escaped (slow)', async () => {
     await start();
     expect(
       await documents(
@@ -376,7 +376,7 @@ describe('the import route', () => {
     const lines = sampleLines(60);
     const bytes = Buffer.from(`${lines.join('\n')}\n`);
 
-    it('by a body that ends too early has taken exactly the whole lines before, at every byte', async () => {
+    it('by a body that ends too early has taken exactly the whole lines before, at every byte (slow)', async () => {
       await start();
       for (let cut = 1; cut < bytes.length; cut += 7) {
         server.node.rows.clear();
@@ -397,7 +397,7 @@ describe('the import route', () => {
       }
     });
 
-    it('by its connection says afterwards how many lines are there, at every byte, and goes on from there', async () => {
+    it('by its connection says afterwards how many lines are there, at every byte, and goes on from there (slow)', async () => {
       await start();
       const counts = new Set<unknown>();
       for (let cut = 0; cut < bytes.length; cut += 61) {
@@ -529,7 +529,7 @@ describe('the import route', () => {
     await stopped;
   });
 
-  it('keeps its client waiting while the disk is slow, in little memory', async () => {
+  it('keeps its client waiting while the disk is slow, in little memory (slow)', async () => {
     const requestBodies = new BodyBudget(64 * MIB);
     await start({ app: { requestBodies } });
     const gate = Promise.withResolvers<void>();
@@ -583,7 +583,7 @@ describe('the import route', () => {
     expect(said[0]).to.include({ code: 'body-timeout', lines: 1 });
   });
 
-  it('keeps nothing of one that broke off but how far it came', async () => {
+  it('keeps nothing of one that broke off but how far it came (slow)', async () => {
     await start();
     const before = heldBuffersBytes(0);
     for (let round = 0; round < 8; round += 1) {

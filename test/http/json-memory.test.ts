@@ -23,7 +23,7 @@ const DOCUMENTS = {
 
 describe('JSON that is small as text and large as objects', () => {
   for (const [name, script] of Object.entries(DOCUMENTS)) {
-    it(`is refused before it is built: ${name}`, () => {
+    it(`is refused before it is built: ${name} (slow)`, () => {
       const code = `try { ${script} } catch (error) { console.log(error.code); }`;
       const { stdout, stderr } = spawnSync(
         process.execPath,

@@ -36,7 +36,7 @@ describe('failover between processes', () => {
     return (await promisify(execFile)(PROMOTE, [node.url, '--yes', '--json'], { timeout: 30_000 })).stdout;
   }
 
-  it('switches over under load without losing an acknowledged write', async () => {
+  it('switches over under load without losing an acknowledged write (slow)', async () => {
     const [a, b, c] = await threeNodes();
     const acknowledged = new Map<string, string>();
     let isOver = false;

@@ -64,7 +64,7 @@ describe('a node whose table finds no disk space', () => {
     await machine.stop();
   });
 
-  it('shows after a restart what it showed before', async () => {
+  it('shows after a restart what it showed before (slow)', async () => {
     let rounds = 0;
     for (; rounds < 19; rounds += 1) await putTogether(cluster, machine, rounds);
     expect(await rejectionOf(putTogether(cluster, machine, rounds))).to.include({ code: 'disk-full' });

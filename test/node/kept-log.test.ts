@@ -163,7 +163,7 @@ describe('the log that is kept', () => {
     await cluster.stopAll();
   });
 
-  it('is there for a replica that was away while its primary started', async () => {
+  it('is there for a replica that was away while its primary started (slow)', async () => {
     const retention = { bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 };
     const { cluster, primary, replica } = await MemoryCluster.pair({
       retention,

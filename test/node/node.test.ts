@@ -483,7 +483,7 @@ describe('Node', () => {
     });
 
     for (const valueBytes of [20, 1_000_000]) {
-      it(`does not start where the replay of values of ${valueBytes} bytes fails, and starts when it no longer does`, async () => {
+      it(`does not start where the replay of values of ${valueBytes} bytes fails, and starts when it no longer does (slow)`, async () => {
         const cluster = new MemoryCluster();
         const machine = cluster.machine('primary', {
           checkpointOperations: 1_000_000,

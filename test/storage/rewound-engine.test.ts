@@ -97,7 +97,7 @@ describe('an engine whose data is rewound', () => {
     return copy;
   }
 
-  it('has the old or the new state, and passes verification, whichever step was the last', async () => {
+  it('has the old or the new state, and passes verification, whichever step was the last (slow)', async () => {
     const rewound = await copyOf(template);
     await SQLITE_STORES.rewind(rewound.databasePath, rewind);
     const states = [await stateOf(await copyOf(template))];

@@ -35,7 +35,7 @@ describe('Retention', () => {
     return retention;
   }
 
-  it('holds a steady number of objects once the retention is full', async () => {
+  it('holds a steady number of objects once the retention is full (slow)', async () => {
     const retention = start();
     for (let hour = 1; hour <= 11 * 24; hour += 1) {
       for (let count = 0; count < 4; count += 1) {

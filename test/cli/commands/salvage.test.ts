@@ -594,7 +594,7 @@ describe('shiplog salvage', () => {
     });
   });
 
-  it('works against a real node, as a process', async () => {
+  it('works against a real node, as a process (slow)', async () => {
     const dataDirectory = join(directory.path, 'node');
     const server = await ServeProcess.start({ dataDirectory });
     try {

@@ -40,7 +40,7 @@ describe('folders in the console', () => {
     expect(requestCount).to.be.at.most(4);
   });
 
-  it('appear on exactly one page, and the last page is not empty', async () => {
+  it('appear on exactly one page, and the last page is not empty (slow)', async () => {
     const names = numbered('c/', 200).map((name, index) => name + [':', ':', '/', ''][(index + 1) % 4]);
     await store(names.flatMap((name) => (/[:/]$/.test(name) ? numbered(name, 3) : [name])));
     const first = await readFolderPage(db, { prefix: 'c/', after: undefined });

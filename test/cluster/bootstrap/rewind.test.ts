@@ -254,7 +254,7 @@ describe('an old primary that rewinds', () => {
   });
 
   for (const how of ['a power cut', 'a kill and then a power cut'] as const) {
-    it(`has either its old or the new state after ${how} at any change to its disk`, async () => {
+    it(`has either its old or the new state after ${how} at any change to its disk (slow)`, async () => {
       const outcomes = new Set<string>();
       for (let count = 1; ; count += 1) {
         const outcome = await crashAt(count, how);

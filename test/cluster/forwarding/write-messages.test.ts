@@ -95,7 +95,7 @@ function addPuts(
 }
 
 describe('the messages between a replica and the primary about writes', () => {
-  it('arrive as they were sent, however their bytes are split', () => {
+  it('arrive as they were sent, however their bytes are split (slow)', () => {
     fc.assert(
       fc.property(
         fc.array(MESSAGE, { maxLength: 20 }),

@@ -67,7 +67,7 @@ describe('writeSalvage', () => {
     ]);
   });
 
-  it('also holds a value of the largest size', async () => {
+  it('also holds a value of the largest size (slow)', async () => {
     const disk = new MemoryDisk({ seed: 1 });
     const value = 'v€'.repeat(4 * 1024 * 1024);
     const test = await SalvageUnderTest.begin(disk, [put('large', value)], [put('after', 'x')]);

@@ -122,7 +122,7 @@ for (const { of, asked } of WAYS) {
       expect((await readBody(response.body, 100)).toString()).to.equal('chunked');
     });
 
-    it('pulls from the source of a request no faster than the peer reads', async () => {
+    it('pulls from the source of a request no faster than the peer reads (slow)', async () => {
       let resume = (): void => {};
       const url = await serve(async (request, response) => {
         await new Promise<void>((resolve) => (resume = resolve));
@@ -145,7 +145,7 @@ for (const { of, asked } of WAYS) {
       expect((await readBody(response.body, 100)).toString()).to.equal(String(CHUNKS_MAX * CHUNK.length));
     });
 
-    it('takes from the peer no faster than the response is read', async () => {
+    it('takes from the peer no faster than the response is read (slow)', async () => {
       let sent = 0;
       const url = await serve(async (_request, response) => {
         for (; sent < CHUNKS_MAX; sent += 1) {

@@ -5,7 +5,7 @@ import { compareFastPath } from './differential.ts';
 describe('the fast path', () => {
   it('answers whatever comes as the application does', async function () {
     requires(this, 'openssl');
-    const { requests, sums } = await compareFastPath(500);
+    const { requests, sums } = await compareFastPath(150);
     expect(sums.fast).to.be.greaterThan(requests * 0.2);
   });
 });

@@ -190,7 +190,7 @@ describe('a connection on the fast path', () => {
     }
   });
 
-  it('takes nothing more from a client that does not read its answers', async () => {
+  it('takes nothing more from a client that does not read its answers (slow)', async () => {
     await start();
     server.node.rows.set('k', { value: 'v'.repeat(60 * KIB), position: server.node.visiblePosition() });
     const requests = 3_000;

@@ -40,7 +40,7 @@ describe('a connection that was handed over', () => {
     await server.stop();
   });
 
-  it('stops its client while an import waits for the disk, and takes every line then', async () => {
+  it('stops its client while an import waits for the disk, and takes every line then (slow)', async () => {
     const gate = Promise.withResolvers<void>();
     server.node.beforeWrite = () => gate.promise;
     const lines = Array.from(

@@ -56,7 +56,7 @@ describe('an embedded replica', () => {
     return (await outputOf([`${name}.mjs`])).split(' ');
   }
 
-  it('gets a port of its own in each worker of node:cluster', async () => {
+  it('gets a port of its own in each worker of node:cluster (slow)', async () => {
     const urls = await openInWorkers('free', 0);
     expect(new Set(urls.map((url) => new URL(url).port)).size).to.equal(2);
   });
@@ -66,7 +66,7 @@ describe('an embedded replica', () => {
     expect(await openInWorkers('fixed', port)).to.have.members([`http://127.0.0.1:${port}`, 'port-in-use']);
   });
 
-  it("keeps the program's flags away from its threads", async () => {
+  it("keeps the program's flags away from its threads (slow)", async () => {
     const program = programOf(
       "await using local = await open('flags'); console.log(await local.get('key'));",
     );

@@ -270,7 +270,7 @@ describe('a cursor of the log', () => {
     }
   });
 
-  it('refuses a file that became shorter, at whatever byte', async () => {
+  it('refuses a file that became shorter, at whatever byte (slow)', async () => {
     await fill(wal, 12);
     const { file } = decodeDisk(disk).segments[0]!;
     const content = disk.contents(DIRECTORY).get(file)!;

@@ -219,7 +219,7 @@ describe('a disk that fails under the log', () => {
       }
     });
 
-    it('never has a group after a power cut that it refused before', async () => {
+    it('never has a group after a power cut that it refused before (slow)', async () => {
       for (let seed = 0; seed < 400; seed += 1) {
         const full = new MemoryDisk({ seed });
         await makeWalDirectory(full);

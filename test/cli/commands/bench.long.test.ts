@@ -236,7 +236,7 @@ describe('shiplog bench', () => {
     expect(stderr).to.equal('20 failed: status 400\n');
   });
 
-  it('says how far it came where the node goes away in the middle, and exits with 4 (slow)', async () => {
+  it('says how far it came where the node goes away in the middle, and exits with 4', async () => {
     const node = await start('mortal');
     const child = spawnShiplog([
       'bench',

@@ -32,7 +32,7 @@ describe('a data directory that was copied', () => {
     await room.remove();
   });
 
-  it('while its node wrote is refused, or replaced by a snapshot (slow)', async () => {
+  it('while its node wrote is refused, or replaced by a snapshot', async () => {
     let node = await start(original, '--checkpoint-operations', '1000', '--checkpoint-interval-ms', '1000');
     await fill(node, 1);
     await untilCheckpointed();

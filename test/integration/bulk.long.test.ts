@@ -122,7 +122,7 @@ describe('many keys at once', () => {
     expect(await primary.get('new')).to.equal(undefined);
   });
 
-  it('go from one cluster into another and are the same there, at one position while writes go on (slow)', async () => {
+  it('go from one cluster into another and are the same there, at one position while writes go on', async () => {
     const source = await cluster.start('a');
     await source.fill(2_000, { value: (index) => `${index} "quoted" \u2028 é😀 ${'x'.repeat(index % 300)}` });
     let isWriting = true;
@@ -176,7 +176,7 @@ describe('many keys at once', () => {
     ).to.deep.equal([]);
   });
 
-  it('are, after a kill of the primary in the middle of an import, exactly its first lines: no fewer than were told, and from there it goes on (slow)', async () => {
+  it('are, after a kill of the primary in the middle of an import, exactly its first lines: no fewer than were told, and from there it goes on', async () => {
     const node = await cluster.start('a');
     const lines = Array.from({ length: 60_000 }, (_, index) =>
       JSON.stringify({ key: `k${String(index).padStart(6, '0')}`, value: `v${index} ${'x'.repeat(100)}` }),

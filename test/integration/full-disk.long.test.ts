@@ -27,7 +27,7 @@ describe('a node process whose disk is full', () => {
     workbench?.close();
   });
 
-  it('goes on reading on btrfs, where a mapped file may not change (slow)', async function () {
+  it('goes on reading on btrfs, where a mapped file may not change', async function () {
     if (!isAtLeast(release(), '6.17')) skipNaming(this, 'needs Linux 6.17');
     const disk = await LoopDisk.make(workbench, 'disk', { fileSystem: 'btrfs', size: '600M' });
     node = await ServeProcess.start({
@@ -51,7 +51,7 @@ describe('a node process whose disk is full', () => {
   });
 
   for (const filledBy of ['itself', 'others'] as const) {
-    it(`takes deletes, which make room for other writes, where it was filled by ${filledBy} (slow)`, async () => {
+    it(`takes deletes, which make room for other writes, where it was filled by ${filledBy}`, async () => {
       const disk = await LoopDisk.make(workbench, 'disk', { size: '120M' });
       node = await ServeProcess.start({
         dataDirectory: `${disk.mountPoint}/data`,

@@ -21,7 +21,7 @@ describe('the metrics of a primary', () => {
       .toSorted();
   }
 
-  it('go on telling of a replica that is gone after the primary was restarted (slow)', async () => {
+  it('go on telling of a replica that is gone after the primary was restarted', async () => {
     const primary = await cluster.start('primary');
     const replica = await cluster.start('replica', { follow: primary.url });
     await eventually(() => confirms(primary));
@@ -34,7 +34,7 @@ describe('the metrics of a primary', () => {
     expect(await connectedLines(primary)).to.deep.equal(['shiplog_follower_connected{follower="replica"} 0']);
   });
 
-  it('tell of each of two replicas that bear one name (slow)', async () => {
+  it('tell of each of two replicas that bear one name', async () => {
     const primary = await cluster.start('primary');
     const gone = await cluster.start('replica', { follow: primary.url });
     await eventually(() => confirms(primary));

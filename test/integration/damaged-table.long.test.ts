@@ -12,7 +12,7 @@ describe('a table that somebody has changed behind the back of its node', () => 
   });
   afterEach(() => cluster.dispose());
 
-  it('is found while the replica runs, named, and replaced; its readiness does not change (slow)', async () => {
+  it('is found while the replica runs, named, and replaced; its readiness does not change', async () => {
     const primary = await cluster.start('primary');
     const replica = await cluster.start('replica', { follow: primary.url });
     await primary.fill(500);

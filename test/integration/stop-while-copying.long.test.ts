@@ -24,7 +24,7 @@ describe('a node process, while its table is being copied', () => {
   });
 
   for (const path of ['/snapshot', '/export']) {
-    it(`stops cleanly, without the copy for ${path}, of which nothing stays (slow)`, async () => {
+    it(`stops cleanly, without the copy for ${path}, of which nothing stays`, async () => {
       await node.put('color', 'blue');
       const asked = fetch(`${node.url}${path}`).then(
         (response) => response.status,

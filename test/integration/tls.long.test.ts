@@ -39,7 +39,7 @@ describe('a cluster with certificates', function () {
     return stdout;
   }
 
-  it('replicates, passes writes on, confirms them and changes its primary, with tokens and for all commands (slow)', async () => {
+  it('replicates, passes writes on, confirms them and changes its primary, with tokens and for all commands', async () => {
     const tokens = SCOPES.map((scope) => newToken(scope, new RealRandom()));
     const tokenFile = join(cluster.directory, 'tokens');
     await writeFile(tokenFile, tokens.map((token) => `${formatToken(token)}\n`).join(''));
@@ -94,7 +94,7 @@ describe('a cluster with certificates', function () {
     );
   });
 
-  it('is asked nothing by a command or a node that does not know its CA (slow)', async () => {
+  it('is asked nothing by a command or a node that does not know its CA', async () => {
     const a = await cluster.start('a', flagsOf(ca.issue('a')));
     const stranger = await shiplog(['get', 'k', '--url', a.url]);
     expect(stranger.code).to.equal(4);
@@ -116,7 +116,7 @@ describe('a cluster with certificates', function () {
     expect((await a.status()).members.map(({ name }) => name)).to.deep.equal(['a']);
   });
 
-  it('lets each certificate do what it is for: that of a client can not replicate or promote (slow)', async () => {
+  it('lets each certificate do what it is for: that of a client can not replicate or promote', async () => {
     const nodeFlags = (name: string): Flags => ({
       ...flagsOf(ca.issue(name, { altNames: `IP:127.0.0.1,${NODE_SCOPES}` })),
       'client-ca-file': ca.certFile,
@@ -172,7 +172,7 @@ describe('a cluster with certificates', function () {
     expect((await b.status()).members.map(({ name }) => name)).to.have.members(['a', 'b']);
   });
 
-  it('takes up other certificates under load, keeps the old ones while the new are wrong, and drops nothing (slow)', async () => {
+  it('takes up other certificates under load, keeps the old ones while the new are wrong, and drops nothing', async () => {
     const [live, next] = [ca.issue('live'), ca.issue('next')];
     const a = await cluster.start('a', flagsOf(live));
     const b = await cluster.start('b', { ...flagsOf(ca.issue('b')), follow: a.url });
@@ -198,7 +198,7 @@ describe('a cluster with certificates', function () {
     await b.caughtUpWith(a);
   });
 
-  it('can be changed to from plain HTTP: the primary first, then its replicas with its new URL (slow)', async () => {
+  it('can be changed to from plain HTTP: the primary first, then its replicas with its new URL', async () => {
     const a = await cluster.start('a');
     const b = await cluster.start('b', { follow: a.url });
     await b.caughtUpWith(a);

@@ -40,7 +40,7 @@ describe('replication between processes', () => {
       .and.include({ lsn });
   }
 
-  it('resumes exactly where it stopped when the connection is cut at random bytes or a bit flips on the way (slow)', async () => {
+  it('resumes exactly where it stopped when the connection is cut at random bytes or a bit flips on the way', async () => {
     const random = new SeededRandom(7);
     const primary = await cluster.start('primary', SMALL_SEGMENTS);
     await primary.set('first', 'x');
@@ -75,7 +75,7 @@ describe('replication between processes', () => {
     ).to.have.length(1);
   });
 
-  it('catches up after 5,000 writes that it was away for, from files, and both end equal (slow)', async () => {
+  it('catches up after 5,000 writes that it was away for, from files, and both end equal', async () => {
     const primary = await cluster.start('primary', SMALL_SEGMENTS);
     const replica = await cluster.start('replica', { follow: primary.url, ...SMALL_SEGMENTS });
     await primary.fill(100);
@@ -150,7 +150,7 @@ describe('replication between processes', () => {
     expect(await replica.stop()).to.equal(0);
   });
 
-  it('is refused by another cluster (421) and by a log that went another way (409), and loses nothing (slow)', async () => {
+  it('is refused by another cluster (421) and by a log that went another way (409), and loses nothing', async () => {
     const primary = await cluster.start('primary');
     const replica = await cluster.start('replica', { follow: primary.url });
     await primary.fill(50);
@@ -200,7 +200,7 @@ describe('replication between processes', () => {
     expect(await replica.get('fake4')).to.equal(undefined);
   });
 
-  it('refuses a copy of a data directory while the original confirms, until the copy has an id of its own (slow)', async () => {
+  it('refuses a copy of a data directory while the original confirms, until the copy has an id of its own', async () => {
     const primary = await cluster.start('primary');
     const replica = await cluster.start('replica', { follow: primary.url });
     await primary.fill(50);

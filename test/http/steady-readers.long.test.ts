@@ -5,7 +5,7 @@ import { TestServer } from './test-server.ts';
 const BYTES_PER_SECOND = 2_400_000;
 
 describe('clients that read slowly, but steadily', () => {
-  it('get all of a large answer, in front of Koa and behind it (slow)', async () => {
+  it('get all of a large answer, in front of Koa and behind it', async () => {
     // The system tells late of what was taken: in steps that are larger than what is read within
     // `bodyIdleMs`.
     const server = await TestServer.start({ app: { bodyIdleMs: 250 } });
