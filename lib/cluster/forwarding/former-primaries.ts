@@ -8,9 +8,9 @@
  * With automatic failover, the probes begin while the node still counts as the primary. Its silence is then
  * known when a successor takes over, and the writes move on at once.
  */
-import { LIMITS } from '../../base/limits.ts';
 import { type Clock, type Timer, deadlineAfter, sleep } from '../../env/time/clock.ts';
-import { type Transport, readBody } from '../../env/network/transport.ts';
+import type { Transport } from '../../env/network/transport.ts';
+import { probePrimary } from './probe-primary.ts';
 
 export interface FormerPrimariesOptions {
   readonly clock: Clock;
@@ -85,12 +85,9 @@ export class FormerPrimaries {
 
   async #answers(url: string, signal: AbortSignal): Promise<boolean> {
     try {
-      const request = { method: 'GET', target: '/peer/writes', headers: {}, signal } as const;
-      const response = await this.#options.transport.request(url, request);
-      await readBody(response.body, LIMITS.controlPayloadBytesMax);
       // A 5xx status does not count as a sign of life, because a proxy sends it for a node that it can't
       // reach.
-      return response.status < 500;
+      return (await probePrimary(this.#options.transport, url, signal)) < 500;
     } catch {
       return false;
     }

@@ -4,7 +4,9 @@
  *   http/ ─▶ Forwarding ─┬─▶ WriteChannel ══ POST /peer/writes ══▶ WriteIntake ─▶ http/ of the primary
  *                        └─▶ a separate HTTP request, if the body is large or the channel is not open
  *
- * A write is sent again only if it certainly was not executed.
+ * A write is sent again only if it certainly was not executed. The sockets of a frozen or dying primary still
+ * take bytes, which leaves a write's outcome unknown. So where a replica would take over, an occasional write
+ * leaves only after the primary has answered a probe. Without an answer, it can safely go to the successor.
  *
  * The response is delayed until reads on this replica can see the write. So a client can read its own write.
  *
@@ -20,6 +22,7 @@ import { type Transport, TransportError, readBody } from '../../env/network/tran
 import { SharedTimer } from '../../env/time/shared-timer.ts';
 import { FormerPrimaries } from './former-primaries.ts';
 import type { ForwardListener, ForwardedResponse, ForwardedWrite, WriteRoute } from './forwarded-write.ts';
+import { probePrimary } from './probe-primary.ts';
 import { type ChannelListener, WriteChannel } from './write-channel.ts';
 
 /** Waits until reads on this node can see the log's writes up to the position `awaited`. */
@@ -86,6 +89,8 @@ export interface ForwardingOptions {
 const CHANNEL_INTERVAL_MS = 1_000;
 /** A write that has had no answer for this long is a reason to check whether the primary is alive. */
 const OVERDUE_MS = 250;
+/** A probe delays its write by a round trip, so only this many writes in each second get one. */
+const PROBES_PER_SECOND_MAX = 5;
 
 export class Forwarding {
   readonly options: ForwardingOptions;
@@ -101,6 +106,8 @@ export class Forwarding {
   readonly #inFlight = new Set<WriteInFlight>();
   readonly #timer: SharedTimer<WriteInFlight>;
   readonly #formerPrimaries: FormerPrimaries;
+  #probesLeft = 0;
+  #probesRenewedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ForwardingOptions) {
     this.options = options;
@@ -127,8 +134,19 @@ export class Forwarding {
     this.#timer.schedule(forwarded.deadlineMs);
     this.#formerPrimaries.startChecking();
     const channel = this.#channelTo(primaryUrl);
-    if (channel?.takes(write) === true) forwarded.sendOver(channel);
-    else forwarded.sendAlone();
+    if (this.#grantsProbe(write, forwarded.sentMs)) void forwarded.sendAfterProbe(channel);
+    else forwarded.send(channel, timeoutMs);
+  }
+
+  #grantsProbe(write: ForwardedWrite, nowMs: number): boolean {
+    if (nowMs - this.#probesRenewedMs >= 1_000) {
+      this.#probesRenewedMs = nowMs;
+      this.#probesLeft = PROBES_PER_SECOND_MAX;
+    }
+    // A write with an idempotency key needs no probe, because `RepeatedForward` can always send it again.
+    if (this.#probesLeft === 0 || write.headers['idempotency-key'] !== undefined) return false;
+    this.#probesLeft -= 1;
+    return this.options.expectsFailover();
   }
 
   /** Stops tracking a write. Returns false if the write had already ended. */
@@ -223,12 +241,27 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
     return this.#answer !== undefined;
   }
 
-  sendOver(channel: WriteChannel): void {
-    this.#channel = channel;
-    this.#number = channel.send(this.#write, this.#timeoutMs, this);
+  /** Sends the write once the primary has answered a probe, with any status. Never rejects. */
+  async sendAfterProbe(channel: WriteChannel | undefined): Promise<void> {
+    const { peerTransport, clock } = this.#forwarding.options;
+    this.#connection = new AbortController();
+    const { signal } = this.#connection;
+    try {
+      await probePrimary(peerTransport, this.primaryUrl, signal);
+      signal.throwIfAborted();
+    } catch (error) {
+      return this.#onNoAnswer(new TransportError(messageOf(error), { cause: error, mayHaveArrived: false }));
+    }
+    this.send(channel, Math.max(1, Math.floor(this.deadlineMs - clock.monotonicMs())));
   }
 
-  sendAlone(): void {
+  send(channel: WriteChannel | undefined, leftMs: number): void {
+    if (channel?.takes(this.#write) !== true) return this.#sendAlone();
+    this.#channel = channel;
+    this.#number = channel.send(this.#write, leftMs, this);
+  }
+
+  #sendAlone(): void {
     const { transport, nodeId, clusterId } = this.#forwarding.options;
     const { method, target, headers, body } = this.#write;
     this.#channel = undefined;
@@ -261,7 +294,7 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
 
   onLost(error: TransportError): void {
     if (error.mayHaveArrived) this.#fail(error);
-    else this.sendAlone();
+    else this.#sendAlone();
   }
 
   onPut(position: Position): void {

@@ -15,8 +15,9 @@ import type { Position } from '../../protocol/position.ts';
 import { Notifier } from '../../env/time/notifier.ts';
 import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
 import { IdleTimer } from '../../env/time/idle-timer.ts';
-import { type Transport, TransportError, readBody } from '../../env/network/transport.ts';
+import { type Transport, TransportError } from '../../env/network/transport.ts';
 import type { ForwardedResponse, ForwardedWrite } from './forwarded-write.ts';
+import { probePrimary } from './probe-primary.ts';
 import {
   IncomingMessages,
   KNOWN_ANSWERS_HEADER,
@@ -208,17 +209,12 @@ export class WriteChannel {
     const { transport, clock, primaryUrl } = this.#options;
     const deadline = deadlineAfter(clock, LIMITS.peerSilentMs, () => new Error('no answer'));
     try {
-      const response = await transport.request(primaryUrl, {
-        method: 'GET',
-        target: '/peer/writes',
-        headers: {},
-        signal: AbortSignal.any([deadline.signal, this.#connection.signal]),
-      });
-      await readBody(response.body, LIMITS.controlPayloadBytesMax);
-      if (response.status !== 200) {
+      const signal = AbortSignal.any([deadline.signal, this.#connection.signal]);
+      const status = await probePrimary(transport, primaryUrl, signal);
+      if (status !== 200) {
         throw new ShiplogError(
           'peer-protocol',
-          `the primary takes no writes over a lasting connection: HTTP ${response.status}`,
+          `the primary takes no writes over a lasting connection: HTTP ${status}`,
         );
       }
     } finally {

@@ -82,6 +82,49 @@ describe('a forwarded write', () => {
     expect(await abandon(false, undefined)).to.equal('no-primary');
   });
 
+  it('is kept from a dying primary whose port still takes bytes, and goes to the successor', async () => {
+    const targets: string[] = [];
+    const dying: Transport = {
+      request: (_, { target }) => {
+        targets.push(target);
+        return Promise.reject(new TransportError('reset', { mayHaveArrived: true }));
+      },
+      close: async () => {},
+    };
+    const forwarding = forwardingOver(dying, {
+      peerTransport: dying,
+      expectsFailover: () => true,
+      routeAfter: async () => ({ kind: 'local' }),
+    });
+    const answer = await told((listener) => forwarding.forward('http://primary', WRITE, 1_000, listener));
+    expect(answer).to.equal('local');
+    expect(targets).not.to.include(WRITE.target);
+  });
+
+  it('waits for a probe only five times a second, and never with an idempotency key', async () => {
+    const clock = new FakeClock();
+    let probeCount = 0;
+    const alive: Transport = {
+      request: async (_, { method }) => {
+        if (method === 'GET') probeCount += 1;
+        return { status: 200, headers: {}, body: bodyOf() };
+      },
+      close: async () => {},
+    };
+    // Without a cluster id the replica opens no channel, which would send a probe of its own.
+    const options = { clock, peerTransport: alive, clusterId: () => null, expectsFailover: () => true };
+    const forwarding = forwardingOver(alive, options);
+    const forward = (headers = {}): Promise<unknown> =>
+      told((listener) => forwarding.forward('http://primary', { ...WRITE, headers }, 1_000, listener));
+    await forward({ 'idempotency-key': 'k' });
+    expect(probeCount).to.equal(0);
+    for (let count = 0; count < 20; count += 1) await forward();
+    expect(probeCount).to.equal(5);
+    await clock.advance(1_000);
+    await forward();
+    expect(probeCount).to.equal(6);
+  });
+
   it('waits for the successor of a dead primary only if a replica will take over', async () => {
     const outcomeOf = (expectsFailover: boolean, next: WriteRoute | undefined): Promise<unknown> => {
       const refusing = () => Promise.reject(new TransportError('refused', { mayHaveArrived: false }));
