@@ -13,6 +13,7 @@ import type { Agent as SecureAgent, RequestOptions } from 'node:https';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { assert } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Timer } from '../time/clock.ts';
 import { LentBody } from './lent-body.ts';
 import { http, https } from './node-http.ts';
@@ -69,6 +70,11 @@ export class RealTransport implements Transport {
   /** The HTTPS agent, and the credentials that it was created with. */
   #secureAgent: { readonly agent: SecureAgent; readonly credentials: TlsCredentials } | undefined;
   readonly #exchanges = new Set<Exchange>();
+  /**
+   * The URLs at which a server has answered, so that their scheme is known to be right. A refused connection
+   * removes its URL, because the server may come back with a certificate.
+   */
+  readonly #answeredUrls = new Set<string>();
   #isClosed = false;
 
   constructor(options: RealTransportOptions) {
@@ -110,11 +116,18 @@ export class RealTransport implements Transport {
       throw notSent(baseUrl, label, error);
     }
 
-    const exchange = new Exchange(label, outgoing, request, lent);
+    const exchange = new Exchange(label, outgoing, request, lent, this.#answeredUrls.has(baseUrl));
     this.#exchanges.add(exchange);
     outgoing.once('close', () => this.#exchanges.delete(exchange));
     exchange.limitConnecting(this.#clock, this.#connectTimeoutMs);
-    return await exchange.response;
+    try {
+      const response = await exchange.response;
+      if (this.#answeredUrls.size < LIMITS.membersMax) this.#answeredUrls.add(baseUrl);
+      return response;
+    } catch (error) {
+      if (error instanceof TransportError && error.isRefused) this.#answeredUrls.delete(baseUrl);
+      throw error;
+    }
   }
 
   addsNoToken(): boolean {
@@ -155,8 +168,8 @@ const AGENT_OPTIONS = {
   timeout: IDLE_MS_MAX,
 } as const;
 
-const WITHOUT_ANSWER =
-  'it closed the connection without an answer; maybe it speaks HTTPS (then its URL begins with https://)';
+const WITHOUT_ANSWER = 'it closed the connection without an answer';
+const HTTPS_HINT = '; maybe it speaks HTTPS (then its URL begins with https://)';
 
 /** One request and its response. An exchange lasts until both have ended. */
 class Exchange {
@@ -166,6 +179,7 @@ class Exchange {
   readonly #label: string;
   readonly #outgoing: ClientRequest;
   readonly #lent: LentBody | undefined;
+  readonly #isSchemeKnown: boolean;
   #isConnected = false;
   #isRequestComplete = false;
   #isAnswered = false;
@@ -176,10 +190,17 @@ class Exchange {
    */
   #abortReason: unknown;
 
-  constructor(label: string, outgoing: ClientRequest, request: TransportRequest, lent: LentBody | undefined) {
+  constructor(
+    label: string,
+    outgoing: ClientRequest,
+    request: TransportRequest,
+    lent: LentBody | undefined,
+    isSchemeKnown: boolean,
+  ) {
     this.#label = label;
     this.#outgoing = outgoing;
     this.#lent = lent;
+    this.#isSchemeKnown = isSchemeKnown;
 
     outgoing.on('socket', (socket) => {
       // Over TLS, the request leaves only after the server's certificate has been verified.
@@ -254,12 +275,14 @@ class Exchange {
   describe(error: unknown): TransportError {
     const cause = this.#abortReason ?? error;
     const isWithoutAnswer = this.#isWithoutAnswer(cause);
+    const reason = isWithoutAnswer ? WITHOUT_ANSWER : reasonOf(cause);
+    const maySpeakHttps = isWithoutAnswer && !this.#isSchemeKnown;
     // If the socket never connected, the peer can't have received the request. The error tells the caller so
     // through `mayHaveArrived`.
-    return new TransportError(`${this.#label}: ${isWithoutAnswer ? WITHOUT_ANSWER : reasonOf(cause)}`, {
+    return new TransportError(`${this.#label}: ${reason}${maySpeakHttps ? HTTPS_HINT : ''}`, {
       cause,
       mayHaveArrived: this.#isConnected,
-      involvesTls: isWithoutAnswer || this.#outgoing.protocol === 'https:',
+      involvesTls: maySpeakHttps || this.#outgoing.protocol === 'https:',
     });
   }
 

@@ -141,6 +141,15 @@ describe('RealTransport over HTTPS', () => {
     expect(error).to.have.property('involvesTls', true);
   });
 
+  it('does not suggest https:// for a server that has answered over plain HTTP', async () => {
+    const server = http.createServer((_, response) => response.setHeader('connection', 'close').end());
+    const url = await listen(server, 'http');
+    await readBody((await transport.request(url, GET)).body, 0);
+    server.removeAllListeners('request').on('request', ({ socket }) => socket.destroy());
+    const error = await rejectionOf(transport.request(url, GET));
+    expect(error.message).to.equal(`GET ${url}/: it closed the connection without an answer`);
+  });
+
   it('drops unsent bytes, so that an aborted write does not arrive after a network outage', async () => {
     const { certificates, key } = identityIn(ca.issue('server'));
     // It reads next to nothing at first, so that most of the body waits in the kernel of the sender.
