@@ -3,9 +3,15 @@ import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { CommandContext } from '../command-context.ts';
 import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION, parseUrl } from '../arguments/common-options.ts';
 import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
+import { reasonToWithholdToken } from '../connection/withheld-token.ts';
 import { SlowNodes } from '../status/slow-nodes.ts';
 import { StatusReport } from '../status/status-report.ts';
-import { type NodeAnswer, StatusSurvey, lacksAccess } from '../status/status-survey.ts';
+import {
+  type NodeAnswer,
+  StatusSurvey,
+  type StatusSurveyOptions,
+  lacksAccess,
+} from '../status/status-survey.ts';
 import { LiveStatus } from '../status/live-status.ts';
 
 const WATCH_INTERVAL_MS = 1_000;
@@ -91,11 +97,13 @@ export function quickSurvey(context: CommandContext, urls: readonly string[]): S
   return new StatusSurvey({ clientAt, ...scopeOf(context, urls) });
 }
 
-function scopeOf(
-  context: CommandContext,
-  urls: readonly string[],
-): { readonly urls: readonly string[]; readonly followsMembers: boolean } {
-  return { urls: urls.length === 0 ? [defaultUrl(context)] : urls, followsMembers: urls.length <= 1 };
+function scopeOf(context: CommandContext, urls: readonly string[]): Omit<StatusSurveyOptions, 'clientAt'> {
+  const namedUrls = urls.length === 0 ? [defaultUrl(context)] : urls;
+  return {
+    urls: namedUrls,
+    followsMembers: urls.length <= 1,
+    reasonToWithholdToken: (url) => reasonToWithholdToken(context, namedUrls, url),
+  };
 }
 
 function parseInterval(text: string): number {

@@ -1,10 +1,12 @@
 /** Keeps the user informed while a command waits for a node that is slow to report its status. */
+import { ShiplogError } from '../../base/errors.ts';
 import { type FoundPrimary, findPrimary } from '../../client/admin/find-primary.ts';
 import { ShiplogClient, type ShiplogClientOptions } from '../../client/admin/shiplog-client.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
 import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
+import { reasonToWithholdToken } from '../connection/withheld-token.ts';
 import { type NodeAnswer, failedAnswer } from './status-survey.ts';
 
 /**
@@ -94,8 +96,9 @@ interface FindOptions {
 /**
  * Finds the cluster's primary. If a node is slow to answer, this function warns of it and prints what the
  * other nodes have answered.
+ * @throws ShiplogError `bad-config` if the primary may be a member that must not get the user's token.
  */
-export function findPrimaryWithProgress(
+export async function findPrimaryWithProgress(
   context: CommandContext,
   { url, memberTimeoutMs }: FindOptions,
 ): Promise<FoundPrimary> {
@@ -106,7 +109,15 @@ export function findPrimaryWithProgress(
     }
   });
   const first = nodes.clientAt(url ?? defaultUrl(context));
-  return findPrimary(first, (memberUrl) => nodes.clientAt(memberUrl, memberTimeoutMs));
+  const unasked: string[] = [];
+  const found = await findPrimary(first, (memberUrl) => {
+    const reason = reasonToWithholdToken(context, [first.url], memberUrl);
+    if (reason === undefined) return nodes.clientAt(memberUrl, memberTimeoutMs);
+    unasked.push(printable(`${memberUrl} may be the primary, but was ${reason}`));
+    return undefined;
+  });
+  if (found.primary === undefined && unasked.length > 0) throw new ShiplogError('bad-config', unasked[0]!);
+  return found;
 }
 
 type StatusObserver = (request: Promise<StatusDocument>) => Promise<StatusDocument>;

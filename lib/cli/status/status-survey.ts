@@ -11,7 +11,7 @@ export interface NodeAnswer {
   readonly status: StatusDocument | null;
   /** The error message, if the status request failed. */
   readonly error?: string;
-  /** The error code, if the node itself refused the request. */
+  /** The error code, if the node itself refused the request, or the token was withheld from it. */
   readonly code?: ErrorCode;
 }
 
@@ -21,9 +21,11 @@ export interface StatusSurveyOptions {
   readonly urls: readonly string[];
   /** If true, the survey also asks every cluster member that is listed in a status response. */
   readonly followsMembers: boolean;
+  /** Says why a node must not get the user's token. The survey does not ask such a node. */
+  readonly reasonToWithholdToken?: (url: string) => string | undefined;
 }
 
-/** Returns true if the node is up, but refused the request for lack of a token or certificate. */
+/** Returns true if the node's status is unknown for lack of a token or certificate. */
 export function lacksAccess({ code }: NodeAnswer): boolean {
   return code === 'token-required' || code === 'certificate-required';
 }
@@ -92,7 +94,9 @@ export class StatusSurvey {
 
   #askAll(urls: readonly string[]): Promise<readonly NodeAnswer[]> {
     return Promise.all(
-      urls.map(async (url) => {
+      urls.map(async (url): Promise<NodeAnswer> => {
+        const reason = this.#options.reasonToWithholdToken?.(url);
+        if (reason !== undefined) return { url, status: null, error: reason, code: 'token-required' };
         try {
           return { url, status: await this.#options.clientAt(url).status() };
         } catch (error) {

@@ -195,7 +195,7 @@ function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): s
   // does not know the members. So if only such nodes answered, members may have been missed.
   const isKnown =
     isWhole && statuses.some((status) => status.state !== 'bootstrapping' && !waitsForCluster(status));
-  if (!isKnown || primaries.length > 0) return [];
+  if (!isKnown || answers.some(lacksAccess) || primaries.length > 0) return [];
   if (expectsFailover(answers)) {
     return [
       'none of these nodes is the primary; if the primary is gone, a replica takes over within seconds',

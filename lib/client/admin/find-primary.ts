@@ -17,18 +17,21 @@ export interface FoundPrimary {
  *
  * An isolated former primary may not know that it was replaced. So if several nodes claim to be the primary,
  * the one with the latest epoch is chosen.
+ * @param clientAt returns undefined for a node that must not be asked.
  * @throws the client's error if the first node does not respond. Failures of the other nodes are ignored.
  */
 export async function findPrimary(
   client: ShiplogClient,
-  clientAt: (url: string) => ShiplogClient,
+  clientAt: (url: string) => ShiplogClient | undefined,
 ): Promise<FoundPrimary> {
   const start = await client.status();
   const urls = new Set([
     ...start.members.map((member) => member.url),
     ...(start.upstream === null ? [] : [start.upstream.url]),
   ]);
-  const others = [...urls].filter((url) => url !== start.url && url !== client.url).map(clientAt);
+  const others = [...urls]
+    .filter((url) => url !== start.url && url !== client.url)
+    .flatMap((url) => clientAt(url) ?? []);
   const asked = await Promise.all(
     others.map(async (other) => ({ client: other, status: await other.status().catch(() => undefined) })),
   );
