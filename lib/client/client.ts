@@ -249,6 +249,11 @@ export class Client {
     return new JsonView(this, prefix);
   }
 
+  /** Returns whether a primary, or a replica that keeps up with one, answers within a second. Never rejects. */
+  hasPrimary(): Promise<boolean> {
+    return this.session.nodes.hasPrimary();
+  }
+
   #update<Value>(
     db: UpdateClient<Value>,
     key: string,

@@ -109,6 +109,10 @@ export class Nodes {
     this.#context.selector.leave(url, false);
   }
 
+  hasPrimary(): Promise<boolean> {
+    return this.#context.selector.hasPrimary();
+  }
+
   /** Searches for the primary in the background, and directs later writes to it. */
   findPrimary(): void {
     this.#context.selector.findPrimary();

@@ -3,9 +3,11 @@
  * renewals. Without a primary, such a write would hold the page for the client's whole timeout.
  *
  * 1. A caller waits for its write as long as the cluster keeps confirming writes.
- * 2. After a short silence the caller stops waiting, and its write continues in the background.
+ * 2. After a short silence the caller stops waiting, and its write continues in the background. With
+ *    `hasPrimary`, that happens only if no primary answers either.
  * 3. The cluster then counts as stalled. New writes go into a backlog, and their callers do not wait at all.
- * 4. The backlog is sent when any write succeeds, or when all writes in the background have failed.
+ * 4. The backlog is sent when any write succeeds, when a primary answers again, or when all writes in the
+ *    background have failed.
  */
 import { CodedError } from '../../base/coded-error.ts';
 import { parseDuration } from '../../base/duration.ts';
@@ -16,6 +18,8 @@ export interface Write {
   /** The written value has this many characters. */
   readonly length: number;
   readonly send: () => Promise<unknown>;
+  /** Is called when the caller stops waiting for the write. */
+  readonly onUnconfirmed?: () => void;
 }
 
 /** These two limits bound the memory of the backlog. */
@@ -32,25 +36,31 @@ const TICK_MS = 50;
 export class BackgroundWrites {
   readonly #waitMs: number;
   readonly #onError: ErrorListener | undefined;
+  readonly #hasPrimary: (() => Promise<boolean>) | undefined;
+  /** All callers share the call of `hasPrimary` that is under way. */
+  #primaryCheck: Promise<boolean> | undefined;
   /** Each promise resolves when all background writes of its key have ended, with or without success. */
   readonly #running = new Map<string, Promise<unknown>>();
   /** The backlog holds only the latest write of each key. */
   readonly #backlog = new Map<string, Write>();
   #backlogLength = 0;
   #isStalled = false;
+  /** Counts the confirmed writes, and the checks that have found a primary. */
   #successCount = 0;
 
   /**
    * @param wait a duration like `200ms`. A caller stops waiting if no write is confirmed for this long.
+   * @param hasPrimary is asked after each such silence. The caller goes on waiting if it returns true.
    * @throws ShiplogError `bad-config` if `wait` is not a duration.
    */
-  constructor(wait: string, onError: ErrorListener | undefined) {
+  constructor(wait: string, onError: ErrorListener | undefined, hasPrimary?: () => Promise<boolean>) {
     const waitMs = parseDuration(wait);
     if (typeof waitMs === 'string') {
       throw new CodedError('bad-config', `writeWait is ${wait}, expected a duration like 200ms${waitMs}`);
     }
     this.#waitMs = waitMs;
     this.#onError = onError;
+    this.#hasPrimary = hasPrimary;
   }
 
   get isFull(): boolean {
@@ -69,12 +79,17 @@ export class BackgroundWrites {
     if (this.#isStalled && !isFull) {
       this.#backlog.set(write.key, write);
       this.#backlogLength += write.length;
+      write.onUnconfirmed?.();
+      void this.#checkPrimary();
       return false;
     }
     const sending = this.#send(write);
     const waitMs = isFull ? Infinity : this.#waitMs + write.length / LENGTH_PER_MS;
-    if (await this.#waitFor(sending, waitMs)) return true;
+    do {
+      if (await this.#waitFor(sending, waitMs)) return true;
+    } while (await Promise.race([sending.then(() => true), this.#checkPrimary()]));
     this.#isStalled = true;
+    write.onUnconfirmed?.();
     this.#continueInBackground(write.key, sending);
     return false;
   }
@@ -91,12 +106,8 @@ export class BackgroundWrites {
 
   /** Calls `supersede` for all keys that begin with `start`. */
   async supersedeAll(start: string): Promise<void> {
-    await Promise.all(this.keysStartingWith(start).map((key) => this.supersede(key)));
-  }
-
-  /** Returns the keys that begin with `start` and have a write in the background or in the backlog. */
-  keysStartingWith(start: string): readonly string[] {
-    return [...this.#backlog.keys(), ...this.#running.keys()].filter((key) => key.startsWith(start));
+    const keys = [...this.#backlog.keys(), ...this.#running.keys()].filter((key) => key.startsWith(start));
+    await Promise.all(keys.map((key) => this.supersede(key)));
   }
 
   #removeFromBacklog(key: string): void {
@@ -108,6 +119,20 @@ export class BackgroundWrites {
     const earlier = this.#running.get(key);
     if (earlier !== undefined) await earlier;
     await send();
+    this.#noteSuccess();
+  }
+
+  /** Returns whether a primary is known to answer, and ends the stall if one does. */
+  async #checkPrimary(): Promise<boolean> {
+    this.#primaryCheck ??= this.#hasPrimary?.().then((hasPrimary) => {
+      this.#primaryCheck = undefined;
+      if (hasPrimary) this.#noteSuccess();
+      return hasPrimary;
+    });
+    return (await this.#primaryCheck) ?? false;
+  }
+
+  #noteSuccess(): void {
     this.#successCount += 1;
     this.#isStalled = false;
     this.#sendBacklog();

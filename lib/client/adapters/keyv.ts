@@ -16,17 +16,17 @@ import {
   type ErrorListener,
   type ReportingOptions,
   clientOf,
-  ttlOf,
 } from './adapter-options.ts';
 import { BackgroundWrites } from './background-writes.ts';
 import { BatchedDeletes } from './batched-deletes.ts';
+import { CacheKeys } from './cache-keys.ts';
 import { KeySpace } from './key-space.ts';
 import { readDespiteLoss } from './read-despite-loss.ts';
 
 export interface KeyvShiplogOptions extends AdapterOptions, ReportingOptions {
   /**
    * When the cluster confirms no write for this long, `set` returns false and its write continues in the
-   * background. The default is `200ms`.
+   * background. By default, `set` does so after 200 ms only if no primary answers, and waits otherwise.
    */
   readonly writeWait?: string | undefined;
 }
@@ -49,19 +49,21 @@ export class KeyvShiplog {
    */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly client: Client;
-  readonly #keys: KeySpace;
-  readonly #writes: BackgroundWrites;
+  readonly #keys: CacheKeys;
   readonly #deletes: BatchedDeletes;
   readonly #onError: ErrorListener | undefined;
 
   constructor(
     cluster: Cluster,
-    { prefix = 'keyv/', writeWait = '200ms', onError, ...options }: KeyvShiplogOptions = {},
+    { prefix = 'keyv/', writeWait, onError, ...options }: KeyvShiplogOptions = {},
   ) {
     this.client = clientOf(cluster, options);
-    this.#keys = new KeySpace(this.client, prefix);
-    this.#writes = new BackgroundWrites(writeWait, onError);
-    this.#deletes = new BatchedDeletes((fullKey) => this.#delete(fullKey), onError);
+    const writes =
+      writeWait === undefined
+        ? new BackgroundWrites('200ms', onError, () => hasPrimary(this.client))
+        : new BackgroundWrites(writeWait, onError);
+    this.#keys = new CacheKeys(new KeySpace(this.client, prefix), writes);
+    this.#deletes = new BatchedDeletes((fullKey) => this.#keys.del(fullKey), onError);
     this.#onError = onError;
   }
 
@@ -87,9 +89,7 @@ export class KeyvShiplog {
    * Returns true if the cluster has confirmed the write, and false if the write continues in the background.
    */
   async set(key: string, value: string, ttlMs?: number): Promise<boolean> {
-    const fullKey = this.#start + key;
-    const send = (): Promise<void> => this.#keys.set(fullKey, value, ttlOf(ttlMs));
-    return this.#writes.run({ key: fullKey, length: value.length, send });
+    return this.#keys.set(this.#start + key, value, ttlMs);
   }
 
   async setMany(
@@ -107,9 +107,7 @@ export class KeyvShiplog {
   }
 
   async clear(): Promise<void> {
-    const start = this.#start;
-    await this.#writes.supersedeAll(start);
-    await this.#keys.clear(start);
+    await this.#keys.clear(this.#start);
   }
 
   /** @param namespace the namespace of the calling Keyv. With Keyv 5 it always equals `this.namespace`. */
@@ -132,7 +130,7 @@ export class KeyvShiplog {
    */
   async *#keyv6Entries(namespace: string): AsyncGenerator<KeyvEntry, void> {
     const start = this.#start;
-    const unconfirmedKeys = new Set(this.#writes.keysStartingWith(start + namespace));
+    const unconfirmedKeys = new Set(this.#keys.replacedKeys(start + namespace));
     let isValueRead = false;
     const listedKeys: string[] = [];
     const observed = (key: string, value: string | undefined): KeyvEntry => {
@@ -147,21 +145,21 @@ export class KeyvShiplog {
       unconfirmedKeys.delete(start + key);
       yield observed(key, value);
     }
-    // A clear must also delete the keys whose first write is still in the background. Those keys are yielded
-    // without a value, so Keyv 6 skips them when it iterates.
+    // A clear must also delete the keys whose write is still in the background, or has failed. Those keys are
+    // yielded without a value, so Keyv 6 skips them when it iterates.
     for (const fullKey of unconfirmedKeys) yield observed(fullKey.slice(start.length), undefined);
     if (!isValueRead) this.#deletes.expect(listedKeys);
-  }
-
-  async #delete(fullKey: string): Promise<boolean> {
-    await this.#writes.supersede(fullKey);
-    return this.#keys.del(fullKey);
   }
 
   /** Returns the `<namespace>/` part of a stored key. This part comes right after the store's prefix. */
   get #start(): string {
     return `${encodeURIComponent(this.namespace ?? '')}/`;
   }
+}
+
+/** A client from an earlier copy of this package can't tell, so its writes are waited for. */
+async function hasPrimary(client: Partial<Client>): Promise<boolean> {
+  return (await client.hasPrimary?.()) ?? true;
 }
 
 /**

@@ -38,6 +38,8 @@ export class ShiplogStore extends session.Store {
    * writes. With a shared client, reads could wait for a renewal that was lost when the primary died.
    */
   readonly #renewalClient: Client;
+  /** The ids of the sessions that `touch` has ended, and whose deletion continues in the background. */
+  readonly #endedIds = new Set<string>();
   readonly #onError: ErrorListener | undefined;
 
   constructor(
@@ -56,6 +58,7 @@ export class ShiplogStore extends session.Store {
 
   get(id: string, callback: Callback<SessionData | null>): void {
     withCallback(callback, async () => {
+      if (this.#endedIds.has(id)) return null;
       const found = await readDespiteLoss(() => this.client.entry(this.#prefix + id), this.#onError);
       if (found === undefined) return null;
       const data = JSON.parse(found.value) as Partial<SessionData>;
@@ -73,7 +76,7 @@ export class ShiplogStore extends session.Store {
       // The session is serialized before the wait, because the caller may go on changing the object.
       const text = JSON.stringify(data);
       await this.#renewals.supersede(id);
-      await this.client.set(this.#prefix + id, text, { ttl });
+      await this.client.set(this.#prefix + id, text, { ttl }).finally(() => this.#endedIds.delete(id));
     });
   }
 
@@ -87,17 +90,22 @@ export class ShiplogStore extends session.Store {
   override touch(id: string, data: SessionData, callback?: Callback): void {
     const ttl = this.#ttlOf(data);
     const send = (): Promise<boolean> =>
-      ttl === undefined ? this.#sessions.del(id) : this.#renewalClient.touch(this.#prefix + id, ttl);
+      ttl === undefined ? this.#delete(id) : this.#renewalClient.touch(this.#prefix + id, ttl);
+    const onUnconfirmed = (): void => {
+      if (ttl === undefined) this.#endedIds.add(id);
+    };
     withCallback(callback, async () => {
+      // A renewal must not take the place of a deletion that is still waiting.
+      if (this.#endedIds.has(id)) return;
       // If too many renewals are waiting, this renewal is skipped. The visitor's next request repeats it.
-      if (!this.#renewals.isFull) await this.#renewals.run({ key: id, length: 0, send });
+      if (!this.#renewals.isFull) await this.#renewals.run({ key: id, length: 0, send, onUnconfirmed });
     });
   }
 
   destroy(id: string, callback?: Callback): void {
     withCallback(callback, async () => {
       await this.#renewals.supersede(id);
-      await this.#sessions.del(id);
+      await this.#delete(id);
     });
   }
 
@@ -115,6 +123,10 @@ export class ShiplogStore extends session.Store {
 
   override clear(callback?: Callback): void {
     withCallback(callback, async () => void (await this.client.clear({ prefix: this.#prefix })));
+  }
+
+  #delete(id: string): Promise<boolean> {
+    return this.#sessions.del(id).finally(() => this.#endedIds.delete(id));
   }
 
   /** Returns the session's remaining lifetime, or undefined if its cookie has expired. */

@@ -9,6 +9,7 @@ import {
   ttlOf,
 } from './adapter-options.ts';
 import { BackgroundWrites } from './background-writes.ts';
+import { CacheKeys } from './cache-keys.ts';
 import { KeySpace } from './key-space.ts';
 import { KeyWatcher } from './key-watcher.ts';
 
@@ -38,7 +39,9 @@ export default function shiplogDriver(options: ShiplogDriverOptions): Driver<Shi
   const client = clientOf(urls, connectOptions);
   const keys = new KeySpace(client, prefix);
   const start = keyStartOf(base);
-  const background = writeWait === undefined ? undefined : new BackgroundWrites(writeWait, onError);
+  const cache =
+    writeWait === undefined ? undefined : new CacheKeys(keys, new BackgroundWrites(writeWait, onError));
+  const items = cache ?? keys;
   const watchers = new Map<KeyWatcher, (event: 'remove', key: string) => unknown>();
 
   /** Runs a write, and resolves after all listeners have heard of it, as unstorage does for other drivers. */
@@ -53,24 +56,23 @@ export default function shiplogDriver(options: ShiplogDriverOptions): Driver<Shi
     options,
     flags: { ttl: true },
     getInstance: () => client,
-    hasItem: async (key) => (await keys.entry(start + key)) !== undefined,
-    getItem: async (key) => (await keys.entry(start + key))?.value ?? null,
+    hasItem: async (key) => (await items.entry(start + key)) !== undefined,
+    getItem: async (key) => (await items.entry(start + key))?.value ?? null,
 
     async setItem(key, value, itemOptions?: { readonly ttl?: number }) {
-      const ttl = ttlOf((itemOptions?.ttl ?? defaultTtl ?? 0) * 1_000);
-      const send = (): Promise<boolean> => keys.set(start + key, value, ttl).then(() => true);
-      await withReport(key, () => background?.run({ key, length: value.length, send }) ?? send());
+      const ttlMs = (itemOptions?.ttl ?? defaultTtl ?? 0) * 1_000;
+      const send = (): Promise<boolean> => keys.set(start + key, value, ttlOf(ttlMs)).then(() => true);
+      await withReport(key, () => cache?.set(start + key, value, ttlMs) ?? send());
     },
 
     async removeItem(key) {
-      if (background !== undefined) await background.supersede(key);
-      if (await withReport(key, () => keys.del(start + key))) return;
+      if (await withReport(key, () => items.del(start + key))) return;
       // unstorage also announces the removal of a missing item, but the cluster has no change to report.
       for (const listener of watchers.values()) listener('remove', key);
     },
 
     async getMeta(key) {
-      const found = await keys.entry(start + key);
+      const found = await items.entry(start + key);
       if (found === undefined) return null;
       return {
         position: found.position,
@@ -85,8 +87,7 @@ export default function shiplogDriver(options: ShiplogDriverOptions): Driver<Shi
     },
 
     async clear(folder: string | undefined) {
-      await background?.supersedeAll(folder ?? '');
-      await keys.clear(start + (folder ?? ''));
+      await items.clear(start + (folder ?? ''));
     },
 
     async watch(listener) {

@@ -12,6 +12,10 @@ import { Exchange } from '../request/exchange.ts';
 
 /** A search for the primary takes at most this long, and no other search starts in that time. */
 const SEARCH_MS = 500;
+/** A node that takes longer for a health check counts as gone. The time allows for a distant TLS handshake. */
+const HEALTH_CHECK_MS = 1_000;
+/** A healthy primary passes this check, and so does a replica that keeps up with one. */
+const PRIMARY_IN_REACH = '/readyz?max_lag=500ms';
 
 export class NodeSelector {
   readonly urls: readonly string[];
@@ -101,10 +105,25 @@ export class NodeSelector {
     for (const url of this.urls) this.#askWhetherPrimary(url).catch(() => {});
   }
 
+  /** Asks all nodes, and resolves with true as soon as one is a primary or keeps up with one. */
+  hasPrimary(): Promise<boolean> {
+    const urls = [...new Set([this.#writer, ...this.urls])];
+    return new Promise((resolve) => {
+      const checks = urls.map(async (url) => {
+        if (await this.#passes(url, PRIMARY_IN_REACH, HEALTH_CHECK_MS)) resolve(true);
+      });
+      void Promise.allSettled(checks).then(() => resolve(false));
+    });
+  }
+
   async #askWhetherPrimary(url: string): Promise<void> {
-    const exchange = new Exchange(this.#channel, url, { totalMs: SEARCH_MS, refusesRedirects: true });
-    await exchange.send({ method: 'HEAD', target: '/primary' });
+    if (await this.#passes(url, '/primary', SEARCH_MS)) this.notePrimary(url);
+  }
+
+  async #passes(url: string, target: string, totalMs: number): Promise<boolean> {
+    const exchange = new Exchange(this.#channel, url, { totalMs, refusesRedirects: true });
+    await exchange.send({ method: 'HEAD', target });
     await exchange.text();
-    if (exchange.status === 200) this.notePrimary(url);
+    return exchange.status === 200;
   }
 }

@@ -68,6 +68,21 @@ describe('BackgroundWrites', () => {
     expect(results).to.deep.equal({ a: true, b: true, c: true, d: true });
   });
 
+  it('holds callers only while a primary answers, if it can ask for one', async () => {
+    let hasPrimary = true;
+    writes = new BackgroundWrites('200ms', undefined, async () => hasPrimary);
+    void write('a');
+    await clock.tickAsync(1_000);
+    expect(results).to.deep.equal({});
+    hasPrimary = false;
+    await clock.tickAsync(200);
+    hasPrimary = true;
+    await write('b');
+    void write('c');
+    await clock.tickAsync(1_000);
+    expect([results, sentNames()]).to.deep.equal([{ a: false, b: false }, ['a', 'b', 'c']]);
+  });
+
   it('waits longer for a large value', async () => {
     void write('a', 2_000_000);
     await clock.tickAsync(1_150);

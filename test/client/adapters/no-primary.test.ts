@@ -39,9 +39,8 @@ describe('without a primary', () => {
     timeout: '1h',
     onError: (error: unknown) => void errors.push(error),
     fetch: async (target: string, init: RequestInit): Promise<Response> => {
-      if (refusal === undefined || !new Headers(init.headers).has('idempotency-key')) {
-        return fetch(target, init);
-      }
+      const needsPrimary = new Headers(init.headers).has('idempotency-key') || target.includes('/readyz');
+      if (refusal === undefined || !needsPrimary) return fetch(target, init);
       const [status, code] = refusal;
       return Response.json({ code, detail: 'the test refuses writes' }, { status });
     },
@@ -74,10 +73,11 @@ describe('without a primary', () => {
     });
 
     it('calls back from the renewal of a session whose cookie has expired', async () => {
-      const { set, touch } = promisified(new ShiplogStore(url, options));
+      const { get, set, touch } = promisified(new ShiplogStore(url, options));
       await set('a', lasting(1));
       stopWrites();
       await touch('a', lasting(-1));
+      expect(await get('a')).to.equal(null);
       resumeWrites();
       await eventually(async () => (await db.get('session/a')) === undefined);
     });
@@ -123,8 +123,9 @@ describe('without a primary', () => {
       expect(await cache.set('a', 1)).to.equal(false);
       expect(await cache.setMany([{ key: 'b', value: 2 }])).to.deep.equal([false]);
       resumeWrites();
-      await eventually(async () => (await cache.get('b')) === 2);
-      expect(await cache.get('a')).to.equal(1);
+      const other = new Keyv({ store: new KeyvShiplog(url) });
+      await eventually(async () => (await other.get('b')) === 2 && (await other.has('a')));
+      expect(await other.get('a')).to.equal(1);
     });
 
     for (const method of ['delete', 'clear'] as const) {
@@ -169,7 +170,7 @@ describe('without a primary', () => {
       expect(isDataWritten).to.equal(false);
       resumeWrites();
       await writing;
-      await eventually(async () => (await storage.getItem('cache:a')) === 2);
+      await eventually(async () => (await db.get('unstorage/cache:a')) === '2');
     });
   });
 });
