@@ -16,8 +16,8 @@ export type RedisCommand =
   | readonly ['TYPE' | 'STRLEN' | 'GET' | 'PEXPIRETIME' | 'PTTL', key: string]
   | readonly ['DBSIZE']
   | readonly ['HELLO', '2']
-  | readonly ['INFO', 'keyspace']
-  | readonly ['CLUSTER', 'SLOTS']
+  | readonly ['INFO', 'keyspace' | 'replication']
+  | readonly ['CLUSTER', 'SLOTS' | 'NODES']
   | readonly ['CLIENT', 'NO-TOUCH', 'ON'];
 
 export interface RedisTls {

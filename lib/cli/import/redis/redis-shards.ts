@@ -1,6 +1,9 @@
 /** Finds the primaries of a Redis Cluster. SCAN on one of them would return only a part of the keys. */
 import type { RedisServer } from './redis-address.ts';
 import { type RedisConnection, RedisRefusal } from './redis-connection.ts';
+import { isInClusterMode } from './redis-role.ts';
+
+const SLOT_COUNT = 16_384;
 
 /** A range of hash slots, and the primary that holds their keys. */
 export interface SlotRange {
@@ -39,10 +42,13 @@ export function primariesOf(slots: readonly SlotRange[]): readonly RedisServer[]
   return [...new Map(slots.map(({ primary }) => [`${primary.host} ${primary.port}`, primary])).values()];
 }
 
-/** Asks with HELLO, which no ACL can deny. Its reply alternates between names and values. */
-async function isInClusterMode(connection: RedisConnection): Promise<boolean> {
-  const reply = await connection.tryCall(['HELLO', '2']);
-  if (!Array.isArray(reply)) return false;
-  const fields = reply.map(String);
-  return fields[fields.indexOf('mode') + 1] === 'cluster';
+export function countUnservedSlots(slots: readonly SlotRange[]): number {
+  return slots.reduce((count, { fromSlot, throughSlot }) => count - (throughSlot - fromSlot + 1), SLOT_COUNT);
+}
+
+/** Returns the slots that this primary is handing to another one, or none if it does not tell. */
+export async function readMovingSlots(connection: RedisConnection): Promise<readonly string[]> {
+  const nodes = await connection.tryCall(['CLUSTER', 'NODES']);
+  if (!Buffer.isBuffer(nodes)) return [];
+  return Array.from(nodes.toString().matchAll(/\[(\d+)->-/g), ([, slot]) => slot!);
 }

@@ -3,10 +3,17 @@ import { isDeepStrictEqual } from 'node:util';
 import { counted } from '../../../base/counted.ts';
 import { serverNameOf } from '../../../env/network/tls-client.ts';
 import type { TlsCredentials } from '../../../env/network/tls-credentials.ts';
-import type { RedisAddress, RedisServer } from './redis-address.ts';
+import { type RedisAddress, type RedisServer, nameOf } from './redis-address.ts';
 import { RedisConnection, RedisError } from './redis-connection.ts';
+import { readRole } from './redis-role.ts';
 import { type RedisEntry, RedisScan, type RedisScanOptions } from './redis-scan.ts';
-import { type SlotRange, primariesOf, readSlots } from './redis-shards.ts';
+import {
+  type SlotRange,
+  countUnservedSlots,
+  primariesOf,
+  readMovingSlots,
+  readSlots,
+} from './redis-shards.ts';
 
 export interface RedisSourceOptions extends RedisScanOptions {
   readonly address: RedisAddress;
@@ -33,41 +40,66 @@ export class RedisSource {
    */
   async *groups(): AsyncGenerator<readonly RedisEntry[], void> {
     const slots = await this.#readSlots();
-    const isCluster = slots.length > 0;
-    const servers = isCluster ? primariesOf(slots) : [this.#options.address];
-    // This pass also finds an unreachable shard before any key is written.
-    this.#keyCount = await this.#countKeys(servers);
-    for (const server of servers) {
-      const connection = await this.#open(server);
-      if (!isCluster) await this.#noteOtherDatabases(connection);
-      yield* new RedisScan(connection, this.#options).groups();
-      this.#close(connection);
-    }
-    // A slot that has moved to a shard which was read earlier would be missing without any error.
-    if (isCluster && !isDeepStrictEqual(await this.#readSlots(), slots)) {
-      throw new RedisError('retryLater', 'the Redis Cluster has moved slots during the import');
-    }
+    yield* slots.length > 0 ? this.#groupsOfCluster(slots) : this.#groupsOfServer();
   }
 
   close(): void {
     for (const connection of this.#connections) this.#close(connection);
   }
 
-  async #readSlots(): Promise<readonly SlotRange[]> {
-    const { address } = this.#options;
+  async *#groupsOfServer(): AsyncGenerator<readonly RedisEntry[], void> {
+    const { address, notices } = this.#options;
+    this.#keyCount = await this.#countKeys([address]);
     const connection = await this.#open(address);
-    const slots = await readSlots(connection, address.host);
+    await this.#noteOtherDatabases(connection);
+    const roleBefore = await readRole(connection);
+    yield* new RedisScan(connection, this.#options).groups();
     this.#close(connection);
-    return slots;
+    const roles = [roleBefore, await this.#ask(address, readRole)];
+    // The keys are copied before this error, because the replica may be all that is left of them.
+    if (roles.includes('cut-off-replica')) {
+      throw new RedisError(
+        'retryLater',
+        `${nameOf(address)} is a replica whose link to its primary was down, so keys may be old or missing: ` +
+          'import from the primary, or if that is gone for good, send the replica REPLICAOF NO ONE',
+      );
+    }
+    if (roles.includes('replica')) {
+      notices.add("read from a replica, which may lack its primary's latest writes", nameOf(address));
+    }
+  }
+
+  async *#groupsOfCluster(slots: readonly SlotRange[]): AsyncGenerator<readonly RedisEntry[], void> {
+    const { notices } = this.#options;
+    const servers = primariesOf(slots);
+    // This pass also finds an unreachable shard before any key is written.
+    this.#keyCount = await this.#countKeys(servers);
+    const unservedCount = countUnservedSlots(slots);
+    if (unservedCount > 0) notices.add('not read, no shard serves them', counted(unservedCount, 'slot'));
+    for (const server of servers) {
+      const connection = await this.#open(server);
+      yield* new RedisScan(connection, this.#options).groups();
+      this.#close(connection);
+      for (const slot of await this.#ask(server, readMovingSlots)) {
+        notices.add('keys may be missing from slots that are moving to another shard', slot);
+      }
+    }
+    // A slot that has moved to a shard which was read earlier would be missing without any error.
+    if (!isDeepStrictEqual(await this.#readSlots(), slots)) {
+      throw new RedisError('retryLater', 'the Redis Cluster has moved slots during the import');
+    }
+  }
+
+  #readSlots(): Promise<readonly SlotRange[]> {
+    const { address } = this.#options;
+    return this.#ask(address, (connection) => readSlots(connection, address.host));
   }
 
   async #countKeys(servers: readonly RedisServer[]): Promise<number | undefined> {
     let total: number | undefined = 0;
     for (const server of servers) {
-      const connection = await this.#open(server);
-      const count = await connection.tryCall(['DBSIZE']);
+      const count = await this.#ask(server, (connection) => connection.tryCall(['DBSIZE']));
       total = total !== undefined && typeof count === 'number' ? total + count : undefined;
-      this.#close(connection);
     }
     return total;
   }
@@ -77,13 +109,26 @@ export class RedisSource {
     const { address, notices } = this.#options;
     if (address.database !== undefined) return;
     const info = await connection.tryCall(['INFO', 'keyspace']);
-    if (!Buffer.isBuffer(info)) return;
+    if (!Buffer.isBuffer(info)) {
+      notices.add('only database 0 was read, and others may have keys', 'the server refuses INFO');
+      return;
+    }
     for (const [, database, count] of info.toString().matchAll(/^db([1-9]\d*):keys=(\d+)/gm)) {
       notices.add(
         'other databases were not read; to import one, end the URL with its number',
         `/${database} (${counted(Number(count), 'key')})`,
       );
     }
+  }
+
+  async #ask<Answer>(
+    server: RedisServer,
+    question: (connection: RedisConnection) => Promise<Answer>,
+  ): Promise<Answer> {
+    const connection = await this.#open(server);
+    const answer = await question(connection);
+    this.#close(connection);
+    return answer;
   }
 
   /** Each step opens a connection of its own, because Redis may close one that is idle for long. */

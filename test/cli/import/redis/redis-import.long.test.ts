@@ -252,6 +252,40 @@ describe('shiplog import redis://…', () => {
     expect(differences(await storedRows(), rows)).to.deep.equal([]);
   });
 
+  it('says that it has read a replica', async () => {
+    await using primary = await RedisServer.start(['--repl-diskless-sync-delay', '0']);
+    await using replica = await RedisServer.start(['--replicaof', '127.0.0.1', String(primary.port)]);
+    await eventually(async () => (await replica.client.info('replication')).includes('link_status:up'));
+    const { code, stderr } = await runImport([replica.url]);
+    expect(code).to.equal(0);
+    expect(stderr).to.include('read from a replica');
+  });
+
+  it('copies the keys of a replica that has lost its primary, and fails', async () => {
+    await using replica = await RedisServer.start();
+    await replica.client.set('a', 'old');
+    await replica.client.replicaof('127.0.0.1', await freePort());
+    const { code, stdout, stderr } = await runImport([replica.url, '--json']);
+    expect(code).to.equal(75);
+    expect(stderr).to.include('link to its primary was down');
+    expect(JSON.parse(stdout)).to.include({ keys: 1, code: 'redis-failed' });
+    expect(await storedKeys()).to.deep.equal(['a']);
+  });
+
+  it('says what it could not see without the permission for INFO', async () => {
+    await using replica = await RedisServer.start(['--replicaof', '127.0.0.1', String(await freePort())]);
+    await replica.client.acl('SETUSER', 'reader', 'on', '>word', '~*', '+@read');
+    const { stderr } = await runImport([replica.url.replace('//', '//reader:word@')]);
+    expect(stderr).to.include('read from a replica').and.include('only database 0 was read');
+  });
+
+  it('counts the slots of a Redis Cluster that no shard serves', async () => {
+    const busPort = String(await freePort());
+    await using shard = await RedisServer.start(['--cluster-enabled', 'yes', '--cluster-port', busPort]);
+    await shard.client.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16_380);
+    expect((await runImport([shard.url])).stderr).to.include('no shard serves them: 3 slots');
+  });
+
   describe('from a Redis Cluster', () => {
     /** The key `b` hashes to a slot of the first shard, and `a` to one of the second. */
     const shards: RedisServer[] = [];
@@ -289,6 +323,14 @@ describe('shiplog import redis://…', () => {
       const { code, stderr } = await runImport([shards[0]!.url.replace('//', '//reader:word@')]);
       expect(code).to.equal(77);
       expect(stderr).to.include('refused CLUSTER: NOPERM');
+    });
+
+    it('names a slot that is moving', async () => {
+      const { client, url } = shards[0]!;
+      await client.call('CLUSTER', 'SETSLOT', 7, 'MIGRATING', await shards[1]!.client.cluster('MYID'));
+      const { stderr } = await runImport([url]);
+      await client.call('CLUSTER', 'SETSLOT', 7, 'STABLE');
+      expect(stderr).to.include('moving to another shard: 7');
     });
 
     it('fails if slots have moved by the end', async () => {
