@@ -114,14 +114,13 @@ paths:
       operationId: setText
       tags: [keys]
       summary: Store text
-      description: The text must be UTF-8. A JSON body is exactly one string.
+      description: The text must be UTF-8. The node also takes one JSON string, or a form with the field `value`.
       security: [{ token: [client-write] }, {}]
       requestBody:
         required: true
         content:
+          # Given several types, some generated clients send JSON without its type, and so store the quotes.
           text/plain: { schema: { type: string } }
-          application/json: { schema: { type: string } }
-          application/x-www-form-urlencoded: { schema: { $ref: '#/components/schemas/ValueForm' } }
       responses:
         '200': { $ref: '#/components/responses/Written' }
         '307': { $ref: '#/components/responses/Redirect' }
@@ -1052,12 +1051,6 @@ components:
       description: '`behind`: this replica lags. `alone`: this primary is cut off, and may have been replaced.'
       type: string
       enum: [behind, alone]
-    ValueForm:
-      type: object
-      required: [value]
-      properties:
-        value: { type: string }
-
     BatchRequest:
       type: object
       required: [operations]

@@ -99,8 +99,6 @@ function documentsIn(type: string, body: string): readonly unknown[] {
         .trimEnd()
         .split('\n')
         .map((line) => JSON.parse(line) as unknown);
-    case 'application/x-www-form-urlencoded':
-      return [Object.fromEntries(new URLSearchParams(body))];
     default:
       return [body];
   }

@@ -40,6 +40,13 @@ describe('the OpenAPI description', () => {
     expect((await lint(broken)).join('\n')).to.contain('no-unresolved-refs');
   });
 
+  it('gives each request body one media type, so that a generated client names it', () => {
+    const ambiguous = OPERATIONS.filter(
+      ({ requestBody }) => Object.keys(requestBody?.content ?? {}).length > 1,
+    );
+    expect(ambiguous.map(({ route }) => route)).to.deep.equal([]);
+  });
+
   it('has every route for clients, with the scope that it needs', () => {
     const served = Object.entries(ROUTE_SCOPES).filter(
       ([route, scope]) => scope !== 'admin' && scope !== 'replication' && route !== 'GET /console/',
