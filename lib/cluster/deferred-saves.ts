@@ -33,7 +33,7 @@ export class DeferredSaves {
     };
     const savingIdentity = directory.isIdentitySaved
       ? undefined
-      : directory.setIdentity({}).catch(failUnlessDiskFull);
+      : directory.saveIdentity().catch(failUnlessDiskFull);
     // Save the member list, and then tell the primary that it is saved. The primary waits for this: until all
     // replicas have saved the list, a newly added replica can't help to acknowledge writes.
     const savingMembers = members.isSaved

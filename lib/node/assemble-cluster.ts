@@ -5,9 +5,10 @@
  * that is created later, a part uses a callback. No callback runs until all parts exist.
  */
 import { Broadcast } from '../base/async/broadcast.ts';
+import { acknowledgementRules } from '../cluster/acknowledgement-rules.ts';
 import { Arbitration } from '../cluster/arbitration/arbitration.ts';
-import type { FailoverFile } from '../cluster/arbitration/failover-file.ts';
 import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
+import { ControlLoop } from '../cluster/control/control-loop.ts';
 import { DeferredSaves } from '../cluster/deferred-saves.ts';
 import { EpochChanges } from '../cluster/failover/epoch-changes.ts';
 import { Failover } from '../cluster/failover/failover.ts';
@@ -19,6 +20,7 @@ import { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import { NodeIdChange } from '../cluster/node-id-change.ts';
 import { ReadGate } from '../cluster/read-gate.ts';
+import type { FailoverFile } from '../cluster/record/failover-file.ts';
 import { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
 import { UpstreamEvents } from '../cluster/replication/upstream-events.ts';
 import { UpstreamLink } from '../cluster/replication/upstream-link.ts';
@@ -52,6 +54,7 @@ export interface AssemblyOptions {
  * given the parts that it needs.
  */
 export interface ClusterParts {
+  readonly control: ControlLoop;
   readonly role: Role;
   readonly fullDisk: FullDiskPolicy;
   readonly acknowledgements: Acknowledgements;
@@ -116,24 +119,17 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     onMinAppliedLsn: () => minAppliedChanges.fire(),
     onSinkFailed: (error) => role.fail(error),
   });
-  const acknowledgements: Acknowledgements = new Acknowledgements({
-    clock,
-    others: () =>
-      generation.downstream?.membership.confirmedMembers ??
-      members.all
-        .filter(({ nodeId }) => nodeId !== directory.identity.nodeId)
-        .map(({ nodeId }) => ({ nodeId, durableLsn: null })),
-    // A node that is closing its log hears no confirmations any more, so holders can't get its last writes.
-    minAppliedLsn: () =>
-      generation.downstream?.leases.minAppliedLsn ??
-      (arbitration?.awaited.ids?.length ? -1 : Number.POSITIVE_INFINITY),
-    failover: arbiter && {
-      mayBeReplaced: () => generation.downstream?.leases.mayBeReplaced === true,
+  const acknowledgements: Acknowledgements = new Acknowledgements(
+    acknowledgementRules({
+      node,
+      directory,
+      members,
+      downstream: () => generation.downstream,
+      ackBoundKeeper: () => generation.current?.ackBoundKeeper,
+      holders: () => arbitration?.awaited,
       stallReason: () => arbitration?.stallReason,
-    },
-    mayAcknowledge: (lsn, isReplicated) =>
-      generation.current?.ackBoundKeeper.mayAcknowledge(lsn, isReplicated) ?? true,
-  });
+    }),
+  );
   const generation: GenerationSlot = new GenerationSlot({
     node,
     directory,
@@ -234,10 +230,6 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     dropMember,
     claims: () => arbitration?.claims,
     onPeerState: (peer) => arbitration?.notePeer(peer),
-    onTick: () => {
-      deferredSaves.retry();
-      generation.current?.ackBoundKeeper.beginPause();
-    },
     // Keys expire by the cluster time, a clock that all nodes share. If this node does not know that time
     // yet, take it from a peer. This machine's own clock may have been changed while the node was down.
     onPeerTime: (timeMs) => {
@@ -287,7 +279,20 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
       dropMember,
     });
 
+  const control = new ControlLoop({
+    clock,
+    logger,
+    role,
+    failover,
+    arbitration,
+    upkeep: () => {
+      deferredSaves.retry();
+      generation.current?.ackBoundKeeper.beginPause();
+    },
+  });
+
   return {
+    control,
     role,
     fullDisk,
     acknowledgements,

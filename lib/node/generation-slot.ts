@@ -83,7 +83,7 @@ export class GenerationSlot implements CurrentGeneration {
     const { clockAheadMs } = time;
     if (Math.abs(clockAheadMs - (directory.identity.clockAheadMs ?? 0)) < CLOCK_SAVE_THRESHOLD_MS) return;
     fullDisk.trySaveInBackground('note how far the clock of this machine is off', () =>
-      directory.setIdentity({ clockAheadMs }),
+      directory.changeIdentity({ kind: 'note', facts: { clockAheadMs } }),
     );
   }
 
@@ -95,7 +95,9 @@ export class GenerationSlot implements CurrentGeneration {
     const { node, directory, fullDisk } = this.#options;
     const tableFile = node.stores.fileMarkOf(directory.current!.generation.databasePath);
     if (tableFile !== directory.identity.tableFile) {
-      await fullDisk.trySave('note which file the table is in', () => directory.setIdentity({ tableFile }));
+      await fullDisk.trySave('note which file the table is in', () =>
+        directory.changeIdentity({ kind: 'note', facts: { tableFile } }),
+      );
     }
   }
 
@@ -150,6 +152,8 @@ export class GenerationSlot implements CurrentGeneration {
     const { node, directory, role, fullDisk } = this.#options;
     if (role.state !== 'stopping' || this.#open !== undefined || directory.current === undefined) return;
     const closedTable = node.stores.markOf(directory.current.generation.databasePath);
-    await fullDisk.trySave('note that the table is closed', () => directory.setIdentity({ closedTable }));
+    await fullDisk.trySave('note that the table is closed', () =>
+      directory.changeIdentity({ kind: 'note', facts: { closedTable } }),
+    );
   }
 }

@@ -12,7 +12,7 @@
 import { closeInOrder } from '../base/async/close-in-order.ts';
 import { assert } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { FailoverFile } from '../cluster/arbitration/failover-file.ts';
+import { FailoverFile } from '../cluster/record/failover-file.ts';
 import { findClone } from '../cluster/failover/find-clone.ts';
 import { judgePeer } from '../cluster/failover/judge-peer.ts';
 import { VoteBook } from '../cluster/failover/vote-book.ts';
@@ -275,7 +275,7 @@ export class Node implements NodeApi {
    * waits only briefly for their answers.
    */
   async takeUpRole(): Promise<void> {
-    const { role, failover, fullDisk } = this.#cluster;
+    const { role, control, fullDisk } = this.#cluster;
     const directory = this.#directory;
     const { fence } = directory.identity;
     if (this.#state !== 'starting' || this.#firstEvent === undefined) return;
@@ -296,8 +296,7 @@ export class Node implements NodeApi {
     await fullDisk.trySave('note that this data directory is in use', () =>
       directory.own(this.#options.environment.clock.wallMs()),
     );
-    failover.start();
-    this.#cluster.arbitration?.start();
+    control.start();
     this.#restored.start();
   }
 
@@ -397,8 +396,7 @@ export class Node implements NodeApi {
       // First abort any commit that is waiting for disk space, so that it cannot block the stop.
       () => this.#cluster.generation.engine?.beginClose(),
       () => this.#restored.stop(),
-      () => this.#cluster.arbitration?.stop(),
-      () => this.#cluster.failover.stop(),
+      () => this.#cluster.control.stop(),
       () => this.#cluster.replacement.stop(),
       () => this.#cluster.upstream.stop(),
       () => this.#data.routing.close(),

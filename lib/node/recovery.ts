@@ -9,7 +9,7 @@ import { findNodeId, findUpstream, findUpstreamOfFirst } from '../cluster/bootst
 import type { CurrentGeneration } from '../cluster/current-generation.ts';
 import type { EpochChanges } from '../cluster/failover/epoch-changes.ts';
 import type { Fencing } from '../cluster/failover/fencing.ts';
-import { storedTerm, termOf } from '../cluster/failover/term.ts';
+import { termOf } from '../cluster/failover/term.ts';
 import type { VoteBook } from '../cluster/failover/vote-book.ts';
 import type { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
@@ -186,7 +186,7 @@ export class Recovery {
   /** Founds a cluster on a node that may already have been saved as a replica. */
   async #foundInsteadOfJoining(): Promise<RoleEvent> {
     const { directory, upstreamAddress } = this.#options;
-    await directory.setIdentity({ role: null, upstreamUrl: null, configuredFollow: null });
+    await directory.changeIdentity({ kind: 'undecided' });
     upstreamAddress.clear();
     return this.#found();
   }
@@ -266,15 +266,14 @@ export class Recovery {
   async #openAsPrimary(): Promise<RoleEvent> {
     const { node, directory, members, generation } = this.#options;
     const { nodeId } = directory.identity;
-    if (directory.identity.role === null) await directory.setIdentity({ role: 'primary' });
+    if (directory.identity.role === null) await directory.changeIdentity({ kind: 'founded' });
     await generation.open();
     const { wal } = generation.engine!;
     // If the log has no operations yet, begin the first epoch. Compare LSNs instead of looking for a log
     // file, because a crash can leave an empty file behind.
     if (wal.end.lsn === directory.current!.base.lsn) await this.#openFirstEpoch();
     const currentEpochId = wal.history.current!.id;
-    const term = termOf(directory.identity);
-    const opened = term.lastEpochId;
+    const opened = termOf(directory.identity).lastEpochId;
     // Refuse to start if the log lacks the last epoch that this node began as the primary. In that case, the
     // end of the log is missing. New writes would go into an older epoch that the cluster has left behind,
     // and would be lost.
@@ -285,7 +284,7 @@ export class Recovery {
       );
     }
     if (opened !== currentEpochId) {
-      await directory.setIdentity(storedTerm({ ...term, lastEpochId: currentEpochId }));
+      await directory.changeIdentity({ kind: 'term-extended', epochId: currentEpochId });
     }
     const { formerUrl } = this.#options;
     await members.add({ nodeId, name: node.name, url: node.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });

@@ -107,6 +107,21 @@ describe('the architecture', () => {
     expect(findCircle().map((file) => relative(PROJECT, file))).to.deep.equal([]);
   });
 
+  it('stacks the folders that decide who the primary is, so that none imports a higher one', () => {
+    const layers = ['cluster/record', 'cluster/failover', 'cluster/arbitration', 'cluster/control'];
+    const layerOf = (file: string): number => layers.findIndex((layer) => isIn(file, [layer]));
+    const wrong = IMPORTS.filter(
+      ({ file, specifier }) =>
+        layerOf(file) >= 0 && layerOf(resolve(dirname(file), specifier)) > layerOf(file),
+    );
+    expect(wrong.map(shown)).to.deep.equal([]);
+  });
+
+  it('opens epochs in one place, which claims them first', () => {
+    const callers = FILES.filter((file) => readFileSync(file, 'utf8').includes('.openEpoch('));
+    expect(callers.map((file) => relative(LIB, file))).to.deep.equal(['cluster/failover/succession.ts']);
+  });
+
   it('gives each library one home', () => {
     const wrong = IMPORTS.filter((each) => {
       const homes = HOMES[packageOf(each.specifier)];

@@ -1,6 +1,6 @@
 /** Lets a test end the primary of a real pair at a moment at which its replica is sure to take over. */
 import { DirectoryStore } from '../../lib/arbiter/stores/directory-store.ts';
-import { type FailoverRecord, parseRecord } from '../../lib/cluster/arbitration/failover-record.ts';
+import { type FailoverRecord, parseRecord } from '../../lib/cluster/record/failover-record.ts';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
 import type { NodeStatus } from '../../lib/protocol/status-document.ts';
 import { eventually, pause } from './cluster.ts';

@@ -1,6 +1,6 @@
 /**
- * Runs automatic failover on one node. It exists only if the node has an arbiter. ARCHITECTURE.md has the
- * rules.
+ * Holds the parts of automatic failover on one node. It exists only if the node has an arbiter.
+ * ARCHITECTURE.md has the rules.
  *
  *   RecordRegister    reads and swaps the record
  *   RecordKeeper      on the primary: keeps the record's holders true, and decides for whom writes wait
@@ -8,46 +8,46 @@
  *   EpochClaims       on any node: puts an epoch into the record before the node opens it
  *   FailoverMonitor   says whether a failover could happen now
  *
- * A timer takes samples, which never waits. A loop does the work that waits for the arbiter.
+ * The control loop calls `sample`, which never waits, and the duties, which wait for the arbiter.
  */
 import type { Arbiter } from '../../arbiter/arbiter.ts';
+import { Broadcast } from '../../base/async/broadcast.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
-import { type Timer, nextTurn } from '../../env/time/clock.ts';
-import { Notifier } from '../../env/time/notifier.ts';
 import type { FailoverPauseOutcome, FailoverStatus } from '../../protocol/failover-document.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { EpochChanges } from '../failover/epoch-changes.ts';
+import { EpochClaims } from '../failover/epoch-claims.ts';
 import type { Failover } from '../failover/failover.ts';
 import type { Fencing } from '../failover/fencing.ts';
 import type { Following } from '../failover/following.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { PeerState } from '../failover/peer-state.ts';
 import type { MemberList } from '../membership/member-list.ts';
+import type { FailoverFile } from '../record/failover-file.ts';
+import type { FailoverReport } from '../record/failover-report.ts';
+import { describeReading } from '../record/reading.ts';
+import { RecordRegister } from '../record/record-register.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites, isEnding } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import type { StepReadsApi } from '../step/step-reads-api.ts';
 import { AwaitedHolders } from './awaited-holders.ts';
 import { DiskWatch } from './disk-watch.ts';
-import { EpochClaims } from './epoch-claims.ts';
-import type { FailoverFile } from './failover-file.ts';
 import { FailoverMonitor } from './failover-monitor.ts';
-import type { FailoverReport } from './failover-report.ts';
 import { handOver, serveSucceed } from './hand-over.ts';
 import { MemberReports } from './member-reports.ts';
 import { switchPause } from './pause-switch.ts';
-import { describeReading } from './reading.ts';
 import { RecordKeeper } from './record-keeper.ts';
-import { RecordRegister } from './record-register.ts';
 import { surveyReplicas } from './replica-survey.ts';
 import { Takeover } from './takeover.ts';
 import { WriteStall } from './write-stall.ts';
 
-const TICK_MS = 250;
+/** The time between two samples. */
+export const TICK_MS = 250;
 
 export interface ArbitrationParts {
   readonly arbiter: Arbiter;
@@ -70,6 +70,8 @@ export interface ArbitrationParts {
 export class Arbitration {
   readonly awaited: AwaitedHolders;
   readonly claims: EpochClaims;
+  /** Fires when something has happened that a duty may have to act on. */
+  readonly news = new Broadcast();
   readonly #parts: ArbitrationParts & SharedParts;
   readonly #keeper: RecordKeeper;
   readonly #takeover: Takeover;
@@ -77,13 +79,7 @@ export class Arbitration {
   readonly #disk: DiskWatch;
   readonly #stall: WriteStall;
   readonly #stopping = new AbortController();
-  readonly #notifier: Notifier;
-  readonly #failure: LogOnce;
   readonly #saveFailure: LogOnce;
-  #timer: Timer | undefined;
-  #running: Promise<void> = Promise.resolve();
-  /** True if something has happened since the current round began. */
-  #isWanted = false;
   #reportDueMs = 0;
 
   constructor(given: ArbitrationParts) {
@@ -102,14 +98,12 @@ export class Arbitration {
     const parts = { ...basics, awaited: this.awaited, register, reports: new MemberReports(basics) };
     const keeper = new RecordKeeper(parts);
     const claims = new EpochClaims({ ...parts, keeper });
-    const takeover = new Takeover({ ...parts, claims });
+    const takeover = new Takeover(parts);
     this.#parts = parts;
     this.#keeper = keeper;
     this.claims = claims;
     this.#takeover = takeover;
     this.#monitor = new FailoverMonitor({ ...parts, keeper, takeover, stall: this.#stall });
-    this.#notifier = new Notifier(clock);
-    this.#failure = new LogOnce(logger, 'a step of automatic failover did not succeed; trying again');
     this.#saveFailure = new LogOnce(logger, 'the state of automatic failover could not be saved');
     this.awaited.changes.listen(() => generation.downstream?.leases.publish());
     this.awaited.leaseEnds.listen(() => this.#wake());
@@ -123,16 +117,9 @@ export class Arbitration {
     this.#keeper.resumeTerm();
   }
 
-  start(): void {
-    this.#tick();
-    this.#running = this.#run();
-  }
-
-  async stop(): Promise<void> {
+  /** Aborts the calls of the arbiter that are under way. */
+  stop(): void {
     this.#stopping.abort(new Error('this node is stopping'));
-    this.#timer?.cancel();
-    this.#notifier.close();
-    await this.#running;
   }
 
   // ——— what other parts ask ———
@@ -177,12 +164,10 @@ export class Arbitration {
     return serveSucceed({ ...this.#parts, claims: this.claims, takeover: this.#takeover }, request);
   }
 
-  // ——— the timer ———
+  // ——— gathering facts ———
 
-  #tick(): void {
-    const { node, facts, generation, register } = this.#parts;
-    if (isEnding(facts.state)) return;
-    this.#timer = node.environment.clock.setTimer(TICK_MS, () => this.#tick());
+  sample(): void {
+    const { facts, generation, register } = this.#parts;
     this.#disk.sample(commitsWrites(facts.state) ? generation.engine?.committer : undefined);
     this.#sampleStall();
     this.#takeover.sample();
@@ -230,36 +215,18 @@ export class Arbitration {
     );
   }
 
-  // ——— the loop ———
-
   #wake(): void {
     this.#takeover.sample();
-    this.#isWanted = true;
-    this.#notifier.notify();
+    this.news.fire();
   }
 
-  async #run(): Promise<void> {
-    const { node, facts } = this.#parts;
-    while (!isEnding(facts.state)) {
-      // After a stall of this process, timers fire before the sockets are read. Let waiting messages in
-      // first.
-      await nextTurn(node.environment.clock);
-      this.#isWanted = false;
-      let restMs = TICK_MS;
-      try {
-        // A tiny fraction of a millisecond would vanish in the deadline, and the loop would spin.
-        restMs = Math.ceil(await this.#round());
-        this.#failure.end();
-      } catch (error) {
-        if (!isEnding(facts.state)) this.#failure.note(error);
-      }
-      if (!this.#isWanted && restMs > 0 && !isEnding(facts.state)) await this.#notifier.next(restMs);
-    }
+  // ——— the duties, each of which returns the time until it is due again ———
+
+  takeOver(): Promise<number> {
+    return this.#takeover.attempt();
   }
 
-  /** Does what the node's role calls for, and returns the time until the next round. */
-  async #round(): Promise<number> {
-    if (!commitsWrites(this.#parts.facts.state)) return this.#takeover.attempt();
+  async keepRecord(): Promise<number> {
     if (await this.#keeper.keep()) {
       this.#saveInBackground();
       this.#sampleStall();

@@ -1,9 +1,9 @@
 /** Tells an operator why no node could take over now. This module is pure. */
 import type { FailoverStatus } from '../../protocol/failover-document.ts';
-import type { FailoverRecord } from './failover-record.ts';
+import type { FailoverRecord } from '../record/failover-record.ts';
 import { type ReplicaFacts, namesOf } from './holder-plan.ts';
-import { type Pause, forbidsTakeover } from './pause.ts';
-import { type Reading, describeReading } from './reading.ts';
+import { type Pause, forbidsTakeover } from '../record/pause.ts';
+import { type Reading, describeReading } from '../record/reading.ts';
 
 export type Obstacle = FailoverStatus['obstacles'][number];
 

@@ -7,8 +7,8 @@ import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { findUpstream } from '../bootstrap/peer-search.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
-import { callArbiter } from './call-arbiter.ts';
-import { parseRecord } from './failover-record.ts';
+import { callArbiter } from '../record/call-arbiter.ts';
+import { parseRecord } from '../record/failover-record.ts';
 
 /** The arbiter may be starting together with the nodes, so a node waits this long for it. */
 const WAIT_MS = 15_000;

@@ -9,7 +9,7 @@ import type { NodeFacts } from '../failover/node-facts.ts';
 import { PeerCalls, peerAnswer, readPeerCall } from '../failover/peer-calls.ts';
 import { Promotion, type PromotionParts } from '../failover/promotion.ts';
 import type { StepReadsApi } from '../step/step-reads-api.ts';
-import type { FailoverFile } from './failover-file.ts';
+import type { FailoverFile } from '../record/failover-file.ts';
 import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
 import type { Takeover } from './takeover.ts';
 

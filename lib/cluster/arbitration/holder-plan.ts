@@ -1,9 +1,9 @@
 /** Decides which replicas the primary waits for, and which record it writes. All functions are pure. */
 import type { EpochRef } from '../../protocol/epoch-history.ts';
-import type { FailoverRecord } from './failover-record.ts';
-import type { FailoverReport } from './failover-report.ts';
-import { type Pause, isLaterPause } from './pause.ts';
-import type { VersionedReading } from './reading.ts';
+import type { FailoverRecord } from '../record/failover-record.ts';
+import type { FailoverReport } from '../record/failover-report.ts';
+import { type Pause, isLaterPause } from '../record/pause.ts';
+import type { VersionedReading } from '../record/reading.ts';
 
 /** What the primary knows about another member, or about a holder that is no member. */
 export interface ReplicaFacts {

@@ -8,8 +8,8 @@ import { isWithinReach } from '../../protocol/epoch-history.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { PeerState } from '../failover/peer-state.ts';
 import type { MemberList } from '../membership/member-list.ts';
-import type { FailoverFile } from './failover-file.ts';
-import type { FailoverReport } from './failover-report.ts';
+import type { FailoverFile } from '../record/failover-file.ts';
+import type { FailoverReport } from '../record/failover-report.ts';
 
 /**
  * A replica reports to the primary once in each heartbeat interval. After a few missed reports, none counts.

@@ -7,9 +7,9 @@ import type { Failover } from '../failover/failover.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { PeerState } from '../failover/peer-state.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
-import type { FailoverFile } from './failover-file.ts';
-import { type Pause, isLaterPause } from './pause.ts';
-import type { RecordRegister } from './record-register.ts';
+import type { FailoverFile } from '../record/failover-file.ts';
+import { type Pause, isLaterPause } from '../record/pause.ts';
+import type { RecordRegister } from '../record/record-register.ts';
 
 const ASK_AGAIN_MS = 100;
 /** A member that this node can't reach still learns of the change from its next report to the primary. */

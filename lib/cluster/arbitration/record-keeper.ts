@@ -14,11 +14,11 @@ import type { RoleChange } from '../failover/change-lock.ts';
 import type { Fencing } from '../failover/fencing.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import { commitsWrites } from '../role-machine.ts';
-import type { FailoverFile } from './failover-file.ts';
-import { type FailoverRecord, isNewer } from './failover-record.ts';
+import type { FailoverFile } from '../record/failover-file.ts';
+import { type FailoverRecord, isNewer } from '../record/failover-record.ts';
 import { planHolders, replicasToAwait } from './holder-plan.ts';
-import { type VersionedReading, hasVersion } from './reading.ts';
-import type { RecordRegister } from './record-register.ts';
+import { type VersionedReading, hasVersion } from '../record/reading.ts';
+import type { RecordRegister } from '../record/record-register.ts';
 import { type ReplicaSurveyParts, nameOf, surveyReplicas } from './replica-survey.ts';
 
 export interface RecordKeeperParts extends ReplicaSurveyParts {

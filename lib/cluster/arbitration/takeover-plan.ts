@@ -4,13 +4,13 @@
  * The checks that end in `barred` keep writes from being lost. Those that end in `wait` only avoid needless
  * failovers and choose the best successor, because any holder has every acknowledged write.
  */
+import { planClaim, type Swap } from '../failover/claim-plan.ts';
 import { isPrimary } from '../failover/find-clone.ts';
 import { judgePeer } from '../failover/judge-peer.ts';
 import type { PeerState } from '../failover/peer-state.ts';
-import { planClaim } from './claim-plan.ts';
-import type { FailoverRecord } from './failover-record.ts';
-import { type Pause, forbidsTakeover } from './pause.ts';
-import { type Reading, type VersionedReading, describeReading } from './reading.ts';
+import type { FailoverRecord } from '../record/failover-record.ts';
+import { type Pause, forbidsTakeover } from '../record/pause.ts';
+import { type Reading, describeReading } from '../record/reading.ts';
 
 export interface TakeoverFacts {
   readonly own: PeerState;
@@ -29,7 +29,7 @@ export interface TakeoverFacts {
 }
 
 export type TakeoverPlan =
-  | { readonly kind: 'take-over'; readonly judged: VersionedReading; readonly replicas: readonly string[] }
+  | ({ readonly kind: 'take-over' } & Swap)
   | { readonly kind: 'wait' }
   | { readonly kind: 'barred'; readonly reason: string };
 

@@ -1,8 +1,7 @@
 /**
  * A replica's side of automatic failover: watches the primary's silence, and takes over. The steps:
  *
- *   read the record and ask the members ▶ vote for itself ▶ swap itself in ▶ stop following
- *   ▶ wait out the old leases ▶ open the epoch
+ *   read the record and ask the members ▶ `planTakeover` ▶ vote for itself ▶ `succeed`
  *
  * The vote lets a restart finish or cancel the takeover. It also proves that the disk works before the record
  * names this node.
@@ -13,25 +12,22 @@ import { sleep } from '../../env/time/clock.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
-import type { EpochChanges } from '../failover/epoch-changes.ts';
+import type { Swap } from '../failover/claim-plan.ts';
 import { epochNumbersOf, nextEpochNumber } from '../failover/epoch-numbers.ts';
 import type { Failover } from '../failover/failover.ts';
-import type { Fencing } from '../failover/fencing.ts';
-import type { Following } from '../failover/following.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { PeerState } from '../failover/peer-state.ts';
 import type { Vote } from '../failover/vote-book.ts';
 import type { MemberList } from '../membership/member-list.ts';
+import type { FailoverFile } from '../record/failover-file.ts';
+import type { FailoverRecord } from '../record/failover-record.ts';
+import type { RecordRegister } from '../record/record-register.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { SUCCESSOR_WAIT_MS } from '../step/step-lease.ts';
 import type { StepReadsApi } from '../step/step-reads-api.ts';
-import type { EpochClaims } from './epoch-claims.ts';
-import type { FailoverFile } from './failover-file.ts';
-import type { FailoverRecord } from './failover-record.ts';
 import type { MemberReports } from './member-reports.ts';
 import { PrimarySilence } from './primary-silence.ts';
-import type { RecordRegister } from './record-register.ts';
-import { type TakeoverPlan, planTakeover } from './takeover-plan.ts';
+import { planTakeover } from './takeover-plan.ts';
 
 /** The members have at least this long to answer, and attempts are at most this far apart. */
 const ASK_MS = 250;
@@ -44,14 +40,10 @@ export interface TakeoverParts {
   readonly generation: Pick<CurrentGeneration, 'downstream'>;
   readonly upstream: Pick<UpstreamLink, 'primaryContactMs'>;
   readonly step: Pick<StepReadsApi, 'isSure'>;
-  readonly fencing: Pick<Fencing, 'untilIdle'>;
-  readonly following: Pick<Following, 'pause'>;
-  readonly epochs: Pick<EpochChanges, 'openEpoch'>;
   readonly failover: Failover;
   readonly file: FailoverFile;
   readonly register: RecordRegister;
   readonly reports: MemberReports;
-  readonly claims: EpochClaims;
 }
 
 export class Takeover {
@@ -162,8 +154,8 @@ export class Takeover {
     return [...answers.values()].filter(({ clusterId }) => clusterId === facts.clusterId);
   }
 
-  async #takeOver(plan: TakeoverPlan & { kind: 'take-over' }, peers: readonly PeerState[]): Promise<void> {
-    const { node, facts, failover, claims } = this.#parts;
+  async #takeOver(swap: Swap, peers: readonly PeerState[]): Promise<void> {
+    const { node, facts, failover } = this.#parts;
     await failover.exclusivelySoon({ kind: 'promotion', activity: 'taking over' }, async () => {
       if (!this.isAble || this.#silence.measureMs() < this.#shortTimeoutMs) return;
       const own = facts.peerState();
@@ -178,41 +170,27 @@ export class Takeover {
         targetUrl: own.url,
       };
       await failover.book.cast(vote);
-      const isOpened =
-        (await claims.swapIn(plan.judged, vote.epoch, plan.replicas)) && (await this.#open(vote, peers));
-      if (!isOpened) await failover.giveUp(vote);
+      const silentMs = Math.round(this.#silence.measureMs());
+      const { kind } = await failover.succeed({
+        kind: 'failover',
+        epoch: vote.epoch,
+        peers,
+        swap,
+        isStillAble: () => this.isAble,
+      });
+      if (kind === 'refused') return failover.giveUp(vote);
+      node.logger.warn('the primary is gone: this node takes over', { silentMs });
+      this.#endOldLeases(peers);
     });
   }
 
-  /** Opens the epoch that the record now names. Returns false if this node can no longer do that. */
-  async #open({ epoch }: Vote, peers: readonly PeerState[]): Promise<boolean> {
-    const { node, facts, members, generation, fencing, following, epochs, failover, claims } = this.#parts;
-    node.logger.warn('the primary is gone: this node takes over', {
-      silentMs: Math.round(this.#silence.measureMs()),
-    });
-    await following.pause();
-    await fencing.untilIdle();
-    await claims.outwaitLeases();
-    const { history, end } = facts.peerState();
-    // If the swap's answer took long, another node may have taken over since, and this log may have its
-    // epoch.
-    if (!this.isAble || history.current!.number >= epoch.number) return false;
-    node.logger.info('opening an epoch', {
-      kind: 'failover',
-      epoch: epoch.number,
-      epochId: epoch.id,
-      afterLsn: end.lsn,
-      announcedLsn: end.lsn,
-      warnings: '',
-    });
-    await epochs.openEpoch('failover', epoch, 0);
-    // All old leases have run out. Only the members that are about to follow get the time of one more lease.
+  /** All old leases have run out. Only the members that are about to follow get the time of one more lease. */
+  #endOldLeases(peers: readonly PeerState[]): void {
+    const { members, generation } = this.#parts;
     for (const { nodeId } of members.all) {
       const isExpected = peers.some((peer) => peer.nodeId === nodeId && peer.failover?.mayTakeOver === true);
       if (!isExpected) generation.downstream?.leases.end(nodeId);
     }
-    void failover.announce();
-    return true;
   }
 
   /**

@@ -20,7 +20,6 @@ import { type RoleState, isEnding } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import { LEASE_MS } from '../step/step-lease.ts';
 import type { Fencing } from './fencing.ts';
-import { storedTerm, termOf } from './term.ts';
 import type { VoteBook } from './vote-book.ts';
 
 export interface EpochChangesOptions {
@@ -116,7 +115,7 @@ export class EpochChanges {
   }
 
   /**
-   * Opens an epoch at the end of the log and makes this node its primary.
+   * Opens an epoch at the end of the log and makes this node its primary. Only `succeed` calls this.
    * @param onWaiting is called with a message for the operator if a full disk delays the change.
    */
   async openEpoch(
@@ -210,14 +209,7 @@ export class EpochChanges {
     const { node, directory, members, book, generation, upstreamAddress, fencing } = this.#options;
     const { nodeId } = directory.identity;
     if (upstreamAddress.url !== null) await members.keepUrl(upstreamAddress.url);
-    const firstEpochId =
-      directory.identity.role === 'primary' ? termOf(directory.identity).firstEpochId : null;
-    await directory.setIdentity({
-      role: 'primary',
-      upstreamUrl: null,
-      ...storedTerm({ firstEpochId, lastEpochId: epoch.id }),
-      fence: null,
-    });
+    await directory.changeIdentity({ kind: 'promoted', epochId: epoch.id });
     await book.withdrawAll();
     upstreamAddress.clear();
     fencing.setRejoinAllowed(false);

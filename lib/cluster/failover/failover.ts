@@ -1,7 +1,7 @@
 /**
  * Monitors the other nodes, and coordinates this node's part in a change of primary.
  *
- * About once a second, this node polls members for their states. One poll is called a "round".
+ * About once a second, the control loop has this node poll members for their states.
  *
  * - A primary polls the members that do not stream from it. It is fenced (stops acknowledging writes) as soon
  *   as a peer's epoch history shows that it must not be the primary. See `judgePeer`.
@@ -10,26 +10,28 @@
  *
  * `FailoverRequests` answers the peers' requests. `ChangeLock` lets only one change of role run at a time.
  */
+import { Broadcast } from '../../base/async/broadcast.ts';
 import { ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
-import { type Timer, sleep } from '../../env/time/clock.ts';
-import type { EpochClaims } from '../arbitration/epoch-claims.ts';
+import { sleep } from '../../env/time/clock.ts';
 import type { DataReplacement } from '../bootstrap/data-replacement.ts';
-import { commitsWrites } from '../role-machine.ts';
+import { commitsWrites, isEnding } from '../role-machine.ts';
 import { ChangeLock, type RoleChange } from './change-lock.ts';
 import type { EpochChanges } from './epoch-changes.ts';
+import type { EpochClaims } from './epoch-claims.ts';
+import { FailoverRequests } from './failover-requests.ts';
 import type { FenceKind, Fencing } from './fencing.ts';
 import { isPrimary, isClone, mayGiveWay } from './find-clone.ts';
 import type { Following } from './following.ts';
 import { judgePeer } from './judge-peer.ts';
 import type { NodeFacts } from './node-facts.ts';
 import { PeerQuestions, type PeerQuestionsParts } from './peer-questions.ts';
-import { FailoverRequests } from './failover-requests.ts';
 import { type PeerState, knowsOlderPosition } from './peer-state.ts';
 import { type BeforePoll, PrimarySearch } from './primary-search.ts';
 import { ReplacedMembers } from './replaced-members.ts';
+import { type Candidacy, type SuccessionOutcome, succeed } from './succession.ts';
 import type { Vote, VoteBook } from './vote-book.ts';
 
 /**
@@ -54,12 +56,12 @@ export interface FailoverParts extends PeerQuestionsParts {
   readonly claims: () => EpochClaims | undefined;
   /** Removes a node from the member list. Call it for a node that will never return. */
   readonly dropMember: (nodeId: string) => Promise<void>;
-  /** Is called before each periodic poll of the peers, about once a second. */
-  readonly onTick: () => void;
 }
 
 export class Failover {
   readonly peers: PeerQuestions;
+  /** Fires when the cluster may have changed, so that a poll is due at once. */
+  readonly news = new Broadcast();
   readonly #parts: FailoverParts;
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
@@ -71,13 +73,8 @@ export class Failover {
   readonly #search: PrimarySearch;
   readonly #service: FailoverRequests;
   readonly #replaced: ReplacedMembers;
-  #timer: Timer | undefined;
-  #isRound = false;
-  #isWanted = false;
   /** Makes the current poll stop waiting for slow peers, and continue with the answers that it has. */
   #stopAsking = (): void => {};
-  #round: Promise<void> = Promise.resolve();
-  #isStopped = false;
   readonly #roundFailure: LogOnce;
   /**
    * Another primary with the same id as this node. The ids match because one data directory is a copy of the
@@ -97,7 +94,7 @@ export class Failover {
     this.#search = new PrimarySearch({
       ...parts,
       fence: (kind, reason) => this.#fence(kind, reason),
-      announce: () => this.announce(),
+      succeed: (candidacy) => this.succeed(candidacy),
     });
     this.#service = new FailoverRequests({
       ...parts,
@@ -133,52 +130,33 @@ export class Failover {
     return this.#search.giveUp(vote);
   }
 
+  /** Makes this node the primary. The caller holds the lock for role changes. */
+  succeed(candidacy: Candidacy): Promise<SuccessionOutcome> {
+    return succeed({ ...this.#parts, announce: () => this.announce() }, candidacy);
+  }
+
   // ——— polling the members ———
 
-  start(): void {
-    this.#schedule();
-    this.wake();
+  /** Asks for a poll now, or right after the running one. Call it when the cluster may have changed. */
+  wake(): void {
+    this.news.fire();
   }
 
-  async stop(): Promise<void> {
-    this.#isStopped = true;
-    this.#timer?.cancel();
-    await this.#round;
-  }
-
-  #schedule(): void {
+  /** Polls the peers and acts on their answers. Returns the time until the next poll is due. */
+  async poll(): Promise<number> {
     const { clock, random } = this.#parts.environment;
-    // The interval has jitter, so that nodes that lost the same primary do not poll in lockstep.
+    const startMs = clock.monotonicMs();
+    try {
+      await this.#runRound();
+      this.#roundFailure.end();
+    } catch (error) {
+      // The node's status shows the error, and the next poll tries again.
+      this.#roundFailure.note(error);
+    }
     const intervalMs =
       this.#facts.state === 'handed-over' ? HANDED_OVER_INTERVAL_MS : LIMITS.heartbeatIntervalMs;
-    this.#timer = clock.setTimer(intervalMs * (0.75 + random.uniform() / 2), () => {
-      this.#parts.onTick();
-      this.wake();
-      if (!this.#isStopped) this.#schedule();
-    });
-  }
-
-  /** Polls the peers now, or right after the running poll. Call it when the cluster may have changed. */
-  wake(): void {
-    this.#isWanted = true;
-    if (this.#isRound || this.#isStopped) return;
-    this.#isRound = true;
-    this.#round = this.#rounds();
-  }
-
-  async #rounds(): Promise<void> {
-    while (this.#isWanted && !this.#isStopped) {
-      this.#isWanted = false;
-      try {
-        await this.#runRound();
-        this.#roundFailure.end();
-      } catch (error) {
-        // Log the error and carry on, because the next poll tries again. The node's status shows the error
-        // too.
-        this.#roundFailure.note(error);
-      }
-    }
-    this.#isRound = false;
+    // The interval has jitter, so that nodes that lost the same primary do not poll in lockstep.
+    return startMs + intervalMs * (0.75 + random.uniform() / 2) - clock.monotonicMs();
   }
 
   async #runRound(): Promise<void> {
@@ -197,10 +175,11 @@ export class Failover {
     const asked = await this.peers.askAround(this.#reported, enough);
     const states = new Map([...this.#reported, ...asked]);
     this.#reported.clear();
-    if (this.#clone !== undefined && this.changeUnderWay === undefined && !this.#isStopped) {
+    if (isEnding(this.#facts.state)) return;
+    if (this.#clone !== undefined && this.changeUnderWay === undefined) {
       return this.#settleWithClone(this.#clone);
     }
-    if (this.#isStopped || (states.size === 0 && this.#book.own === undefined)) return;
+    if (states.size === 0 && this.#book.own === undefined) return;
     const peers = [...states.values()];
     this.#judgeAsPrimary(peers);
     await this.#noteMoved(peers);

@@ -7,7 +7,8 @@
  */
 import type { ErrorCode } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
-import type { DataDirectory, Fence } from '../../storage/directory/data-directory.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { Fence } from '../../storage/directory/identity.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { FullDiskPolicy } from '../full-disk-policy.ts';
 import type { UpstreamAddress } from '../replication/upstream-address.ts';
@@ -105,7 +106,9 @@ export class Fencing {
    */
   async saveFence(fence: Fence | null): Promise<void> {
     const { directory, fullDisk } = this.#options;
-    await fullDisk.trySave('note whether this node is fenced', () => directory.setIdentity({ fence }));
+    await fullDisk.trySave('note whether this node is fenced', () =>
+      directory.changeIdentity({ kind: 'fence', fence }),
+    );
   }
 
   /**

@@ -50,7 +50,7 @@ export class Following {
     // Clear the flag on disk that keeps this node from serving data (the "fence"). During a snapshot
     // download, leave it set: if the node restarted before the download ends, it would serve its outdated
     // data.
-    if (role.state !== 'bootstrapping') await directory.setIdentity({ fence: null });
+    if (role.state !== 'bootstrapping') await directory.changeIdentity({ kind: 'fence', fence: null });
     fencing.setRejoinAllowed(false);
     // Answer the writes that this node accepted as the primary and that still wait for replicas.
     //

@@ -4,7 +4,7 @@ import type { EpochEndOperation } from '../../protocol/operation.ts';
 import { WRITE_KINDS } from '../../protocol/write-level.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ClusterTime } from '../../storage/table/cluster-time.ts';
-import type { FailoverReport } from '../arbitration/failover-report.ts';
+import type { FailoverReport } from '../record/failover-report.ts';
 import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';

@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { ShiplogError } from '../../base/errors.ts';
 import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
 import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch-history.ts';
-import { FAILOVER_REPORT, type FailoverReport } from '../arbitration/failover-report.ts';
+import { FAILOVER_REPORT, type FailoverReport } from '../record/failover-report.ts';
 import { MEMBERS, MEMBER_NAME, MEMBER_URL, type Member } from '../membership/member-list.ts';
 import { type RoleState, isRoleState } from '../role-machine.ts';
 import { ANNOUNCED_POSITION, EPOCH_REF, type AnnouncedPosition, VOTE, type Vote } from './vote-book.ts';

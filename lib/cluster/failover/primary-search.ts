@@ -1,5 +1,5 @@
 /**
- * Decides what a node other than the primary does next, given its peers' states. The node can:
+ * Acts on a poll of the peers, on a node other than the primary. As `following-plan` decides, the node can:
  *
  * - follow a primary
  * - rejoin the cluster, after saving to a file any operations that the primary lacks
@@ -7,22 +7,22 @@
  *
  * This module also resolves the votes that interrupted promotions have left open.
  */
-import { isShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Environment } from '../../env/environment.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { randomId } from '../../env/random.ts';
-import type { Epoch, EpochRef } from '../../protocol/epoch-history.ts';
-import type { EpochClaims } from '../arbitration/epoch-claims.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import type { MemberList } from '../membership/member-list.ts';
-import type { EpochChanges } from './epoch-changes.ts';
+import type { EpochClaims } from './epoch-claims.ts';
 import type { FenceKind, Fencing } from './fencing.ts';
+import { type FollowingPlan, choosePrimary, planFollowing } from './following-plan.ts';
 import type { Following } from './following.ts';
-import { judgePeer, sharedWith } from './judge-peer.ts';
+import { judgePeer } from './judge-peer.ts';
 import type { NodeFacts } from './node-facts.ts';
 import { type PeerState, hasLostEpoch } from './peer-state.ts';
+import type { Candidacy, SuccessionOutcome } from './succession.ts';
 import type { Vote, VoteBook } from './vote-book.ts';
 
 export interface PrimarySearchParts {
@@ -33,14 +33,12 @@ export interface PrimarySearchParts {
   readonly book: VoteBook;
   readonly fencing: Pick<Fencing, 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
   readonly following: Following;
-  readonly epochs: Pick<EpochChanges, 'openEpoch'>;
   readonly replacement: Pick<DataReplacement, 'maySetAside' | 'setAside'>;
   /** Returns the part that puts a new epoch into the arbiter's record, or undefined without an arbiter. */
   readonly claims: () => EpochClaims | undefined;
   /** Fences this node, so that it acknowledges no more writes, and polls the peers again. */
   readonly fence: (kind: FenceKind, reason: string) => void;
-  /** Sends this node's state to all members. */
-  readonly announce: () => Promise<void>;
+  readonly succeed: (candidacy: Candidacy) => Promise<SuccessionOutcome>;
 }
 
 /**
@@ -118,7 +116,7 @@ export class PrimarySearch {
       await this.#parts.fencing.untilIdle();
       if (this.#facts.state !== 'fenced') return;
     }
-    const primary = this.#primaryAmong(peers);
+    const primary = choosePrimary(this.#facts.peerState(), peers);
     if (primary !== undefined) return this.#turnTo(primary, peers, asked);
     // No primary was found, so withdraw this node's votes for abandoned promotions. Do this even if
     // replication is running, because a leftover vote could keep this node from following the real primary.
@@ -148,13 +146,11 @@ export class PrimarySearch {
       (state === 'following' || state === 'promised') &&
       ended?.nextEpoch.id === vote.epoch.id &&
       !this.#isOvertaken(peers) &&
-      (this.#parts.claims() === undefined || (await this.#isClaimed(vote.epoch, peers)))
+      (await this.#openAfterHandover(vote.epoch, peers))
     ) {
       this.#parts.logger.warn('finishing a promotion of this node that was interrupted', {
         epoch: vote.epoch.number,
       });
-      await this.#parts.epochs.openEpoch('switchover', vote.epoch, 0);
-      void this.#parts.announce();
       return;
     }
     if (this.#facts.peerState().history.find(vote.epoch.id) === undefined) {
@@ -165,17 +161,12 @@ export class PrimarySearch {
     await this.giveUp(vote);
   }
 
-  /** Puts the epoch that follows a handover into the arbiter's record. Returns false if that is refused. */
-  async #isClaimed(epoch: EpochRef, peers: readonly PeerState[]): Promise<boolean> {
-    try {
-      await this.#parts.claims()!.claim({ epoch, peers, isSwitchover: true, isForced: false });
-      this.#claimFailure.end();
-      return true;
-    } catch (error) {
-      if (!isShiplogError(error, 'promotion-refused')) throw error;
-      this.#claimFailure.note(error);
-      return false;
-    }
+  /** Opens the epoch that follows a handover. Returns false if the arbiter's record does not allow that. */
+  async #openAfterHandover(epoch: EpochRef, peers: readonly PeerState[]): Promise<boolean> {
+    const outcome = await this.#parts.succeed({ kind: 'switchover', epoch, peers });
+    if (outcome.kind === 'refused') this.#claimFailure.note(outcome.error);
+    else this.#claimFailure.end();
+    return outcome.kind !== 'refused';
   }
 
   /**
@@ -192,82 +183,49 @@ export class PrimarySearch {
     if (this.#facts.state === 'promised' && this.#book.latest === null) this.#parts.following.resume();
   }
 
-  /**
-   * Chooses the primary to follow: the one with the latest epoch. If this node has voted for a failover, the
-   * primary must be in that failover's epoch, or in an epoch with a higher number.
-   */
-  #primaryAmong(peers: readonly PeerState[]): PeerState | undefined {
-    const own = this.#facts.peerState();
-    let found: PeerState | undefined;
-    for (const peer of peers) {
-      if (peer.state !== 'primary') continue;
-      const { kind } = judgePeer(own, peer);
-      if (kind === 'foreign' || kind === 'behind' || kind === 'conflict') continue;
-      const epoch = peer.history.current!;
-      if (!this.#mayFollow(epoch)) continue;
-      const best = found?.history.current;
-      // Follow nobody if two primaries have different epochs with the same number. Both stop taking writes
-      // when they learn of each other, and an operator has to promote one of them.
-      if (best !== undefined && best.number === epoch.number && best.id !== epoch.id) return undefined;
-      if (best === undefined || epoch.number > best.number) found = peer;
-    }
-    return found;
-  }
-
-  #mayFollow(epoch: EpochRef): boolean {
-    return this.#book.votes.every(
-      (vote) => vote.kind === 'switchover' || epoch.id === vote.epoch.id || epoch.number > vote.epoch.number,
-    );
-  }
-
   async #turnTo(
     primary: PeerState,
     peers: readonly PeerState[],
     asked: ReadonlyMap<string, PeerState>,
   ): Promise<void> {
-    const { isRejoinAllowed } = this.#parts.fencing;
-    const { state, isDamaged, upstreamUrl, followsPrimary } = this.#facts;
-    const own = this.#facts.peerState();
-    const isSameEpoch = primary.history.current!.id === own.history.current?.id;
-    // Do nothing if this node's log conflicts with the primary's and both are in the same epoch. The epoch
-    // cannot decide which log wins, so the conflict lasts until an operator steps in or a later epoch begins.
-    if (state === 'diverged' && isSameEpoch) return;
-    const forkLsn = sharedWith(own, primary);
-    if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) {
-      return this.#parts.following.reconnect();
+    const { facts, fencing, following } = this.#parts;
+    const own = facts.peerState();
+    const plan = planFollowing({
+      own,
+      primary,
+      peers,
+      hasPrimaryAnswered: asked.has(primary.nodeId),
+      term: facts.term,
+      upstreamUrl: facts.upstreamUrl,
+      followsPrimary: facts.followsPrimary,
+      isUpstreamLost: facts.isLeftBehind || facts.upstreamSilentMs() >= LIMITS.peerSilentMs,
+      isDamaged: facts.isDamaged,
+      isRejoinAllowed: fencing.isRejoinAllowed,
+    });
+    if (plan.kind !== 'no-address') this.#addressFailure.end();
+    switch (plan.kind) {
+      case 'stay':
+        return;
+      case 'no-address':
+        return this.#addressFailure.note(plan.reason);
+      case 'reconnect':
+        return following.reconnect();
+      case 'follow':
+        return following.follow(primary);
+      case 'replace-damaged':
+        return following.replaceDamaged(primary.url);
+      case 'leave-tail':
+        return this.#leaveTail(own, primary, plan);
     }
-    // Give up if the primary advertises the same URL as this node, and did not answer at any other URL.
-    // Following that URL would connect this node to itself.
-    if (primary.url === own.url && !asked.has(primary.nodeId)) {
-      if (!own.isFollowing) {
-        this.#addressFailure.note(
-          `${primary.name} is the primary, and gives ${primary.url} as its address, ` +
-            `which is this node's own: correct advertise there, ` +
-            `or add a URL to peers here that leads to ${primary.name}`,
-        );
-      }
-      return;
-    }
-    this.#addressFailure.end();
-    if (state === 'bootstrapping') {
-      // This node is downloading a snapshot, and the download has its own retries. Make the primary the
-      // source for the next attempt, unless the operator chose another source that is ready to serve.
-      const hasReadyUpstream =
-        !followsPrimary && peers.some((peer) => peer.url === upstreamUrl && peer.isReady);
-      if (upstreamUrl !== primary.url && !hasReadyUpstream) await this.#parts.following.follow(primary);
-      return;
-    }
-    if (forkLsn >= own.end.lsn) {
-      if (isDamaged) return this.#replaceDamaged(primary);
-      if (state === 'following' && upstreamUrl === primary.url) return this.#parts.following.reconnect();
-      await this.#parts.following.follow(primary);
-      return;
-    }
-    const beyond = own.history.epochs.filter((epoch) => (epoch.lastLsn ?? own.end.lsn) > forkLsn);
-    const needsNoOperator =
-      isRejoinAllowed ||
-      beyond.every((epoch) => this.#isOwnTerm(own, epoch)) ||
-      (await this.#parts.replacement.maySetAside(forkLsn, primary));
+  }
+
+  /** Sets aside the operations that the primary lacks, or stops as diverged if that needs an operator. */
+  async #leaveTail(
+    { state, end, url }: PeerState,
+    primary: PeerState,
+    { forkLsn, isAllowed }: FollowingPlan & { kind: 'leave-tail' },
+  ): Promise<void> {
+    const needsNoOperator = isAllowed || (await this.#parts.replacement.maySetAside(forkLsn, primary));
     // The state may have changed while the primary was asked. The next poll decides anew.
     if (this.#facts.state !== state) return;
     if (needsNoOperator) {
@@ -283,52 +241,10 @@ export class PrimarySearch {
     }
     if (state === 'diverged') return;
     await this.#parts.fencing.diverge(
-      `this node holds operations from LSN ${forkLsn + 1} through ${own.end.lsn} that ${primary.name} ` +
+      `this node holds operations from LSN ${forkLsn + 1} through ${end.lsn} that ${primary.name} ` +
         `(${primary.url}) does not have, and that this node did not write as a primary: ` +
-        `to set them aside and follow, run shiplog rejoin ${own.url}`,
+        `to set them aside and follow, run shiplog rejoin ${url}`,
     );
-  }
-
-  /**
-   * Returns true if the epoch belongs to this node's latest unbroken period as the primary (its "term").
-   *
-   * A term can span several epochs. For example, a primary opens a new epoch to undo a handover, or to
-   * override a replica's vote.
-   */
-  #isOwnTerm({ history }: PeerState, { firstLsn }: Epoch): boolean {
-    const { firstEpochId, lastEpochId } = this.#facts.term;
-    const first = firstEpochId === null ? undefined : history.find(firstEpochId);
-    const last = lastEpochId === null ? undefined : history.find(lastEpochId);
-    return (
-      first !== undefined && last !== undefined && firstLsn >= first.firstLsn && firstLsn <= last.firstLsn
-    );
-  }
-
-  /**
-   * Handles the case that this node's log and the primary's log have different checksums. One of the two logs
-   * is damaged, and this node cannot tell which.
-   *
-   * This node therefore replaces its own data only if an operator has allowed that. Without permission, it
-   * does not even reconnect, because the primary would refuse the connection.
-   */
-  async #replaceDamaged(primary: PeerState): Promise<void> {
-    if (this.#parts.fencing.isRejoinAllowed) await this.#parts.following.replaceDamaged(primary.url);
-  }
-
-  /**
-   * Returns true if this replica should keep its upstream, the node that it replicates from. The replica
-   * switches if the upstream has been silent for too long. It also switches if it is meant to follow the
-   * primary, and the upstream has lost that role.
-   *
-   * After a change of primary, the replica keeps its upstream only if both of these hold:
-   *
-   * - The operator told it to follow another replica.
-   * - The new primary has every operation in this replica's log (`isContained`).
-   */
-  #keepsUpstream(isSameEpoch: boolean, isContained: boolean): boolean {
-    const { isLeftBehind, followsPrimary } = this.#facts;
-    if (isLeftBehind || this.#facts.upstreamSilentMs() >= LIMITS.peerSilentMs) return false;
-    return isSameEpoch || (!followsPrimary && isContained);
   }
 
   async #releaseIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: BeforePoll): Promise<void> {
@@ -397,12 +313,10 @@ export class PrimarySearch {
     const claims = this.#parts.claims();
     const number = Math.max(ended.nextEpoch.number, (claims?.recordedEpochNumber ?? 0) + 1);
     const epoch = { number, id: randomId(this.#parts.environment.random) };
-    if (claims !== undefined && !(await this.#isClaimed(epoch, [...asked.values()]))) return;
+    if (!(await this.#openAfterHandover(epoch, [...asked.values()]))) return;
     this.#parts.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,
       epoch: number,
     });
-    await this.#parts.epochs.openEpoch('switchover', epoch, 0);
-    void this.#parts.announce();
   }
 }

@@ -9,7 +9,7 @@ import { counted } from '../../base/counted.ts';
 import { unreachable } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
-import { type ClaimFacts, planClaim } from '../arbitration/claim-plan.ts';
+import { type ClaimFacts, planClaim } from './claim-plan.ts';
 import type { Member } from '../membership/member-list.ts';
 import { isPrimary } from './find-clone.ts';
 import { judgePeer } from './judge-peer.ts';

@@ -15,26 +15,15 @@
  *
  * With an arbiter, the target also swaps itself into the record before it opens the epoch.
  */
-import type { Environment } from '../../env/environment.ts';
-import type { Logger } from '../../env/observe/logger.ts';
-import type { NodeFacts } from './node-facts.ts';
-import type { Following } from './following.ts';
-import type { EpochChanges } from './epoch-changes.ts';
-import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { epochTagOf, formatPosition } from '../../protocol/position.ts';
-import { deadlineAfter, sleep } from '../../env/time/clock.ts';
+import type { Environment } from '../../env/environment.ts';
+import type { Logger } from '../../env/observe/logger.ts';
 import { randomId } from '../../env/random.ts';
-import type { EpochClaims } from '../arbitration/epoch-claims.ts';
-import type { Member } from '../membership/member-list.ts';
-import type { RoleChange } from './change-lock.ts';
-import { epochNumbersOf, nextEpochNumber } from './epoch-numbers.ts';
-import type { Failover } from './failover.ts';
-import { judgePeer } from './judge-peer.ts';
-import { type PeerState, rolledBackTargets, parsePeerState } from './peer-state.ts';
-import type { Vote } from './vote-book.ts';
+import { deadlineAfter, sleep } from '../../env/time/clock.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
+import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import type {
   PromoteEvent,
   PromoteOptions,
@@ -43,6 +32,16 @@ import type {
   PromotionRefusal,
   PromotionStep,
 } from '../../protocol/promotion-document.ts';
+import type { Member } from '../membership/member-list.ts';
+import type { RoleChange } from './change-lock.ts';
+import type { EpochChanges } from './epoch-changes.ts';
+import type { EpochClaims } from './epoch-claims.ts';
+import { epochNumbersOf, nextEpochNumber } from './epoch-numbers.ts';
+import type { Failover } from './failover.ts';
+import type { Following } from './following.ts';
+import { judgePeer } from './judge-peer.ts';
+import type { NodeFacts } from './node-facts.ts';
+import { type PeerState, rolledBackTargets, parsePeerState } from './peer-state.ts';
 import {
   type JudgedPromotion,
   type PromotionFacts,
@@ -50,6 +49,8 @@ import {
   judgePromotion,
   positionOf,
 } from './promotion-plan.ts';
+import type { Candidacy } from './succession.ts';
+import type { Vote } from './vote-book.ts';
 
 /**
  * How long a switchover waits for the old primary's epoch-end record to reach this node's log. After this
@@ -79,7 +80,7 @@ export interface PromotionParts {
   readonly logger: Logger;
   readonly facts: NodeFacts;
   readonly following: Pick<Following, 'pause'>;
-  readonly epochs: Pick<EpochChanges, 'untilEnded' | 'openEpoch'>;
+  readonly epochs: Pick<EpochChanges, 'untilEnded'>;
   readonly failover: Failover;
   /** This is undefined if the node has no arbiter. */
   readonly claims: EpochClaims | undefined;
@@ -510,67 +511,29 @@ export class Promotion {
     await Promise.all(others.map((member) => this.#failover.peers.askWithdraw(member, vote.epoch)));
   }
 
-  /**
-   * Puts the new epoch into the arbiter's record, and cancels the promotion if that fails.
-   * @returns the record's objection, if `--force` has overridden one.
-   */
-  async #claim(
-    claims: EpochClaims,
-    isSwitchover: boolean,
+  async #open(
+    kind: Candidacy['kind'],
     vote: Vote,
     { members, answers }: Pick<Asked, 'members' | 'answers'>,
-  ): Promise<string | undefined> {
-    const { force, acceptLoss } = this.#options;
-    const isForced = force && isAccepted('unknown', acceptLoss);
-    try {
-      const peers = [...answers.values()];
-      const overridden = await claims.claim({ epoch: vote.epoch, peers, isSwitchover, isForced });
-      if (!isSwitchover) await claims.outwaitLeases();
-      return overridden;
-    } catch (error) {
-      await this.#giveUp(vote, members);
-      throw error;
-    }
-  }
-
-  async #open(
-    plannedKind: Exclude<PromotionKind, 'none'>,
-    vote: Vote,
-    asked: Pick<Asked, 'members' | 'answers'>,
     lost: PromotionOutcome['lost'],
-    plannedWarnings: readonly string[],
+    warnings: readonly string[],
   ): Promise<void> {
-    const { epoch } = vote;
-    const { claims } = this.#parts;
-    this.#step('opening', `opening epoch ${epoch.number}`);
-    const overridden = claims && (await this.#claim(claims, plannedKind === 'switchover', vote, asked));
-    const kind = overridden === undefined ? plannedKind : 'forced';
-    const warnings = [
-      ...new Set([...plannedWarnings, ...(overridden === undefined ? [] : [`overridden: ${overridden}`])]),
-    ];
-    const { acceptLoss } = this.#options;
-    const afterLsn = this.#facts.peerState().end.lsn;
-    // Log the warnings and the extent of any loss. If the operator's command has disconnected, this log
-    // message is the only record of them.
-    this.#parts.logger.info('opening an epoch', {
+    this.#step('opening', `opening epoch ${vote.epoch.number}`);
+    const outcome = await this.#failover.succeed({
       kind,
-      epoch: epoch.number,
-      epochId: epoch.id,
-      afterLsn,
-      announcedLsn: afterLsn + (lost?.operations ?? 0),
-      warnings: warnings.join('; '),
+      epoch: vote.epoch,
+      peers: [...answers.values()],
+      consent: this.#options,
+      lostCount: lost?.operations ?? 0,
+      warnings,
+      onWaiting: (reason) => this.#step('opening', reason),
     });
-    await this.#parts.epochs.openEpoch(
-      kind,
-      epoch,
-      kind !== 'forced' ? 0 : acceptLoss === 'unknown' ? null : acceptLoss,
-      (reason) => this.#step('opening', reason),
-    );
-    // Report success without waiting for the members to hear of it. The epoch is already open, and the
-    // periodic polls reach any member that misses this announcement.
+    if (outcome.kind === 'refused') {
+      await this.#giveUp(vote, members);
+      throw outcome.error;
+    }
     this.#step('announcing', 'telling the members');
-    void this.#failover.announce();
-    this.#reportPromoted(kind, lost, warnings);
+    this.#reportPromoted(outcome.kind, lost, outcome.warnings);
   }
 
   #reportPromoted(kind: PromotionKind, lost: PromotionOutcome['lost'], warnings: readonly string[]): void {

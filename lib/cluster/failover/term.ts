@@ -5,7 +5,7 @@
  * former primary's term, that node wrote them itself. The node then needs no operator's consent to rejoin. It
  * first moves the operations to a file for review.
  */
-import type { Identity } from '../../storage/directory/data-directory.ts';
+import type { Identity } from '../../storage/directory/identity.ts';
 
 /**
  * The first and last epoch of a node's time as the primary. Both ids are null if it has never been the
@@ -19,12 +19,4 @@ export interface Term {
 /** Returns the first and last epoch of this node's latest period as the primary, as saved in node.json. */
 export function termOf({ reignBeganIn, reignEpochId }: Identity): Term {
   return { firstEpochId: reignBeganIn ?? reignEpochId, lastEpochId: reignEpochId };
-}
-
-/**
- * Converts a term to the fields that store it in node.json. A term is an unbroken run of epochs with this
- * node as the primary. `firstEpochId` may be null if the term has only one epoch.
- */
-export function storedTerm({ firstEpochId, lastEpochId }: Term): Partial<Identity> {
-  return { reignEpochId: lastEpochId, reignBeganIn: firstEpochId ?? undefined };
 }

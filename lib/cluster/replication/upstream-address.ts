@@ -31,15 +31,13 @@ export class UpstreamAddress {
   async set(upstreamUrl: string, followsPrimary: boolean): Promise<void> {
     const { directory, follow } = this.#options;
     const change = {
-      role: 'replica',
-      upstreamUrl,
-      configuredFollow: follow ?? null,
-      followsPrimary,
+      kind: 'following',
+      upstream: { upstreamUrl, configuredFollow: follow ?? null, followsPrimary },
     } as const;
     // Save the URL before using it, so that this node follows the same upstream after a restart. Ignore a
     // full disk if node.json already holds the values in `change`. Any other failure is thrown, and the
     // caller retries later.
-    await directory.setIdentity(change).catch((error: unknown) => {
+    await directory.changeIdentity(change).catch((error: unknown) => {
       if (!isDiskFull(error) || !directory.hasSaved(change)) throw error;
     });
     this.#url = upstreamUrl;
@@ -65,7 +63,7 @@ export class UpstreamAddress {
     const { directory, fullDisk } = this.#options;
     if (directory.identity.followsPrimary) return;
     fullDisk.trySaveInBackground('note what the upstream is', () =>
-      directory.setIdentity({ followsPrimary: true }),
+      directory.changeIdentity({ kind: 'note', facts: { followsPrimary: true } }),
     );
   }
 }

@@ -17,116 +17,19 @@
  * file to the new database.
  */
 import * as v from 'valibot';
-import { EpochHistory, type Epoch, type LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, messageOf, isDiskFull } from '../../base/errors.ts';
 import { validated } from '../../base/schema.ts';
-import { DurableJsonFile, readDurableJson, writeDurableJson } from '../../env/disk/durable-file.ts';
 import { type Disk, type DiskLock, makeDurableDirectory } from '../../env/disk/disk.ts';
+import { DurableJsonFile, readDurableJson, writeDurableJson } from '../../env/disk/durable-file.ts';
 import type { Logger } from '../../env/observe/logger.ts';
+import { EpochHistory, type Epoch, type LogPoint } from '../../protocol/epoch-history.ts';
 import type { NodeRole } from '../../protocol/status-document.ts';
+import { BLANK, type Fence, type Identity, type IdentityChange, changedFields } from './identity.ts';
 
 const NODE_FILE = 'node.json';
 const CURRENT_FILE = 'CURRENT';
 export const RESTORE_MARK_FILE = 'restoring';
 const GENERATION_NAME = /^gen-\d{6}$/;
-
-export interface Identity {
-  readonly nodeId: string;
-  /** The node's role, or null until the first start has decided it. */
-  readonly role: NodeRole | null;
-  /** The URL of the node that this replica last followed (its upstream). */
-  readonly upstreamUrl: string | null;
-  /**
-   * The value that the `follow` setting (the URL to replicate from) had when `upstreamUrl` was stored. At
-   * startup, the node follows `upstreamUrl`, unless an operator has changed the setting to another value.
-   */
-  readonly configuredFollow: string | null;
-  /**
-   * Whether this replica's upstream (the node that it follows) was the primary.
-   * - True: this replica is a cluster member. After a failover, it switches to the new primary.
-   * - False: this replica was told to follow another replica.
-   */
-  readonly followsPrimary: boolean;
-  /**
-   * The id of the last epoch in which this node was the primary.
-   *
-   * The id shows which writes this node made itself. If a later primary lacks some of those writes, this node
-   * is allowed to export them to a file for the operator, drop them, and rejoin the cluster.
-   */
-  readonly reignEpochId: string | null;
-  /**
-   * The id of the first epoch in this node's latest unbroken period as the primary. That period can span
-   * several epochs, and `reignEpochId` is the last of them.
-   */
-  readonly reignBeganIn?: string | undefined;
-  /**
-   * The reason why this node is fenced (taken out of service), or null. It is stored so that a restart does
-   * not lift the fence.
-   */
-  readonly fence: Fence | null;
-  /**
-   * The id of the epoch that another node's promotion to primary begins. Set only if this node agreed to the
-   * promotion and afterwards replaced its own data with a snapshot.
-   *
-   * The snapshot may hold writes that the new primary lacks. This field permits this node to export those
-   * writes to a file for the operator, and to rejoin the cluster without them.
-   */
-  readonly installedUnder?: string | undefined;
-  /**
-   * A fingerprint of the lock file. A copy of the lock file has a different fingerprint, so a mismatch shows
-   * that this directory is a copy. Older releases did not write this field.
-   */
-  readonly lockMark?: string | undefined;
-  /**
-   * Set only if this directory was copied from a primary: the wall-clock time at which a node began to use
-   * the copy.
-   */
-  readonly copiedMs?: number | undefined;
-  /**
-   * How far this machine's clock is ahead of cluster time (the shared clock by which keys expire). Absent if
-   * the two have never differed enough to need a correction.
-   */
-  readonly clockAheadMs?: number | undefined;
-  /**
-   * The size and modification time of the database file at the last clean shutdown. If they still match at
-   * the next start, the file is unchanged.
-   */
-  readonly closedTable?: string | undefined;
-  /**
-   * A fingerprint of the database file. A copy of the file has a different fingerprint, so a mismatch shows
-   * that the file was restored from a backup. Older releases did not write this field.
-   */
-  readonly tableFile?: string | undefined;
-}
-
-/** The initial content of node.json for a new node. Only the node id is missing. */
-const BLANK = {
-  role: null,
-  upstreamUrl: null,
-  configuredFollow: null,
-  followsPrimary: false,
-  reignEpochId: null,
-  reignBeganIn: undefined,
-  fence: null,
-  installedUnder: undefined,
-  copiedMs: undefined,
-  closedTable: undefined,
-} as const;
-
-export interface Fence {
-  readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
-  readonly reason: string;
-  /**
-   * True if this node was taken out of service because it and its upstream have different log checksums. Both
-   * logs should hold the same operations, so one of the logs is damaged. Reconnecting would not help.
-   */
-  readonly isDamage?: boolean;
-  /**
-   * True if this node was taken out of service because its upstream node belongs to another cluster. This
-   * node's own data and its own cluster may be perfectly healthy.
-   */
-  readonly isForeign?: boolean;
-}
 
 export interface Generation {
   readonly name: string;
@@ -226,7 +129,7 @@ export class DataDirectory {
       // Write node.json even if nothing changes, to find out early whether the directory is writable.
       if (identity.role !== null) {
         await directory
-          .setIdentity(directory.isCopy ? {} : { closedTable: undefined })
+          .#setIdentity(directory.isCopy ? {} : { closedTable: undefined })
           .catch((error: unknown) => {
             // A full disk does not prevent the start, because the node can still serve reads.
             if (!isDiskFull(error)) throw error;
@@ -257,7 +160,7 @@ export class DataDirectory {
   async own(nowMs: number): Promise<void> {
     if (!this.isCopy) return;
     const copiedMs = this.#identity.role === 'primary' ? nowMs : undefined;
-    await this.setIdentity({ lockMark: this.#lock.fileMark, copiedMs, closedTable: undefined });
+    await this.#setIdentity({ lockMark: this.#lock.fileMark, copiedMs, closedTable: undefined });
   }
 
   /**
@@ -265,7 +168,7 @@ export class DataDirectory {
    * `nodeId`, because the node that it was copied from still uses the old id.
    */
   async beginAs(nodeId: string): Promise<void> {
-    await this.setIdentity({ ...BLANK, role: 'replica', nodeId });
+    await this.#setIdentity({ ...BLANK, role: 'replica', nodeId });
   }
 
   get current(): Current | undefined {
@@ -285,18 +188,24 @@ export class DataDirectory {
     return this.#identity === this.#savedIdentity;
   }
 
-  /** Returns true if node.json already holds these values durably. */
-  hasSaved(part: Partial<Identity>): boolean {
-    return Object.entries(part).every(
+  /** Returns true if node.json already holds the result of this change durably. */
+  hasSaved(change: IdentityChange): boolean {
+    return Object.entries(changedFields(this.#identity, change)).every(
       ([name, value]) => this.#savedIdentity[name as keyof Identity] === value,
     );
   }
 
-  /**
-   * Updates fields of node.json and syncs the file. A role that is stored there overrides the configured role
-   * at later starts.
-   */
-  async setIdentity(change: Partial<Identity>): Promise<void> {
+  /** Applies a change to the identity at once, and resolves when node.json has it durably. */
+  changeIdentity(change: IdentityChange): Promise<void> {
+    return this.#setIdentity(changedFields(this.#identity, change));
+  }
+
+  /** Writes node.json again, after a full disk has made that fail. */
+  saveIdentity(): Promise<void> {
+    return this.#setIdentity({});
+  }
+
+  async #setIdentity(change: Partial<Identity>): Promise<void> {
     this.#identity = { ...this.#identity, ...change };
     // Calls can overlap: for example, the node may be taken out of service while a role change is being
     // saved. That is safe, because `#nodeFile` runs its writes one at a time.

@@ -101,5 +101,7 @@ async function adopt(
   // Record the database file's size and modification time (`closedTable`), as a clean shutdown does.
   // Someone may copy the directory before a node has run on it. If the copied file still has this size and
   // time, the node knows that the copy is consistent.
-  await directory.setIdentity({ role: 'primary', closedTable: markOfClosedTable(generation.databasePath) });
+  const closedTable = markOfClosedTable(generation.databasePath);
+  await directory.changeIdentity({ kind: 'note', facts: { closedTable } });
+  await directory.changeIdentity({ kind: 'founded' });
 }

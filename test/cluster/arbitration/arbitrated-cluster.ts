@@ -1,6 +1,6 @@
 /** A memory cluster with an arbiter, and the questions that tests ask about it. */
 import { expect } from 'chai';
-import { type FailoverRecord, parseRecord } from '../../../lib/cluster/arbitration/failover-record.ts';
+import { type FailoverRecord, parseRecord } from '../../../lib/cluster/record/failover-record.ts';
 import type { WriteResult } from '../../../lib/data/write-api.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import type { AckLevel } from '../../../lib/protocol/ack-level.ts';

@@ -4,7 +4,7 @@ import {
   type FailoverRecord,
   encodeRecord,
   parseRecord,
-} from '../../../lib/cluster/arbitration/failover-record.ts';
+} from '../../../lib/cluster/record/failover-record.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { MemoryArbiter } from '../../support/memory-arbiter.ts';
 import { ArbitratedCluster, obstaclesOf, reasonsOf } from './arbitrated-cluster.ts';

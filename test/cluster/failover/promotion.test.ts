@@ -196,17 +196,19 @@ describe('a promotion', () => {
     promote(cluster, b).catch(() => {});
     await cluster.clock.untilTrue(() => stateOf(a) === 'handed-over');
     b.crash();
+    const statesOfA = new Set<string>();
     cluster.network.faultOf = ({ from, target }) => {
+      statesOfA.add(stateOf(a));
       if (from === c.url && target === '/peer/promise') file.failing = '/wal/';
       return undefined;
     };
     await cluster.clock.advance(2_000);
     expect(await promote(cluster, c, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'refused' });
-    expect(stateOf(a)).to.equal('promised');
     file.failing = undefined;
     await cluster.clock.untilTrue(
       () => a.node.report.status().promise === null && c.node.report.status().promise === null,
     );
+    expect(statesOfA).to.include('promised');
     expect(stateOf(a)).to.equal('handed-over');
     cluster.network.faultOf = () => undefined;
     await b.start();

@@ -125,7 +125,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     bug: 'B37',
     story: 'a replica takes over though the record does not name it',
     edits: [
-      { file: 'cluster/arbitration/claim-plan.ts', from: 'if (!hasEveryWrite) {', to: 'if (false) {' },
+      { file: 'cluster/failover/claim-plan.ts', from: 'if (!hasEveryWrite) {', to: 'if (false) {' },
       {
         file: 'cluster/arbitration/takeover.ts',
         from: '.includes(facts.nodeId) === false',
@@ -141,9 +141,9 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     story: 'a replica judges one version of the record, and swaps on a later one',
     edits: [
       {
-        file: 'cluster/arbitration/takeover.ts',
-        from: 'claims.swapIn(plan.judged,',
-        to: "claims.swapIn(await this.#parts.register.read().then((fresh) => fresh.kind === 'current' ? fresh : plan.judged),",
+        file: 'cluster/failover/epoch-claims.ts',
+        from: 'this.#swapIn(swap.judged,',
+        to: "this.#swapIn(await this.#parts.register.read().then((fresh) => fresh.kind === 'current' ? fresh : swap.judged),",
       },
     ],
     plan: RACE_FOR_THE_RECORD,
@@ -155,7 +155,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     story: 'a node that loses a swap sends the same record again, on the version of the winner',
     edits: [
       {
-        file: 'cluster/arbitration/record-register.ts',
+        file: 'cluster/record/record-register.ts',
         from: 'arbiter.compareAndSwap(judged.version, encodeRecord(record), signal)',
         to:
           'arbiter.compareAndSwap(judged.version, encodeRecord(record), signal).then(async (first) => ' +
@@ -200,7 +200,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     name: 'successor-does-not-wait',
     bug: 'B34',
     story: "a successor answers while the old primary's leases still run",
-    edits: [{ file: 'cluster/arbitration/epoch-claims.ts', from: 'if (leftMs > 0)', to: 'if (false)' }],
+    edits: [{ file: 'cluster/failover/epoch-claims.ts', from: 'if (leftMs > 0)', to: 'if (false)' }],
     plan: { ...DRILLS_ONLY, arbiter: { readers: 3, drills: ['primary-returns-during-the-takeover'] } },
     caughtAt: 1,
   },

@@ -445,7 +445,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'neither a follower nor its upstream compares histories: whose LSN is not above is let in',
     edits: [
       {
-        file: 'cluster/failover/primary-search.ts',
+        file: 'cluster/failover/following-plan.ts',
         from: '    const forkLsn = sharedWith(own, primary);',
         to: '    const forkLsn = own.end.lsn;',
       },
@@ -522,7 +522,7 @@ export const MUTANTS: readonly Mutant[] = [
       {
         file: 'cluster/failover/primary-search.ts',
         from: 'await this.#parts.replacement.setAside(forkLsn, primary);',
-        to: 'await this.#parts.replacement.setAside(Math.min(own.end.lsn, primary.end.lsn), primary);',
+        to: 'await this.#parts.replacement.setAside(Math.min(end.lsn, primary.end.lsn), primary);',
       },
       {
         file: 'cluster/bootstrap/bootstrap.ts',

@@ -16,7 +16,10 @@ function open(disk: MemoryDisk): Promise<DataDirectory> {
 
 async function withData(disk = new MemoryDisk({ seed: 1 })): Promise<MemoryDisk> {
   const directory = await open(disk);
-  await directory.setIdentity({ role: 'replica', upstreamUrl: 'http://primary' });
+  await directory.changeIdentity({
+    kind: 'following',
+    upstream: { upstreamUrl: 'http://primary', configuredFollow: null, followsPrimary: false },
+  });
   const generation = await directory.newGeneration();
   disk.place(generation.databasePath, Buffer.from('a database'));
   await directory.setCurrent({

@@ -72,7 +72,7 @@ export class NodeUnderTest {
       history: EpochHistory.EMPTY,
       kept: [],
     });
-    await directory.setIdentity({ role: 'primary' });
+    await directory.changeIdentity({ kind: 'founded' });
     const store = await SqliteStore.open({ path: generation.databasePath });
     const wal = await openWal(DISK, {
       directory: generation.walDirectory,

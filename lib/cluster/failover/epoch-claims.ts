@@ -5,14 +5,14 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
-import type { NodeFacts } from '../failover/node-facts.ts';
-import type { PeerState } from '../failover/peer-state.ts';
+import type { FailoverRecord } from '../record/failover-record.ts';
+import { type VersionedReading, hasVersion } from '../record/reading.ts';
+import type { RecordRegister } from '../record/record-register.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { SUCCESSOR_WAIT_MS } from '../step/step-lease.ts';
-import { type ClaimFacts, planClaim } from './claim-plan.ts';
-import { type VersionedReading, hasVersion } from './reading.ts';
-import type { RecordKeeper } from './record-keeper.ts';
-import type { RecordRegister } from './record-register.ts';
+import { type ClaimFacts, planClaim, type Swap } from './claim-plan.ts';
+import type { NodeFacts } from './node-facts.ts';
+import type { PeerState } from './peer-state.ts';
 
 /** A swap that loses to the primary's change of the holders is judged anew, at most this often. */
 const ATTEMPTS_MAX = 3;
@@ -22,7 +22,8 @@ export interface EpochClaimsParts {
   readonly facts: Pick<NodeFacts, 'peerState'>;
   readonly upstream: Pick<UpstreamLink, 'stop' | 'grantedMs'>;
   readonly register: RecordRegister;
-  readonly keeper: Pick<RecordKeeper, 'beginTerm'>;
+  /** Is told which record binds this node in its new epoch. Null means that none does. */
+  readonly keeper: { beginTerm(record: FailoverRecord | null): Promise<void> };
 }
 
 export interface Claim {
@@ -32,6 +33,8 @@ export interface Claim {
   readonly isSwitchover: boolean;
   /** If true, the operator has accepted any loss, and the record's objections don't count. */
   readonly isForced: boolean;
+  /** The swap that a takeover has decided on. If it loses, the claim fails without a second attempt. */
+  readonly swap?: Swap | undefined;
 }
 
 export class EpochClaims {
@@ -57,8 +60,12 @@ export class EpochClaims {
    * @returns the objection that `isForced` has overridden, if there was one.
    * @throws ShiplogError `promotion-refused`.
    */
-  async claim({ epoch, peers, isSwitchover, isForced }: Claim): Promise<string | undefined> {
-    const { facts, register, keeper } = this.#parts;
+  async claim({ epoch, peers, isSwitchover, isForced, swap }: Claim): Promise<string | undefined> {
+    const { facts, keeper } = this.#parts;
+    if (swap !== undefined) {
+      if (await this.#swapIn(swap.judged, epoch, swap.replicas)) return undefined;
+      throw refusal(this.#swapFailure);
+    }
     let objection = '';
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const { reading, known } = await this.read();
@@ -71,23 +78,28 @@ export class EpochClaims {
         return undefined;
       }
       if (plan.kind === 'swap') {
-        if (await this.swapIn(plan.judged, epoch, plan.replicas)) return undefined;
-        objection = `the arbiter has not stored the new record: ${register.swapFailure ?? 'it keeps changing'}`;
+        if (await this.#swapIn(plan.judged, epoch, plan.replicas)) return undefined;
+        objection = this.#swapFailure;
         continue;
       }
       objection = plan.reason;
       if (!isForced || !hasVersion(reading)) break;
-      if (await this.swapIn(reading, epoch, [])) return objection;
+      if (await this.#swapIn(reading, epoch, [])) return objection;
     }
     if (!isForced) throw refusal(objection);
     await keeper.beginTerm(null);
     return objection;
   }
 
+  get #swapFailure(): string {
+    const { register } = this.#parts;
+    return `the arbiter has not stored the new record: ${register.swapFailure ?? 'it keeps changing'}`;
+  }
+
   /**
    * Swaps this node in as the primary of `epoch`, on the version that was judged. Returns true if it has won.
    */
-  async swapIn(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
+  async #swapIn(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
     const { register, keeper } = this.#parts;
     const record = await register.swap(judged, epoch, replicas);
     if (record === undefined) return false;

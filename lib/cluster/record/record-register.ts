@@ -6,7 +6,6 @@ import { type Arbiter, UnfitArbiterError } from '../../arbiter/arbiter.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Environment } from '../../env/environment.ts';
 import { randomId } from '../../env/random.ts';
-import type { NodeFacts } from '../failover/node-facts.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import { callArbiter } from './call-arbiter.ts';
 import type { FailoverFile } from './failover-file.ts';
@@ -27,7 +26,7 @@ export interface RecordRegisterOptions {
   readonly arbiter: Arbiter;
   readonly environment: Pick<Environment, 'clock' | 'random'>;
   readonly file: FailoverFile;
-  readonly facts: Pick<NodeFacts, 'nodeId' | 'clusterId'>;
+  readonly facts: { readonly nodeId: string; readonly clusterId: string | null };
   readonly members: Pick<MemberList, 'all'>;
   /** Aborts when the node stops. */
   readonly stopping: AbortSignal;

@@ -2,9 +2,9 @@
  * Decides whether the record lets a node open an epoch. A takeover and an operator's promotion obey the same
  * rule. This module is pure.
  */
-import type { PeerState } from '../failover/peer-state.ts';
-import type { FailoverRecord } from './failover-record.ts';
-import { type Reading, type VersionedReading, describeReading } from './reading.ts';
+import type { PeerState } from './peer-state.ts';
+import type { FailoverRecord } from '../record/failover-record.ts';
+import { type Reading, type VersionedReading, describeReading } from '../record/reading.ts';
 
 export interface ClaimFacts {
   readonly own: PeerState;
@@ -17,9 +17,15 @@ export interface ClaimFacts {
   readonly isSwitchover: boolean;
 }
 
+/** The swap with which a node puts itself into the record. */
+export interface Swap {
+  readonly judged: VersionedReading;
+  /** The other holders of the new record. */
+  readonly replicas: readonly string[];
+}
+
 export type ClaimPlan =
-  /** The node swaps itself in. `replicas` are the other holders of the new record. */
-  | { readonly kind: 'swap'; readonly judged: VersionedReading; readonly replicas: readonly string[] }
+  | ({ readonly kind: 'swap' } & Swap)
   /** The cluster has never had a record and can't have one now, so the promotion needs none. */
   | { readonly kind: 'unrecorded' }
   | { readonly kind: 'objection'; readonly reason: string };

@@ -1,0 +1,50 @@
+/** Tells `Acknowledgements` which replicas a write has to wait for, also while the node closes its log. */
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
+import type { AcknowledgementsOptions, ConfirmedMember } from '../write/acknowledgements.ts';
+import type { ClusterOptions } from './cluster-options.ts';
+import type { MemberList } from './membership/member-list.ts';
+import type { Downstream } from './replication/downstream.ts';
+import type { HolderFence } from './step/holder-fence.ts';
+
+export interface AcknowledgementRulesParts {
+  readonly node: Pick<ClusterOptions, 'environment' | 'arbiter'>;
+  readonly directory: Pick<DataDirectory, 'identity'>;
+  readonly members: Pick<MemberList, 'all'>;
+  /** Returns undefined from the moment at which the node begins to close its log. */
+  readonly downstream: () => Downstream | undefined;
+  /** Returns undefined while the node has no open log. */
+  readonly ackBoundKeeper: () => Pick<AckBoundKeeper, 'mayAcknowledge'> | undefined;
+  /** Returns undefined if the node has no arbiter. */
+  readonly holders: () => Pick<HolderFence, 'ids'> | undefined;
+  readonly stallReason: () => string | undefined;
+}
+
+const NO_WRITE_LSN = -1;
+const EVERY_WRITE_LSN = Number.POSITIVE_INFINITY;
+
+export function acknowledgementRules(parts: AcknowledgementRulesParts): AcknowledgementsOptions {
+  const { node, downstream, ackBoundKeeper, stallReason } = parts;
+  return {
+    clock: node.environment.clock,
+    others: () => downstream()?.membership.confirmedMembers ?? unconfirmedMembers(parts),
+    // A node that is closing its log hears no confirmations any more, so holders can't get its last writes.
+    minAppliedLsn: () =>
+      downstream()?.leases.minAppliedLsn ?? (hasHolders(parts) ? NO_WRITE_LSN : EVERY_WRITE_LSN),
+    failover: node.arbiter && {
+      mayBeReplaced: () => downstream()?.leases.mayBeReplaced ?? hasHolders(parts),
+      stallReason,
+    },
+    mayAcknowledge: (lsn, isReplicated) => ackBoundKeeper()?.mayAcknowledge(lsn, isReplicated) ?? false,
+  };
+}
+
+function hasHolders({ holders }: AcknowledgementRulesParts): boolean {
+  return (holders()?.ids?.length ?? 0) > 0;
+}
+
+function unconfirmedMembers({ members, directory }: AcknowledgementRulesParts): readonly ConfirmedMember[] {
+  return members.all
+    .filter(({ nodeId }) => nodeId !== directory.identity.nodeId)
+    .map(({ nodeId }) => ({ nodeId, durableLsn: null }));
+}

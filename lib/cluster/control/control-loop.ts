@@ -1,0 +1,139 @@
+/**
+ * The one loop that looks after a node's role. Each turn gathers facts, lets `planDuties` decide, and begins
+ * the duties that are due. ARCHITECTURE.md has a picture.
+ *
+ * A turn never waits. Duties run beside the loop, so that a silent peer, a silent arbiter or a hung disk holds
+ * up only the duty that needs it.
+ */
+import { LIMITS } from '../../base/limits.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
+import { type Arbitration, TICK_MS } from '../arbitration/arbitration.ts';
+import type { Failover } from '../failover/failover.ts';
+import { isEnding } from '../role-machine.ts';
+import type { Role } from '../role.ts';
+import { type Duty, type DutyFacts, planDuties } from './duty-plan.ts';
+
+export interface ControlLoopParts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly role: Pick<Role, 'state'>;
+  readonly failover: Pick<Failover, 'poll' | 'news'>;
+  /** This is undefined if the node has no arbiter. */
+  readonly arbitration: Arbitration | undefined;
+  readonly upkeep: () => void;
+}
+
+export class ControlLoop {
+  readonly #parts: ControlLoopParts;
+  readonly #running = new Map<Duty, Promise<void>>();
+  /** The monotonic time at which each duty is due again. A duty without an entry is due now. */
+  readonly #dueMs = new Map<Duty, number>();
+  readonly #failures = new Map<Duty, LogOnce>();
+  #sampleDueMs = 0;
+  #timer: Timer | undefined;
+  #isTurnQueued = false;
+
+  constructor(parts: ControlLoopParts) {
+    this.#parts = parts;
+  }
+
+  start(): void {
+    const { failover, arbitration } = this.#parts;
+    failover.news.listen(() => this.#wake('poll'));
+    arbitration?.news.listen(() => this.#wake('keep-record', 'take-over'));
+    this.#turn();
+  }
+
+  /** Call this once the node is stopping or has failed. Resolves when no duty runs any more. */
+  async stop(): Promise<void> {
+    this.#timer?.cancel();
+    this.#parts.arbitration?.stop();
+    await Promise.all(this.#running.values());
+  }
+
+  #turn(): void {
+    const { clock, role } = this.#parts;
+    if (isEnding(role.state)) return;
+    const nowMs = clock.monotonicMs();
+    const duties = planDuties(this.#gather(nowMs));
+    let nextMs = this.#sampleDueMs;
+    for (const duty of duties) {
+      const dueMs = this.#dueMs.get(duty) ?? nowMs;
+      if (dueMs <= nowMs) this.#begin(duty);
+      else nextMs = Math.min(nextMs, dueMs);
+    }
+    this.#timer?.cancel();
+    // A tiny fraction of a millisecond would vanish in the deadline, and the loop would spin.
+    this.#timer = clock.setTimer(Math.ceil(nextMs - nowMs), () => this.#wake());
+  }
+
+  #gather(nowMs: number): DutyFacts {
+    const { role, arbitration } = this.#parts;
+    if (nowMs >= this.#sampleDueMs) {
+      this.#sampleDueMs = nowMs + (arbitration === undefined ? LIMITS.heartbeatIntervalMs : TICK_MS);
+      arbitration?.sample();
+    }
+    return {
+      state: role.state,
+      running: new Set(this.#running.keys()),
+      hasArbiter: arbitration !== undefined,
+    };
+  }
+
+  #begin(duty: Duty): void {
+    this.#dueMs.set(duty, Number.POSITIVE_INFINITY);
+    const running = this.#attempt(duty).then((restMs) => {
+      this.#running.delete(duty);
+      // If news have removed the entry meanwhile, the duty is due again at once.
+      if (this.#dueMs.has(duty)) this.#dueMs.set(duty, this.#parts.clock.monotonicMs() + restMs);
+      this.#wake();
+    });
+    this.#running.set(duty, running);
+  }
+
+  /** Performs a duty, and returns the time until it is due again. Never rejects. */
+  async #attempt(duty: Duty): Promise<number> {
+    const { logger, role } = this.#parts;
+    try {
+      const restMs = await this.#perform(duty);
+      this.#failures.delete(duty);
+      return restMs;
+    } catch (error) {
+      const failure =
+        this.#failures.get(duty) ??
+        new LogOnce(logger, 'a step of automatic failover did not succeed; trying again');
+      this.#failures.set(duty, failure);
+      if (!isEnding(role.state)) failure.note(error, { duty });
+      return TICK_MS;
+    }
+  }
+
+  #perform(duty: Duty): Promise<number> | number {
+    const { failover, arbitration, upkeep } = this.#parts;
+    switch (duty) {
+      case 'upkeep':
+        upkeep();
+        return LIMITS.heartbeatIntervalMs;
+      case 'poll':
+        return failover.poll();
+      case 'keep-record':
+        return arbitration!.keepRecord();
+      case 'take-over':
+        return arbitration!.takeOver();
+    }
+  }
+
+  /** Makes the given duties due, and queues a turn. */
+  #wake(...duties: readonly Duty[]): void {
+    for (const duty of duties) this.#dueMs.delete(duty);
+    if (this.#isTurnQueued) return;
+    this.#isTurnQueued = true;
+    // After a stall of this process, timers fire before the sockets are read. Waiting messages come first.
+    this.#parts.clock.defer(() => {
+      this.#isTurnQueued = false;
+      this.#turn();
+    });
+  }
+}

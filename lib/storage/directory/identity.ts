@@ -1,0 +1,149 @@
+/**
+ * Defines what node.json says about a node, and the ways in which that can change. A role that is stored there
+ * overrides the configured role at later starts. This module is pure.
+ */
+import type { NodeRole } from '../../protocol/status-document.ts';
+
+export interface Identity {
+  readonly nodeId: string;
+  /** The node's role, or null until the first start has decided it. */
+  readonly role: NodeRole | null;
+  /** The URL of the node that this replica last followed (its upstream). */
+  readonly upstreamUrl: string | null;
+  /**
+   * The value that the `follow` setting (the URL to replicate from) had when `upstreamUrl` was stored. At
+   * startup, the node follows `upstreamUrl`, unless an operator has changed the setting to another value.
+   */
+  readonly configuredFollow: string | null;
+  /**
+   * Whether this replica's upstream (the node that it follows) was the primary.
+   * - True: this replica is a cluster member. After a failover, it switches to the new primary.
+   * - False: this replica was told to follow another replica.
+   */
+  readonly followsPrimary: boolean;
+  /**
+   * The id of the last epoch in which this node was the primary.
+   *
+   * The id shows which writes this node made itself. If a later primary lacks some of those writes, this node
+   * is allowed to export them to a file for the operator, drop them, and rejoin the cluster.
+   */
+  readonly reignEpochId: string | null;
+  /**
+   * The id of the first epoch in this node's latest unbroken period as the primary. That period can span
+   * several epochs, and `reignEpochId` is the last of them.
+   */
+  readonly reignBeganIn?: string | undefined;
+  /**
+   * The reason why this node is fenced (taken out of service), or null. It is stored so that a restart does
+   * not lift the fence.
+   */
+  readonly fence: Fence | null;
+  /**
+   * The id of the epoch that another node's promotion to primary begins. Set only if this node agreed to the
+   * promotion and afterwards replaced its own data with a snapshot.
+   *
+   * The snapshot may hold writes that the new primary lacks. This field permits this node to export those
+   * writes to a file for the operator, and to rejoin the cluster without them.
+   */
+  readonly installedUnder?: string | undefined;
+  /**
+   * A fingerprint of the lock file. A copy of the lock file has a different fingerprint, so a mismatch shows
+   * that this directory is a copy. Older releases did not write this field.
+   */
+  readonly lockMark?: string | undefined;
+  /**
+   * Set only if this directory was copied from a primary: the wall-clock time at which a node began to use
+   * the copy.
+   */
+  readonly copiedMs?: number | undefined;
+  /**
+   * How far this machine's clock is ahead of cluster time (the shared clock by which keys expire). Absent if
+   * the two have never differed enough to need a correction.
+   */
+  readonly clockAheadMs?: number | undefined;
+  /**
+   * The size and modification time of the database file at the last clean shutdown. If they still match at
+   * the next start, the file is unchanged.
+   */
+  readonly closedTable?: string | undefined;
+  /**
+   * A fingerprint of the database file. A copy of the file has a different fingerprint, so a mismatch shows
+   * that the file was restored from a backup. Older releases did not write this field.
+   */
+  readonly tableFile?: string | undefined;
+}
+
+/** The initial content of node.json for a new node. Only the node id is missing. */
+export const BLANK = {
+  role: null,
+  upstreamUrl: null,
+  configuredFollow: null,
+  followsPrimary: false,
+  reignEpochId: null,
+  reignBeganIn: undefined,
+  fence: null,
+  installedUnder: undefined,
+  copiedMs: undefined,
+  closedTable: undefined,
+} as const;
+
+export interface Fence {
+  readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
+  readonly reason: string;
+  /**
+   * True if this node was taken out of service because it and its upstream have different log checksums. Both
+   * logs should hold the same operations, so one of the logs is damaged. Reconnecting would not help.
+   */
+  readonly isDamage?: boolean;
+  /**
+   * True if this node was taken out of service because its upstream node belongs to another cluster. This
+   * node's own data and its own cluster may be perfectly healthy.
+   */
+  readonly isForeign?: boolean;
+}
+
+export type IdentityChange =
+  /** The node has no data, and drops its plan to follow another node. */
+  | { readonly kind: 'undecided' }
+  /** The node is the first primary of a new or restored cluster. */
+  | { readonly kind: 'founded' }
+  /** The node has opened an epoch. If it was the primary before, its term goes on. */
+  | { readonly kind: 'promoted'; readonly epochId: string }
+  /** A primary has found at its start that its log has an epoch which node.json does not name yet. */
+  | { readonly kind: 'term-extended'; readonly epochId: string }
+  | {
+      readonly kind: 'following';
+      readonly upstream: Pick<Identity, 'upstreamUrl' | 'configuredFollow' | 'followsPrimary'>;
+    }
+  /** The node is taken out of service, or with null is put back. */
+  | { readonly kind: 'fence'; readonly fence: Fence | null }
+  /** The node notes facts that have no bearing on its role. */
+  | { readonly kind: 'note'; readonly facts: Partial<Pick<Identity, NotedField>> };
+
+type NotedField = 'followsPrimary' | 'installedUnder' | 'clockAheadMs' | 'closedTable' | 'tableFile';
+
+export function changedFields(identity: Identity, change: IdentityChange): Partial<Identity> {
+  const termBeganIn = identity.reignBeganIn ?? identity.reignEpochId ?? undefined;
+  switch (change.kind) {
+    case 'undecided':
+      return { role: null, upstreamUrl: null, configuredFollow: null };
+    case 'founded':
+      return { role: 'primary' };
+    case 'promoted':
+      return {
+        role: 'primary',
+        upstreamUrl: null,
+        reignEpochId: change.epochId,
+        reignBeganIn: identity.role === 'primary' ? termBeganIn : undefined,
+        fence: null,
+      };
+    case 'term-extended':
+      return { reignEpochId: change.epochId, reignBeganIn: termBeganIn };
+    case 'following':
+      return { role: 'replica', ...change.upstream };
+    case 'fence':
+      return { fence: change.fence };
+    case 'note':
+      return change.facts;
+  }
+}
