@@ -15,9 +15,8 @@ export type SwapResult =
   | { readonly kind: 'swapped'; readonly version: string }
   | { readonly kind: 'conflict' };
 
-export interface Arbiter {
-  /** The arbiter's URL in a normal form, without secrets. All nodes of a cluster must name the same arbiter. */
-  readonly url: string;
+/** One entry of the store. */
+export interface ArbiterEntry {
   /**
    * Returns the stored text, or null if there is none. The result reflects every swap that has completed.
    * @throws Error if the arbiter gives no answer or refuses. The message names the cause for an operator.
@@ -28,6 +27,13 @@ export interface Arbiter {
    * @throws Error if the outcome is unknown. The swap may have happened, or may still happen later.
    */
   compareAndSwap(expectedVersion: string | null, text: string, signal: AbortSignal): Promise<SwapResult>;
+}
+
+export interface Arbiter extends ArbiterEntry {
+  /** The arbiter's URL in a normal form, without secrets. All nodes of a cluster must name the same arbiter. */
+  readonly url: string;
+  /** A second entry, which `verify` overwrites. Nodes may pass messages through it that can get lost. */
+  readonly probe: ArbiterEntry;
   /**
    * Checks that the store enforces the condition of a swap. The check leaves the stored text alone.
    * @throws UnfitArbiterError if the store ignores conditions, or does not support them.

@@ -10,7 +10,13 @@
 import { hash } from 'node:crypto';
 import { unlessAborted } from '../base/async/unless-aborted.ts';
 import { type Random, randomId } from '../env/random.ts';
-import { type Arbiter, type StoredText, type SwapResult, UnfitArbiterError } from './arbiter.ts';
+import {
+  type Arbiter,
+  type StoredText,
+  type SwapResult,
+  UnfitArbiterError,
+  type ArbiterEntry,
+} from './arbiter.ts';
 import type { ConditionalStore, Entry } from './conditional-store.ts';
 
 export interface StoreArbiterOptions<Tag> {
@@ -28,6 +34,11 @@ const PROBE_ROUNDS_MAX = 32;
 
 export class StoreArbiter<Tag> implements Arbiter {
   readonly url: string;
+  readonly probe: ArbiterEntry = {
+    read: (signal) => this.#read(this.#probeKey, signal),
+    compareAndSwap: (expectedVersion, text, signal) =>
+      this.#swap(this.#probeKey, expectedVersion, text, signal),
+  };
   readonly #options: StoreArbiterOptions<Tag>;
 
   constructor(options: StoreArbiterOptions<Tag>) {
@@ -36,18 +47,11 @@ export class StoreArbiter<Tag> implements Arbiter {
   }
 
   read(signal: AbortSignal): Promise<StoredText | null> {
-    const { store, key } = this.#options;
-    return untilAborted(signal, async () => storedTextOf(await store.get(key, signal)));
+    return this.#read(this.#options.key, signal);
   }
 
   compareAndSwap(expectedVersion: string | null, text: string, signal: AbortSignal): Promise<SwapResult> {
-    const { store, key } = this.#options;
-    return untilAborted<SwapResult>(signal, async () => {
-      const entry = await store.get(key, signal);
-      if ((storedTextOf(entry)?.version ?? null) !== expectedVersion) return { kind: 'conflict' };
-      const isStored = await store.put(key, text, entry?.tag ?? null, signal);
-      return isStored ? { kind: 'swapped', version: versionOf(text) } : { kind: 'conflict' };
-    });
+    return this.#swap(this.#options.key, expectedVersion, text, signal);
   }
 
   /** The probe also shows at start-up, and not only in a failover, whether this node may write. */
@@ -66,6 +70,21 @@ export class StoreArbiter<Tag> implements Arbiter {
 
   close(): Promise<void> {
     return this.#options.close();
+  }
+
+  #read(key: string, signal: AbortSignal): Promise<StoredText | null> {
+    const { store } = this.#options;
+    return untilAborted(signal, async () => storedTextOf(await store.get(key, signal)));
+  }
+
+  #swap(key: string, expectedVersion: string | null, text: string, signal: AbortSignal): Promise<SwapResult> {
+    const { store } = this.#options;
+    return untilAborted<SwapResult>(signal, async () => {
+      const entry = await store.get(key, signal);
+      if ((storedTextOf(entry)?.version ?? null) !== expectedVersion) return { kind: 'conflict' };
+      const isStored = await store.put(key, text, entry?.tag ?? null, signal);
+      return isStored ? { kind: 'swapped', version: versionOf(text) } : { kind: 'conflict' };
+    });
   }
 
   /** Replaces the probe under a condition that holds, and returns the tag that is now outdated. */

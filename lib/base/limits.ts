@@ -168,6 +168,9 @@ export const LIMITS = {
   primarySilentMs: 3_000,
   /** With an arbiter, a replica takes over after the primary has been silent for this long. */
   failoverAfterMs: 2_000,
+  failoverPriority: 1,
+  /** A restarted primary waits this long for another holder, whose machine may be booting too. */
+  restartGraceMs: 30_000,
   forwardTimeoutMs: 5_000,
   /** By default, a write waits this long for replicas to acknowledge it. */
   ackTimeoutMs: 5_000,

@@ -30,6 +30,10 @@ export interface ClusterOptions {
   readonly arbiter?: Arbiter | undefined;
   /** A replica takes over after the primary has been silent for this long. `LIMITS` has the default. */
   readonly failoverAfterMs?: number | undefined;
+  /** Among holders with equal logs, the highest takes over, and 0 never does. `LIMITS` has the default. */
+  readonly failoverPriority?: number | undefined;
+  /** A restarted primary waits this long for another holder and for the archive. `LIMITS` has the default. */
+  readonly restartGraceMs?: number | undefined;
   /** If true, this node never becomes the primary by an automatic failover. Embedded replicas set it. */
   readonly neverTakesOver?: boolean | undefined;
 }

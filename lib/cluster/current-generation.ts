@@ -9,6 +9,8 @@ export interface CurrentGeneration {
   readonly engine: Engine | undefined;
   /** The object that serves this node's followers. It is undefined from the moment that closing begins. */
   readonly downstream: Downstream | undefined;
+  /** True while a write is on its way to the log, from a client or from the upstream. */
+  readonly hasPendingWrites: boolean;
   /**
    * Opens the generation (a table and its log) that is named in the file `CURRENT`. No other generation may
    * be open.

@@ -9,6 +9,11 @@ import { assert, unreachable } from '../base/errors.ts';
 export type RoleState =
   /** The node recovers its data and asks the members what has changed. It serves no requests yet. */
   | 'starting'
+  /**
+   * The node was the primary when it last ran, and has an arbiter. It appends nothing, and marks its reads as
+   * possibly old, until it has shown that its disk is neither rolled back nor a clone.
+   */
+  | 'proving'
   /** The node accepts writes in its own epoch. */
   | 'primary'
   /** The primary finishes the writes that it has accepted, then ends its epoch. New writes wait. */
@@ -40,8 +45,12 @@ export type RoleState =
   /** The log or the table has failed. The node serves nothing, and the process exits with a distinct code. */
   | 'failed';
 
+/** Describes the state `proving` to a client. */
+export const UNPROVEN = 'this node has restarted, and is not sure yet that it is still the primary';
+
 export type RoleEvent =
   | 'recovered-as-primary'
+  | 'recovered-unproven'
   | 'recovered-as-replica'
   | 'recovered-without-data'
   /** Recovery found that the log ends with an epoch-end record that this node wrote. */
@@ -115,12 +124,21 @@ const FENCED: Transition = { to: 'fenced', effects: ['drop-followers'] };
 const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transition>>>> = {
   starting: {
     'recovered-as-primary': PRIMARY,
+    'recovered-unproven': { to: 'proving', effects: [] },
     'recovered-as-replica': FOLLOW,
     'recovered-without-data': BOOTSTRAP,
     'recovered-handed-over': { to: 'handed-over', effects: [] },
     'recovered-promised': PROMISED,
     // At startup, the node finds that it had already diverged before it was restarted.
     'history-diverged': DIVERGED,
+    superseded: FENCED,
+    'primary-found': FOLLOW,
+    'stop-requested': STOP,
+    fault: FAIL,
+  },
+  proving: {
+    'recovered-as-primary': PRIMARY,
+    'epoch-opened': PRIMARY,
     superseded: FENCED,
     'primary-found': FOLLOW,
     'stop-requested': STOP,
@@ -226,6 +244,7 @@ export function isRoleState(text: string): text is RoleState {
 /** Returns true if clients may read data in this state. */
 export function servesReads(state: RoleState): boolean {
   switch (state) {
+    case 'proving':
     case 'primary':
     case 'handing-over':
     case 'handed-over':
@@ -249,9 +268,14 @@ export function commitsWrites(state: RoleState): boolean {
   return state === 'primary' || state === 'handing-over';
 }
 
-/** Returns true during a handover. New writes wait for the handover's outcome. */
+/** Returns true while it is being decided whether this node stays the primary. New writes wait for that. */
 export function isChanging(state: RoleState): boolean {
-  return state === 'handing-over' || state === 'handed-over';
+  return state === 'handing-over' || state === 'handed-over' || state === 'proving';
+}
+
+/** Returns true until a node that has started knows which role it has. */
+export function isResuming(state: RoleState | 'unknown'): boolean {
+  return state === 'starting' || state === 'proving';
 }
 
 export function isEnding(state: RoleState): boolean {

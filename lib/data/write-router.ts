@@ -5,11 +5,6 @@
 import type { Broadcast } from '../base/async/broadcast.ts';
 import { ShiplogError, expectedError, isShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { strongerAck } from '../protocol/ack-level.ts';
-import type { Transport, TransportRequest, TransportResponse } from '../env/network/transport.ts';
-import type { Logger } from '../env/observe/logger.ts';
-import { type Clock, deadlineAfter } from '../env/time/clock.ts';
-import type { AckSettings } from '../write/ack-policy.ts';
 import type {
   ExecuteWrite,
   ForwardListener,
@@ -22,7 +17,12 @@ import { WriteIntake } from '../cluster/forwarding/write-intake.ts';
 import { refuseUnknownTo } from '../cluster/membership/known-writes.ts';
 import type { Member } from '../cluster/membership/member-list.ts';
 import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
-import { isChanging } from '../cluster/role-machine.ts';
+import { isChanging, UNPROVEN } from '../cluster/role-machine.ts';
+import type { Transport, TransportRequest, TransportResponse } from '../env/network/transport.ts';
+import type { Logger } from '../env/observe/logger.ts';
+import { type Clock, deadlineAfter } from '../env/time/clock.ts';
+import { strongerAck } from '../protocol/ack-level.ts';
+import type { AckSettings } from '../write/ack-policy.ts';
 import type { AwaitedPositions } from './awaited-positions.ts';
 import type { EngineSource } from './engine-source.ts';
 import type { WriteDurability, WriteRouting } from './write-api.ts';
@@ -117,6 +117,8 @@ export class WriteRouter implements WriteRouting {
         throw new ShiplogError('stopping', 'this node is stopping; ask another one');
       case 'following':
         break;
+      case 'proving':
+        throw expectedError('no-primary', `${UNPROVEN}: shiplog status says what it waits for`);
       case 'handing-over':
       case 'handed-over':
       case 'promised':

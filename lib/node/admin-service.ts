@@ -102,6 +102,6 @@ export class AdminService implements AdminApi {
   }
 
   async handOver(): Promise<void> {
-    await this.#parts.arbitration?.handOver();
+    await this.#parts.arbitration?.handOver.beforeStop();
   }
 }

@@ -1,7 +1,9 @@
 /** Runs an archiver for each epoch in which this node is the primary, and keeps the log that it still needs. */
 import type { ArchiveOptions } from '../archive/archive-options.ts';
+import { loadCatalog } from '../archive/load-catalog.ts';
 import type { ArchiveSource } from '../archive/upload/archive-source.ts';
 import { Archiver } from '../archive/upload/archiver.ts';
+import { hasForeignWrites } from '../archive/upload/find-resume-point.ts';
 import { unreachable } from '../base/errors.ts';
 import type { LogHolder } from '../cluster/replication/log-holder.ts';
 import type { RoleState } from '../cluster/role-machine.ts';
@@ -47,6 +49,21 @@ export class Archiving implements LogHolder {
     return this.#archiver?.status() ?? null;
   }
 
+  /** Lists the archive, and returns true if it has a later epoch than this node, or writes that it lacks. */
+  async isAhead(signal: AbortSignal): Promise<boolean> {
+    const { archive, source } = this.#options;
+    const { store } = archive;
+    const { history } = source.wal;
+    const epoch = history.current!;
+    const catalog = await loadCatalog(store, source.clusterId, {
+      signal,
+      history,
+      clock: source.environment.clock,
+    });
+    if (catalog.objects.some((object) => object.epoch.number > epoch.number)) return true;
+    return hasForeignWrites({ source, store, epoch, catalog, signal });
+  }
+
   /** Starts or ends the archiver. Nothing here delays the change of role. */
   noteRole(state: RoleState): void {
     switch (state) {
@@ -61,6 +78,7 @@ export class Archiving implements LogHolder {
       case 'failed':
         return this.#archiver?.abort();
       case 'starting':
+      case 'proving':
       case 'handing-over':
       case 'following':
       case 'promised':

@@ -30,6 +30,7 @@ import { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
 import { StepReads } from '../cluster/step/step-reads.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { ClusterTime } from '../storage/table/cluster-time.ts';
+import type { WriteProbe } from '../storage/write-probe.ts';
 import { Acknowledgements, keepsStep as isStepConfigured } from '../write/acknowledgements.ts';
 import { GenerationSlot } from './generation-slot.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
@@ -41,6 +42,7 @@ export interface AssemblyOptions {
   readonly book: VoteBook;
   /** This is undefined if the node has no arbiter. */
   readonly failoverFile: FailoverFile | undefined;
+  readonly writeProbe: WriteProbe;
   readonly live: () => LiveNodeOptions;
   /**
    * Returns the free disk space in bytes. If space is low, this function first deletes unused snapshots.
@@ -143,6 +145,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     onConfirmed: () => minAppliedChanges.fire(),
     askMembers: () => failover.askBriefly(),
     fence: () => arbitration?.awaited,
+    mayArchive: () => arbitration === undefined || arbitration.proof.isProven,
     lastHeartbeat: () => upstream.lastHeartbeat,
     queueBytesMax: () => live().queueBytesMax,
   });
@@ -277,6 +280,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
       epochs,
       failover,
       dropMember,
+      writeProbe: options.writeProbe,
+      isArchiveAhead: async (signal) => (await generation.current?.archiving?.isAhead(signal)) ?? false,
     });
 
   const control = new ControlLoop({

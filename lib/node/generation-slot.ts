@@ -6,7 +6,7 @@ import { ShiplogError, assert } from '../base/errors.ts';
 import type { CurrentGeneration } from '../cluster/current-generation.ts';
 import type { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
 import type { Downstream } from '../cluster/replication/downstream.ts';
-import { commitsWrites, isEnding } from '../cluster/role-machine.ts';
+import { commitsWrites, isEnding, isResuming } from '../cluster/role-machine.ts';
 import type { Role } from '../cluster/role.ts';
 import { POSITION_ZERO, formatPosition } from '../protocol/position.ts';
 import type { Engine } from '../storage/engine.ts';
@@ -54,6 +54,10 @@ export class GenerationSlot implements CurrentGeneration {
     return this.#open?.groupCommit;
   }
 
+  get hasPendingWrites(): boolean {
+    return this.groupCommit?.isIdle === false || this.engine?.committer.isCommitting === true;
+  }
+
   async open(): Promise<void> {
     assert(this.#open === undefined, 'another generation is open');
     const { role, directory } = this.#options;
@@ -63,7 +67,7 @@ export class GenerationSlot implements CurrentGeneration {
       mayCommit: () => this.#mayCommit(),
       // Keep the whole log while the node is starting, or is shut out of the cluster ("fenced"). It may be a
       // former primary whose log holds the only copy of some writes.
-      keepsLog: () => role.state === 'starting' || directory.identity.fence !== null,
+      keepsLog: () => isResuming(role.state) || directory.identity.fence !== null,
       isEnding: () => isEnding(role.state),
       onFailed: (error) => role.fail(error),
       onTableMoved: () => this.#saveTableFileMark(),

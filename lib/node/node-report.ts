@@ -2,16 +2,15 @@
 import { messageOf } from '../base/errors.ts';
 import type { Arbitration } from '../cluster/arbitration/arbitration.ts';
 import type { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
-import type { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
 import type { Failover } from '../cluster/failover/failover.ts';
 import type { VoteBook } from '../cluster/failover/vote-book.ts';
-import type { MemberList } from '../cluster/membership/member-list.ts';
-import type { Member } from '../cluster/membership/member-list.ts';
+import type { MemberList, Member } from '../cluster/membership/member-list.ts';
 import type { ReadGate } from '../cluster/read-gate.ts';
 import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
 import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
-import { commitsWrites, isEnding, servesReads } from '../cluster/role-machine.ts';
+import { commitsWrites, isEnding, servesReads, UNPROVEN } from '../cluster/role-machine.ts';
 import type { Role } from '../cluster/role.ts';
+import type { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
 import type { StepReads } from '../cluster/step/step-reads.ts';
 import { KeyCensus } from '../data/keys/key-census.ts';
 import type { FollowerGauges, NodeGauges } from '../env/observe/metrics.ts';
@@ -94,6 +93,7 @@ export class NodeReport {
   readiness(lagMsMax = this.#options.live().readyLagMs): Verdict {
     const health = this.health();
     if (!health.ok || this.role === 'primary') return health;
+    if (this.#options.role.state === 'proving') return { ok: false, reason: UNPROVEN };
     const { lagMs } = this.#options.upstream;
     if (lagMs === null) return { ok: false, reason: 'this replica has not heard of the primary yet' };
     if (lagMs > lagMsMax) {

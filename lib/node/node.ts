@@ -12,11 +12,10 @@
 import { closeInOrder } from '../base/async/close-in-order.ts';
 import { assert } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { FailoverFile } from '../cluster/record/failover-file.ts';
-import { findClone } from '../cluster/failover/find-clone.ts';
-import { judgePeer } from '../cluster/failover/judge-peer.ts';
+import { lookForRivals } from '../cluster/failover/primary-start.ts';
 import { VoteBook } from '../cluster/failover/vote-book.ts';
 import { MemberList } from '../cluster/membership/member-list.ts';
+import { FailoverFile } from '../cluster/record/failover-file.ts';
 import { type RoleEvent, type RoleState, commitsWrites, isEnding } from '../cluster/role-machine.ts';
 import type { StepReads } from '../cluster/step/step-reads.ts';
 import { type DataServices, createDataServices } from '../data/data-services.ts';
@@ -30,13 +29,13 @@ import { DirectoryMonitor } from '../storage/directory/directory-monitor.ts';
 import { LossMark } from '../storage/directory/loss-mark.ts';
 import { SnapshotService } from '../storage/snapshot/snapshot-service.ts';
 import { WriteProbe } from '../storage/write-probe.ts';
+import { AdminService } from './admin-service.ts';
 import { type ClusterParts, assembleCluster } from './assemble-cluster.ts';
 import { dataHostOf } from './data-host.ts';
 import type { AdminApi, NodeApi, PeerApi } from './node-api.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
-import { AdminService } from './admin-service.ts';
-import { PeerService } from './peer-service.ts';
 import { NodeReport } from './node-report.ts';
+import { PeerService } from './peer-service.ts';
 import { Recovery } from './recovery.ts';
 import { RestoredPrimary } from './restored-primary.ts';
 
@@ -98,12 +97,18 @@ export class Node implements NodeApi {
     this.#book = book;
     this.#failoverFile = failoverFile;
     this.#live = options.live;
+    this.#writeProbe = new WriteProbe({
+      disk: environment.disk,
+      clock: environment.clock,
+      directory: directory.path,
+    });
     this.#cluster = assembleCluster({
       node: options,
       directory,
       members,
       book,
       failoverFile,
+      writeProbe: this.#writeProbe,
       live,
       // When disk space is low, delete unused snapshots first, so that less of the log has to be deleted. A
       // replica that has just installed a snapshot needs the log records that are newer than the snapshot.
@@ -203,11 +208,6 @@ export class Node implements NodeApi {
       arbitration,
       snapshots: this.#snapshots,
     });
-    this.#writeProbe = new WriteProbe({
-      disk: environment.disk,
-      clock: environment.clock,
-      directory: directory.path,
-    });
     this.#directoryMonitor = new DirectoryMonitor({
       clock: environment.clock,
       logger,
@@ -250,7 +250,7 @@ export class Node implements NodeApi {
         directory,
         await MemberList.load(environment.disk, directory.path),
         await VoteBook.load(environment.disk, directory.path, directory.identity.nodeId),
-        arbiter && (await FailoverFile.load(environment.disk, directory.path, arbiter.url)),
+        arbiter && (await FailoverFile.load(environment.disk, directory, arbiter.url)),
       );
       await node.#snapshots.start();
       await node.#cluster.salvage.list();
@@ -272,7 +272,7 @@ export class Node implements NodeApi {
    * Completes the start. Call it after this node has become reachable for other nodes.
    *
    * Before a primary accepts writes, it asks the other members whether it has been replaced. The primary
-   * waits only briefly for their answers.
+   * waits only briefly for their answers. With an arbiter, it may then remain in the state `proving`.
    */
   async takeUpRole(): Promise<void> {
     const { role, control, fullDisk } = this.#cluster;
@@ -301,28 +301,17 @@ export class Node implements NodeApi {
   }
 
   async #beginAsPrimary(): Promise<void> {
-    const { role, facts, following, failover } = this.#cluster;
+    const { role, arbitration } = this.#cluster;
     const { environment, logger } = this.#options;
     const cloneWarning = new LogOnce(logger, 'this node takes no writes yet: it would be a second primary');
     for (;;) {
-      const answers = await failover.peers.askOthers();
+      const peers = await lookForRivals(this.#cluster, cloneWarning);
       if (this.#state !== 'starting') return;
-      const own = facts.peerState();
-      const clone = findClone(own, answers, (nodeId) => facts.isStreamingTo(nodeId));
-      if (clone?.primary !== undefined && (await following.yieldToClone(clone.primary, clone.isFollowed))) {
-        return;
+      if (peers !== undefined) {
+        return arbitration === undefined
+          ? role.apply('recovered-as-primary')
+          : arbitration.restart.begin(peers);
       }
-      if (this.#state !== 'starting') return;
-      for (const peer of answers) {
-        // If a peer has a longer log in the same epoch, this node has normally lost data and must step down.
-        // Skip that check if there is a clone (another process with this node's id). The clone is probably
-        // the real primary, so its replicas are expected to be ahead of this node.
-        const isRival =
-          peer.nodeId !== own.nodeId && (clone === undefined || judgePeer(own, peer).kind !== 'ahead');
-        if (isRival && failover.judgeRival(peer)) return;
-      }
-      if (clone === undefined || clone.primary !== undefined) return role.apply('recovered-as-primary');
-      cloneWarning.note(clone.reason);
       await sleep(environment.clock, CLONE_RETRY_MS);
     }
   }

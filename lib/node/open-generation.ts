@@ -40,6 +40,8 @@ export interface OpenGenerationOptions {
   readonly askMembers: () => Promise<void>;
   /** Returns the demands of automatic failover on a primary, or undefined if this node has no arbiter. */
   readonly fence: () => HolderFence | undefined;
+  /** Returns false while this process may be a clone, or may run on a disk that was rolled back. */
+  readonly mayArchive: () => boolean;
   /** Returns the last heartbeat that this node received from its upstream. */
   readonly lastHeartbeat: () => HeartbeatFrame | undefined;
   /** Returns true if this node may append writes to the log's current epoch. */
@@ -192,7 +194,7 @@ export class OpenGeneration {
   }
 
   #newArchiving(archive: ArchiveOptions): Archiving {
-    const { node, directory, time } = this.#options;
+    const { node, directory, time, mayArchive } = this.#options;
     const { clusterId, wal, store, table } = this.engine;
     return new Archiving({
       archive,
@@ -206,7 +208,7 @@ export class OpenGeneration {
         copyDirectory: directory.snapshotDirectory,
         untilApplied: (lsn, signal) => table.appliedThrough(lsn, signal),
         nowMs: () => time.nowMs(),
-        heldLsn: () => this.#downstream?.leases.holdersLsn ?? -1,
+        heldLsn: () => (mayArchive() ? (this.#downstream?.leases.holdersLsn ?? -1) : -1),
         isQuiet: () => this.groupCommit.isIdle && this.#downstream?.leases.mayBeReplaced === false,
         copiedMs: () => this.#copiedMs,
       },

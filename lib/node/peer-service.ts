@@ -68,7 +68,7 @@ export class PeerService implements PeerApi {
     if (path === ROWS_PATH) return this.#sharedRows.serve(request);
     if (path === EPOCH_PATH) return serveEpoch(request, this.#parts.readGate.readableEngine());
     const { arbitration } = this.#parts;
-    if (path === SUCCEED_ROUTE && arbitration !== undefined) return arbitration.serveSucceed(request);
+    if (path === SUCCEED_ROUTE && arbitration !== undefined) return arbitration.handOver.serve(request);
     const answer = path === undefined ? undefined : await this.#parts.failover.servePeer(path, request);
     if (answer !== undefined) return answer;
     throw new ShiplogError('no-such-route', `there is nothing at ${path}`);

@@ -31,6 +31,11 @@ export interface FailoverStatus {
   /** Each `reason` is a sentence for an operator, which names the nodes and the error concerned. */
   readonly obstacles: readonly { readonly kind: FailoverObstacle; readonly reason: string }[];
   readonly isPaused: boolean;
+  /**
+   * This is present while the node could not do the work of a primary. The kinds are `disk-hung`, `disk-full`,
+   * `disk-slow` and `no-arbiter`.
+   */
+  readonly sickness?: { readonly kind: string; readonly reason: string } | undefined;
   /** The latest record that this node knows, or null if it knows none. */
   readonly record: FailoverRecordStatus | null;
 }

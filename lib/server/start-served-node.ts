@@ -66,6 +66,8 @@ export async function startServedNode({
     isNewCluster: config.newCluster,
     arbiter,
     failoverAfterMs: config.failoverAfterMs,
+    failoverPriority: config.failoverPriority,
+    restartGraceMs: config.restartGraceMs,
     neverTakesOver,
     replicaWrites: config.replicaWrites,
     segmentBytes: config.segmentBytes,

@@ -50,6 +50,10 @@ export class Committer {
     this.#options = options;
   }
 
+  get isCommitting(): boolean {
+    return this.#isCommitting;
+  }
+
   /** True while a commit is writing and syncing the log. False while it only waits for SQLite to catch up. */
   get isWriting(): boolean {
     return this.#isWriting;

@@ -107,6 +107,7 @@ export class Engine implements HotReads {
   #rewind: { readonly directory: RewindDirectory; readonly throughLsn: number } | undefined;
   #removingRewind: Promise<void> | undefined;
   #isClosed = false;
+  #diskFullCount = 0;
 
   private constructor(options: EngineOptions, store: Store, wal: Wal, ackBound: AckBoundFile) {
     const { environment, logger, metrics, checkpointOperations, checkpointIntervalMs } = options.node;
@@ -160,14 +161,13 @@ export class Engine implements HotReads {
       ackBound,
       waitForCheckpoint: () => this.#checkpointer.waitForCapacity(),
       onPoisoned: options.onFailed,
-      // Deleting old log segments may free some space.
-      onDiskFull: () => this.#retain(),
+      onDiskFull: () => this.#noteDiskFull(),
     });
     this.diskReserve = new DiskReserve({
       store,
       table: this.table,
       freeBytes: this.#freeBytes,
-      onRefused: () => this.#retain(),
+      onRefused: () => this.#noteDiskFull(),
     });
     const { scrubIntervalMs } = options.node;
     this.#scrubber = new Scrubber({
@@ -332,6 +332,17 @@ export class Engine implements HotReads {
       return Infinity;
     }
   };
+
+  /** How often a write was refused for want of disk space. */
+  get diskFullCount(): number {
+    return this.#diskFullCount;
+  }
+
+  #noteDiskFull(): void {
+    this.#diskFullCount += 1;
+    // Deleting old log segments may free some space.
+    this.#retain();
+  }
 
   #retain(): void {
     if (!this.#options.keepsLog()) this.#removeOldLog();

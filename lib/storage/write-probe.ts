@@ -37,23 +37,23 @@ export class WriteProbe {
    */
   async run(committer: Pick<Committer, 'writtenCount' | 'isWriting'>): Promise<void> {
     const { writtenCount } = committer;
-    if (writtenCount === this.#seenCount && !committer.isWriting) {
-      await this.#write().catch((error: unknown) => {
-        if (!isDiskFull(error)) throw error;
-      });
-      return;
-    }
+    if (writtenCount === this.#seenCount && !committer.isWriting) return this.write();
     while (committer.isWriting && committer.writtenCount === writtenCount) {
       await sleep(this.#options.clock, POLL_INTERVAL_MS);
     }
     this.#seenCount = committer.writtenCount;
   }
 
-  async #write(): Promise<void> {
-    this.#file ??= this.#open();
-    const file = await this.#file;
-    await writeFully(file, 0, PROBE);
-    await file.sync();
+  /** Writes and syncs the temporary file. It fails as `run` does. */
+  async write(): Promise<void> {
+    try {
+      this.#file ??= this.#open();
+      const file = await this.#file;
+      await writeFully(file, 0, PROBE);
+      await file.sync();
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+    }
   }
 
   async #open(): Promise<DiskFile> {

@@ -64,6 +64,16 @@ export function arbiterSuite(subject: ArbiterSubject): void {
       arbiter = await open();
     });
 
+    it('passes a message to another node through the probe, and leaves the text alone', async () => {
+      await arbiter.verify(NO_ABORT);
+      const { version } = (await arbiter.probe.read(NO_ABORT))!;
+      expect(await arbiter.probe.compareAndSwap(version, 'first', NO_ABORT)).to.include({ kind: 'swapped' });
+      const { probe } = await open();
+      expect(await probe.compareAndSwap(version, 'second', NO_ABORT)).to.deep.equal({ kind: 'conflict' });
+      expect(await probe.read(NO_ABORT)).to.include({ text: 'first' });
+      expect(await arbiter.read(NO_ABORT)).to.equal(null);
+    });
+
     it('holds no text at first', async () => {
       expect(await arbiter.read(NO_ABORT)).to.equal(null);
     });

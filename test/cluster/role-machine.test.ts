@@ -3,6 +3,7 @@ import { type RoleEvent, type RoleState, servesReads, transition } from '../../l
 
 const STATES: readonly RoleState[] = [
   'starting',
+  'proving',
   'primary',
   'handing-over',
   'handed-over',
@@ -16,6 +17,7 @@ const STATES: readonly RoleState[] = [
 ];
 const EVENTS: readonly RoleEvent[] = [
   'recovered-as-primary',
+  'recovered-unproven',
   'recovered-as-replica',
   'recovered-without-data',
   'recovered-handed-over',
@@ -50,6 +52,11 @@ const TABLE = new Map(
   starting history-diverged → diverged
   starting superseded → fenced drop-followers
   starting primary-found → following start-receiver
+  starting recovered-unproven → proving
+  proving recovered-as-primary → primary
+  proving epoch-opened → primary
+  proving superseded → fenced drop-followers
+  proving primary-found → following start-receiver
   primary handover-begun → handing-over
   primary superseded → fenced drop-followers
   handing-over handover-failed → primary
@@ -102,6 +109,8 @@ const TABLE = new Map(
   diverged stop-requested → stopping
   stopping stop-requested → stopping
   failed stop-requested → failed
+  proving stop-requested → stopping
+  proving fault → failed
   starting fault → failed
   primary fault → failed
   bootstrapping fault → failed
@@ -142,6 +151,7 @@ describe('the role machine', () => {
 
   it('serves reads exactly where there is a consistent state that may be shown', () => {
     expect(STATES.filter(servesReads)).to.deep.equal([
+      'proving',
       'primary',
       'handing-over',
       'handed-over',
@@ -155,7 +165,7 @@ describe('the role machine', () => {
     for (const [from, { state }] of TABLE) {
       if (state === 'primary') {
         expect(from).to.match(
-          /^starting recovered-as-primary$| epoch-opened$|^handing-over handover-failed$/,
+          /^(starting|proving) recovered-as-primary$| epoch-opened$|^handing-over handover-failed$/,
         );
       }
       if (from.startsWith('failed ')) expect(state).to.equal('failed');

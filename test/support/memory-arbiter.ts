@@ -12,10 +12,11 @@ import { type Clock, sleep } from '../../lib/env/time/clock.ts';
  *
  *   refusing       each call fails at once
  *   silent         each call hangs until its caller gives up, and changes nothing
+ *   read-only      reads work, and each write fails
  *   answers-lost   a swap takes effect, but its caller gets an error
  *   swaps-delayed  the caller of a swap gets an error, and the swap waits for `deliverDelayedSwaps`
  */
-export type ArbiterFault = 'refusing' | 'silent' | 'answers-lost' | 'swaps-delayed';
+export type ArbiterFault = 'refusing' | 'silent' | 'read-only' | 'answers-lost' | 'swaps-delayed';
 
 const LATENCY_MS = 2;
 const FOREVER_MS = 86_400_000;
@@ -29,6 +30,7 @@ export class MemoryArbiter {
   /** If true, `verify` reports that this store ignores the condition of a swap. */
   isUnfit = false;
   stored: StoredText | null = null;
+  probe: StoredText | null = null;
   readCount = 0;
   /** Every text that a swap has stored, oldest first. */
   readonly history: string[] = [];
@@ -42,15 +44,27 @@ export class MemoryArbiter {
       await sleep(clock, faultOf() === 'silent' ? FOREVER_MS : LATENCY_MS, signal);
       if (faultOf() === 'refusing') throw new Error('the arbiter refuses connections');
     };
+    const reachToWrite = async (signal: AbortSignal): Promise<void> => {
+      await reach(signal);
+      if (faultOf() === 'read-only') throw new Error('the arbiter is full');
+    };
     return {
       url: this.url,
+      probe: {
+        read: (signal) => reach(signal).then(() => this.probe),
+        compareAndSwap: async (expectedVersion, text, signal) => {
+          await reachToWrite(signal);
+          if ((this.probe?.version ?? null) !== expectedVersion) return { kind: 'conflict' };
+          return { kind: 'swapped', version: this.#setProbe(text) };
+        },
+      },
       read: async (signal) => {
         await reach(signal);
         this.readCount += 1;
         return this.stored;
       },
       compareAndSwap: async (expectedVersion, text, signal) => {
-        await reach(signal);
+        await reachToWrite(signal);
         if (faultOf() === 'swaps-delayed') {
           this.#delayedSwaps.push(() => this.#swap(expectedVersion, text));
           throw new Error('the arbiter has not answered');
@@ -60,7 +74,8 @@ export class MemoryArbiter {
         return result;
       },
       verify: async (signal) => {
-        await reach(signal);
+        await reachToWrite(signal);
+        this.#setProbe('{}');
         if (this.isUnfit) throw new UnfitArbiterError('the arbiter ignores the condition of a swap');
       },
       close: async () => {},
@@ -77,6 +92,11 @@ export class MemoryArbiter {
   /** Carries out the swaps that the fault `swaps-delayed` has held back. */
   deliverDelayedSwaps(): void {
     for (const swap of this.#delayedSwaps.splice(0)) swap();
+  }
+
+  #setProbe(text: string): string {
+    this.probe = { text, version: String(Number(this.probe?.version ?? 0) + 1) };
+    return this.probe.version;
   }
 
   #swap(expectedVersion: string | null, text: string): SwapResult {

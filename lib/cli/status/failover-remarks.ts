@@ -16,7 +16,10 @@ export function remarksOnFailover(answers: readonly NodeAnswer[]): readonly stri
       .filter(({ kind }) => primaryObstacles.every((known) => known.kind !== kind))
       .map(({ reason }) => `no automatic failover, as ${name} sees it: ${reason}`),
   );
-  return [...ofPrimary, ...ofReplicas];
+  const sicknesses = statuses.flatMap(({ name, failover }) =>
+    failover!.sickness === undefined ? [] : [`${name} is sick: ${failover!.sickness.reason}`],
+  );
+  return [...sicknesses, ...ofPrimary, ...ofReplicas];
 }
 
 /** Returns a line that says that automatic failover is ready, or undefined if any node doubts that. */

@@ -5,6 +5,8 @@
  *   RecordRegister    reads and swaps the record
  *   RecordKeeper      on the primary: keeps the record's holders true, and decides for whom writes wait
  *   Takeover          on a replica: replaces a silent primary
+ *   HandOver          on the primary: gives the role to a holder, before a stop or when it is sick
+ *   proof/            keeps a process from leading whose disk is a clone or was rolled back
  *   EpochClaims       on any node: puts an epoch into the record before the node opens it
  *   FailoverMonitor   says whether a failover could happen now
  *
@@ -13,7 +15,6 @@
 import type { Arbiter } from '../../arbiter/arbiter.ts';
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { FailoverPauseOutcome, FailoverStatus } from '../../protocol/failover-document.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
@@ -29,34 +30,36 @@ import type { PeerState } from '../failover/peer-state.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import type { FailoverReport } from '../record/failover-report.ts';
+import { AILMENTS, type Ailment } from '../record/fitness.ts';
+import { ProbeEntry } from '../record/probe-entry.ts';
 import { describeReading } from '../record/reading.ts';
 import { RecordRegister } from '../record/record-register.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
-import { commitsWrites, isEnding } from '../role-machine.ts';
+import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import type { StepReadsApi } from '../step/step-reads-api.ts';
 import { AwaitedHolders } from './awaited-holders.ts';
-import { DiskWatch } from './disk-watch.ts';
+import { DiskWatch, type DiskWatchParts, TICK_MS } from './disk-watch.ts';
 import { FailoverMonitor } from './failover-monitor.ts';
-import { handOver, serveSucceed } from './hand-over.ts';
+import { HandOver } from './hand-over.ts';
 import { MemberReports } from './member-reports.ts';
 import { switchPause } from './pause-switch.ts';
+import { Objector } from './proof/objector.ts';
+import { PrimaryRestart } from './proof/primary-restart.ts';
+import { Proof, type ProofParts } from './proof/proof.ts';
 import { RecordKeeper } from './record-keeper.ts';
 import { surveyReplicas } from './replica-survey.ts';
 import { Takeover } from './takeover.ts';
 import { WriteStall } from './write-stall.ts';
 
-/** The time between two samples. */
-export const TICK_MS = 250;
-
 export interface ArbitrationParts {
   readonly arbiter: Arbiter;
   readonly file: FailoverFile;
   readonly node: ClusterOptions;
-  readonly directory: Pick<DataDirectory, 'identity'>;
+  readonly directory: Pick<DataDirectory, 'identity' | 'isCopy' | 'path'>;
   readonly members: Pick<MemberList, 'all'>;
-  readonly role: Pick<Role, 'changes'>;
-  readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream' | 'releaseWaiters'>;
+  readonly role: Pick<Role, 'changes' | 'apply'>;
+  readonly generation: CurrentGeneration;
   readonly upstream: UpstreamLink;
   readonly step: Pick<StepReadsApi, 'isSure' | 'untilSure'>;
   readonly facts: NodeFacts;
@@ -65,11 +68,17 @@ export interface ArbitrationParts {
   readonly epochs: EpochChanges;
   readonly failover: Failover;
   readonly dropMember: (nodeId: string) => Promise<void>;
+  readonly writeProbe: DiskWatchParts['writeProbe'];
+  readonly isArchiveAhead: ProofParts['isArchiveAhead'];
 }
 
 export class Arbitration {
   readonly awaited: AwaitedHolders;
   readonly claims: EpochClaims;
+  readonly proof: Proof;
+  readonly restart: PrimaryRestart;
+  readonly objector: Objector;
+  readonly handOver: HandOver;
   /** Fires when something has happened that a duty may have to act on. */
   readonly news = new Broadcast();
   readonly #parts: ArbitrationParts & SharedParts;
@@ -86,28 +95,61 @@ export class Arbitration {
     const { arbiter, node, facts, generation, role } = given;
     const { environment, logger } = node;
     const { clock } = environment;
-    const basics = { ...given, environment, logger, clock, arbiterUrl: arbiter.url };
-    this.#disk = new DiskWatch(clock, node.failoverAfterMs ?? LIMITS.failoverAfterMs);
+    const basics = {
+      ...given,
+      environment,
+      logger,
+      clock,
+      arbiterUrl: arbiter.url,
+      stopping: this.#stopping.signal,
+    };
+    this.#disk = new DiskWatch(given);
     this.#stall = new WriteStall(clock);
-    const register = new RecordRegister({ ...basics, stopping: this.#stopping.signal });
+    const register = new RecordRegister(basics);
     this.awaited = new AwaitedHolders({
-      // A primary falls silent if its disk hangs or its epoch has ended, so that a holder can replace it.
-      isMuted: () => this.#disk.isHung || facts.ended !== undefined,
+      // A primary that can't lead, or may not, is silent, so that a holder can replace it.
+      isMuted: () => this.#isGivingUp || facts.ended !== undefined || isResuming(facts.state),
       isFixed: () => register.isUnavailable,
     });
-    const parts = { ...basics, awaited: this.awaited, register, reports: new MemberReports(basics) };
+    const sources = {
+      ...basics,
+      register,
+      probe: new ProbeEntry(basics),
+      reports: new MemberReports(basics),
+    };
+    const proof = new Proof(sources);
+    const parts = { ...sources, awaited: this.awaited, proof };
     const keeper = new RecordKeeper(parts);
-    const claims = new EpochClaims({ ...parts, keeper });
+    const claims = new EpochClaims({
+      ...parts,
+      keeper,
+      doubtOf: (peers) => (proof.attempt(peers).kind === 'proven' ? undefined : proof.reason),
+    });
     const takeover = new Takeover(parts);
     this.#parts = parts;
     this.#keeper = keeper;
     this.claims = claims;
+    this.proof = proof;
+    this.restart = new PrimaryRestart({ ...parts, keeper });
+    this.objector = new Objector(parts);
+    this.handOver = new HandOver({ ...parts, claims });
     this.#takeover = takeover;
-    this.#monitor = new FailoverMonitor({ ...parts, keeper, takeover, stall: this.#stall });
+    this.#monitor = new FailoverMonitor({
+      ...parts,
+      keeper,
+      takeover,
+      stall: this.#stall,
+      ailment: () => this.ailment,
+    });
     this.#saveFailure = new LogOnce(logger, 'the state of automatic failover could not be saved');
     this.awaited.changes.listen(() => generation.downstream?.leases.publish());
     this.awaited.leaseEnds.listen(() => this.#wake());
     role.changes.listen(() => this.#wake());
+    proof.changes.listen(() => {
+      this.#reportDueMs = 0;
+      this.#reportToPrimary();
+      this.news.fire();
+    });
   }
 
   // ——— start and stop ———
@@ -129,20 +171,36 @@ export class Arbitration {
   }
 
   report(): FailoverReport {
-    const { arbiter, register, file } = this.#parts;
+    const { arbiter, node, facts, register, file } = this.#parts;
+    const { slowShare, freeBytes } = this.#disk;
     return {
       arbiter: arbiter.url,
       reading: register.reading.kind,
       record: register.known,
       pause: file.savedPause,
       mayTakeOver: this.#takeover.isAble,
-      isStuck: this.#disk.isHung || this.#stall.reason !== undefined,
+      isStuck: commitsWrites(facts.state) && (this.#isGivingUp || this.#stall.reason !== undefined),
+      isProven: this.proof.isProven,
+      priority: node.failoverPriority ?? LIMITS.failoverPriority,
+      fitness: { ailment: this.ailment ?? null, slowShare, freeBytes },
     };
+  }
+
+  /** Says why this node can't do the work of a primary, or is undefined if it is fit. */
+  get ailment(): Ailment | undefined {
+    const lacksArbiter = this.#stall.reason !== undefined && this.#parts.register.isUnavailable;
+    return this.#disk.ailment ?? (lacksArbiter ? 'no-arbiter' : undefined);
+  }
+
+  /** True if this node can't even end its epoch, so that only a takeover helps. */
+  get #isGivingUp(): boolean {
+    return this.#disk.isHung || this.handOver.isSilent;
   }
 
   /** Takes note of a state that a peer has sent or answered. */
   notePeer(peer: PeerState): void {
     this.#parts.reports.note(peer);
+    this.proof.sample();
     this.#saveInBackground();
     if (commitsWrites(this.#parts.facts.state)) this.#wake();
   }
@@ -156,19 +214,12 @@ export class Arbitration {
     return switchPause(this.#parts, isPaused);
   }
 
-  handOver(): Promise<void> {
-    return handOver(this.#parts);
-  }
-
-  serveSucceed(request: TransportRequest): Promise<TransportResponse> {
-    return serveSucceed({ ...this.#parts, claims: this.claims, takeover: this.#takeover }, request);
-  }
-
   // ——— gathering facts ———
 
   sample(): void {
-    const { facts, generation, register } = this.#parts;
-    this.#disk.sample(commitsWrites(facts.state) ? generation.engine?.committer : undefined);
+    const { register } = this.#parts;
+    this.#disk.sample();
+    this.proof.sample();
     this.#sampleStall();
     this.#takeover.sample();
     register.refresh();
@@ -187,9 +238,13 @@ export class Arbitration {
 
   #stallCause(): string {
     const { reading, swapFailure } = this.#parts.register;
-    if (this.#disk.isHung) return 'its disk hangs';
+    if (this.#isGivingUp) return AILMENTS[this.#disk.ailment ?? 'disk-full'];
     if (reading.kind !== 'current') return describeReading(reading);
-    return this.#keeper.waitReason ?? `the arbiter stores nothing: ${swapFailure ?? 'no answer yet'}`;
+    return (
+      this.proof.reason ??
+      this.#keeper.waitReason ??
+      `the arbiter stores nothing: ${swapFailure ?? 'no answer yet'}`
+    );
   }
 
   /** A member exchanges states with the primary once a second. That is how it announces its arbiter. */
@@ -216,6 +271,7 @@ export class Arbitration {
   }
 
   #wake(): void {
+    this.proof.sample();
     this.#takeover.sample();
     this.news.fire();
   }

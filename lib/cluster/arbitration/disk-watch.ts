@@ -1,31 +1,134 @@
 /**
- * Notices that a write to the log does not finish. It takes samples, so the write path pays nothing for it.
+ * Notices that this node's disk hangs, is slow or is full. It takes samples, so the write path pays nothing.
+ *
+ * A commit may also stall because SQLite is busy, and load is no sickness. So a stalled commit only starts a
+ * probe, which is a small write to a file of its own, and the probe decides. Time is counted in samples, so
+ * that a stall of the process is not held against the disk.
  */
-import type { Clock } from '../../env/time/clock.ts';
-import type { Committer } from '../../storage/committer.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { WriteProbe } from '../../storage/write-probe.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import { type Ailment, LOW_SPACE_BYTES, SLOW_SHARE_MIN } from '../record/fitness.ts';
+
+/** The time between two samples. */
+export const TICK_MS = 250;
+const SLOW_WINDOW_SAMPLES = 10_000 / TICK_MS;
+const FREE_SPACE_INTERVAL_MS = 2_000;
+/** A refusal makes the node remove old log, so the disk counts as full only after this time. */
+const FULL_AFTER_MS = 2_500;
+/** A refusal counts for this long, and for the longer time while the disk still has little room. */
+const REFUSAL_MS = 1_000;
+const REFUSAL_WITH_LOW_SPACE_MS = 30_000;
+
+export interface DiskWatchParts {
+  readonly node: Pick<ClusterOptions, 'environment' | 'logger' | 'failoverAfterMs'>;
+  readonly directory: Pick<DataDirectory, 'path'>;
+  readonly generation: Pick<CurrentGeneration, 'engine' | 'hasPendingWrites'>;
+  readonly writeProbe: Pick<WriteProbe, 'write'>;
+}
 
 export class DiskWatch {
-  readonly #clock: Clock;
-  readonly #hungAfterMs: number;
-  /** The write that was under way at the last sample, and when a sample first saw it. */
-  #write: { readonly count: number; readonly seenMs: number } | undefined;
-  #isHung = false;
+  readonly #parts: DiskWatchParts;
+  readonly #failure: LogOnce;
+  /** The time that the samples so far stand for. All other times in this class are on this scale. */
+  #nowMs = 0;
+  /** The commit that is under way, with the times at which it and its append were first seen. */
+  #commit: { readonly count: number; readonly seenMs: number; writingMs?: number } | undefined;
+  /** When the probe that is under way began. */
+  #probeMs: number | undefined;
+  /** Says for each recent sample whether a probe was overdue. */
+  readonly #overdue: boolean[] = [];
+  #refusalCount = 0;
+  #refusals: { readonly firstMs: number; readonly lastMs: number } | undefined;
+  #freeBytes: number | null = null;
+  #freeSpaceDueMs = 0;
 
-  constructor(clock: Clock, hungAfterMs: number) {
-    this.#clock = clock;
-    this.#hungAfterMs = hungAfterMs;
+  constructor(parts: DiskWatchParts) {
+    this.#parts = parts;
+    this.#failure = new LogOnce(parts.node.logger, 'the disk could not be tested');
+  }
+
+  get ailment(): Ailment | undefined {
+    if (this.isHung) return 'disk-hung';
+    if (this.#sinceMs(this.#refusals?.firstMs) >= FULL_AFTER_MS) return 'disk-full';
+    return this.slowShare >= SLOW_SHARE_MIN ? 'disk-slow' : undefined;
   }
 
   get isHung(): boolean {
-    return this.#isHung;
+    if (this.#commit === undefined) return false;
+    const probedMs = Math.min(this.#sinceMs(this.#commit.seenMs), this.#sinceMs(this.#probeMs));
+    const waitedMs = Math.max(this.#sinceMs(this.#commit.writingMs), probedMs);
+    return waitedMs >= (this.#parts.node.failoverAfterMs ?? LIMITS.failoverAfterMs);
   }
 
-  sample(committer: Pick<Committer, 'isWriting' | 'writtenCount'> | undefined): void {
-    const nowMs = this.#clock.monotonicMs();
-    if (committer?.isWriting !== true) this.#write = undefined;
-    else if (committer.writtenCount !== this.#write?.count) {
-      this.#write = { count: committer.writtenCount, seenMs: nowMs };
+  get slowShare(): number {
+    return this.#overdue.filter(Boolean).length / SLOW_WINDOW_SAMPLES;
+  }
+
+  get freeBytes(): number | null {
+    return this.#freeBytes;
+  }
+
+  sample(): void {
+    this.#nowMs += TICK_MS;
+    const isStalled = this.#sampleCommit();
+    // After a slow probe the next one follows at once, so that rare writes reveal a slow disk too.
+    const wasOverdue = this.#overdue.at(-1) === true;
+    this.#overdue.push(this.#probeMs !== undefined);
+    if (this.#overdue.length > SLOW_WINDOW_SAMPLES) this.#overdue.shift();
+    if ((isStalled || wasOverdue) && this.#probeMs === undefined) void this.#probe();
+    if (this.#nowMs >= this.#freeSpaceDueMs) void this.#measureFreeSpace();
+    this.#sampleRefusals();
+  }
+
+  /** Returns true if the commit that was under way at the last sample has still not finished. */
+  #sampleCommit(): boolean {
+    const { engine, hasPendingWrites } = this.#parts.generation;
+    const previous = this.#commit;
+    if (engine === undefined || !hasPendingWrites) {
+      this.#commit = undefined;
+      return false;
     }
-    this.#isHung = this.#write !== undefined && nowMs - this.#write.seenMs >= this.#hungAfterMs;
+    const { writtenCount, isWriting } = engine.committer;
+    this.#commit = previous?.count === writtenCount ? previous : { count: writtenCount, seenMs: this.#nowMs };
+    if (isWriting) this.#commit.writingMs ??= this.#nowMs;
+    return this.#commit === previous;
+  }
+
+  #sampleRefusals(): void {
+    const count = this.#parts.generation.engine?.diskFullCount ?? 0;
+    const isLow = (this.#freeBytes ?? 0) < LOW_SPACE_BYTES;
+    if (count > this.#refusalCount) {
+      if (this.#refusals === undefined) this.#freeBytes = null;
+      this.#refusals = { firstMs: this.#refusals?.firstMs ?? this.#nowMs, lastMs: this.#nowMs };
+    } else if (this.#sinceMs(this.#refusals?.lastMs) > (isLow ? REFUSAL_WITH_LOW_SPACE_MS : REFUSAL_MS)) {
+      this.#refusals = undefined;
+    }
+    this.#refusalCount = count;
+  }
+
+  async #probe(): Promise<void> {
+    this.#probeMs = this.#nowMs;
+    await this.#parts.writeProbe.write().catch((error: unknown) => this.#failure.note(error));
+    this.#probeMs = undefined;
+  }
+
+  async #measureFreeSpace(): Promise<void> {
+    const { node, directory } = this.#parts;
+    this.#freeSpaceDueMs = Number.POSITIVE_INFINITY;
+    try {
+      this.#freeBytes = await node.environment.disk.freeBytes(directory.path);
+    } catch (error) {
+      this.#freeBytes = null;
+      this.#failure.note(error);
+    }
+    this.#freeSpaceDueMs = this.#nowMs + FREE_SPACE_INTERVAL_MS;
+  }
+
+  #sinceMs(timeMs: number | undefined): number {
+    return timeMs === undefined ? 0 : this.#nowMs - timeMs;
   }
 }

@@ -1,12 +1,21 @@
 /** Reports whether a failover could happen now, and logs each lasting change of that. */
+import { LIMITS } from '../../base/limits.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
 import type { FailoverStatus } from '../../protocol/failover-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
-import { commitsWrites } from '../role-machine.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
-import { type PrimaryView, type ReplicaView, findObstacles } from './failover-obstacles.ts';
-import type { RecordKeeper } from './record-keeper.ts';
+import { AILMENTS, type Ailment } from '../record/fitness.ts';
 import type { RecordRegister } from '../record/record-register.ts';
+import { commitsWrites } from '../role-machine.ts';
+import {
+  type PrimaryView,
+  type ReplicaView,
+  findObstacles,
+  type ObstacleFacts,
+} from './failover-obstacles.ts';
+import type { Proof } from './proof/proof.ts';
+import type { RecordKeeper } from './record-keeper.ts';
 import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
 import type { Takeover } from './takeover.ts';
 import type { WriteStall } from './write-stall.ts';
@@ -16,12 +25,14 @@ const LASTING_MS = 3_000;
 
 export interface FailoverMonitorParts extends ReplicaSurveyParts {
   readonly arbiterUrl: string;
-  readonly node: Pick<ClusterOptions, 'environment' | 'logger'>;
+  readonly node: Pick<ClusterOptions, 'environment' | 'logger' | 'failoverPriority'>;
   readonly facts: NodeFacts;
   readonly file: FailoverFile;
   readonly register: RecordRegister;
   readonly keeper: Pick<RecordKeeper, 'waitReason'>;
-  readonly takeover: Pick<Takeover, 'barrier' | 'hasBeenInStep'>;
+  readonly takeover: Pick<Takeover, 'barrier'>;
+  readonly proof: Pick<Proof, 'isProven' | 'reason'>;
+  readonly ailment: () => Ailment | undefined;
   readonly stall: Pick<WriteStall, 'reason'>;
 }
 
@@ -30,21 +41,25 @@ export class FailoverMonitor {
   /** The kinds of the current obstacles, and the time since which they have been the same. */
   #seen: { readonly kinds: string; readonly sinceMs: number } | undefined;
   #loggedKinds: string | undefined;
+  readonly #sickness: LogOnce;
 
   constructor(parts: FailoverMonitorParts) {
     this.#parts = parts;
+    this.#sickness = new LogOnce(parts.node.logger, 'this node is sick');
   }
 
   status(): FailoverStatus {
-    const { arbiterUrl, facts, file, register } = this.#parts;
+    const { arbiterUrl, file, register } = this.#parts;
     const { reading, known, swapFailure } = register;
-    const view = commitsWrites(facts.state) ? this.#primaryView() : this.#replicaView();
+    const view = this.#view();
+    const ailment = this.#parts.ailment();
     const obstacles = findObstacles({ reading, known, swapFailure, pause: file.pause, view });
     return {
       arbiter: arbiterUrl,
       isPossible: obstacles.length === 0,
       obstacles,
       isPaused: file.pause.isPaused,
+      ...(ailment !== undefined && { sickness: { kind: ailment, reason: AILMENTS[ailment] } }),
       record: known && {
         sequence: known.sequence,
         epochNumber: known.epoch.number,
@@ -59,7 +74,9 @@ export class FailoverMonitor {
     // A node does not read the record before it has data, and so has nothing to say about it.
     if (this.#parts.facts.clusterId === null) return;
     const nowMs = environment.clock.monotonicMs();
-    const { obstacles } = this.status();
+    const { obstacles, sickness } = this.status();
+    if (sickness === undefined) this.#sickness.end();
+    else this.#sickness.note(sickness.reason);
     const kinds = obstacles.map(({ kind }) => kind).join(', ');
     if (this.#seen?.kinds !== kinds) this.#seen = { kinds, sinceMs: nowMs };
     if (kinds === this.#loggedKinds || nowMs - this.#seen.sinceMs < LASTING_MS) return;
@@ -69,6 +86,14 @@ export class FailoverMonitor {
       obstacles: kinds,
       reason: obstacles.map(({ reason }) => reason).join('; '),
     });
+  }
+
+  #view(): ObstacleFacts['view'] {
+    const { facts, proof } = this.#parts;
+    if (facts.state !== 'proving' && !commitsWrites(facts.state)) return this.#replicaView();
+    if (proof.isProven) return this.#primaryView();
+    const reason = `the primary has restarted, and can't rule out yet that its disk is a clone or was rolled back`;
+    return { role: 'unproven', reason: `${reason}: ${proof.reason ?? 'it asks the members'}` };
   }
 
   #primaryView(): PrimaryView {
@@ -87,13 +112,14 @@ export class FailoverMonitor {
   }
 
   #replicaView(): ReplicaView {
-    const { facts, register, reports, takeover } = this.#parts;
+    const { node, facts, register, reports, takeover, proof } = this.#parts;
     const { known } = register;
     return {
       role: 'replica',
       nodeId: facts.nodeId,
       isRecordIgnored: known !== null && reports.differs(known.primary),
-      hasBeenInStep: takeover.hasBeenInStep,
+      isProven: proof.isProven,
+      priority: node.failoverPriority ?? LIMITS.failoverPriority,
       barrier: takeover.barrier,
     };
   }

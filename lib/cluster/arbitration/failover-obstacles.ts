@@ -1,9 +1,10 @@
 /** Tells an operator why no node could take over now. This module is pure. */
 import type { FailoverStatus } from '../../protocol/failover-document.ts';
 import type { FailoverRecord } from '../record/failover-record.ts';
-import { type ReplicaFacts, namesOf } from './holder-plan.ts';
+import { isSuccessor } from '../record/failover-report.ts';
 import { type Pause, forbidsTakeover } from '../record/pause.ts';
 import { type Reading, describeReading } from '../record/reading.ts';
+import { type ReplicaFacts, namesOf } from './holder-plan.ts';
 
 export type Obstacle = FailoverStatus['obstacles'][number];
 
@@ -12,7 +13,13 @@ export interface ObstacleFacts {
   readonly known: FailoverRecord | null;
   readonly pause: Pause;
   readonly swapFailure: string | undefined;
-  readonly view: PrimaryView | ReplicaView;
+  readonly view: PrimaryView | UnprovenView | ReplicaView;
+}
+
+/** The view of a restarted primary that is not proven yet. */
+export interface UnprovenView {
+  readonly role: 'unproven';
+  readonly reason: string;
 }
 
 export interface PrimaryView {
@@ -30,7 +37,8 @@ export interface ReplicaView {
   readonly role: 'replica';
   readonly nodeId: string;
   readonly isRecordIgnored: boolean;
-  readonly hasBeenInStep: boolean;
+  readonly isProven: boolean;
+  readonly priority: number;
   /** Says why this node does not take over although the primary is silent. */
   readonly barrier: string | undefined;
 }
@@ -47,6 +55,7 @@ export function findObstacles(facts: ObstacleFacts): readonly Obstacle[] {
   const { reading, view } = facts;
   const obstacles = [pauseObstacle(facts), arbiterObstacle(facts)];
   if (view.role === 'primary') obstacles.push(...obstaclesOnPrimary(view, reading));
+  else if (view.role === 'unproven') obstacles.push({ kind: 'no-successor', reason: view.reason });
   else if (reading.kind === 'current') obstacles.push(obstacleOnReplica(view, reading.record, facts.pause));
   return obstacles.filter((obstacle) => obstacle !== undefined);
 }
@@ -88,7 +97,7 @@ function obstaclesOnPrimary(view: PrimaryView, reading: Reading): readonly Obsta
   if (reading.kind !== 'current') return [];
   const successors = replicas.filter(
     ({ nodeId, hasLease, report }) =>
-      reading.record.holders.includes(nodeId) && hasLease && report?.mayTakeOver === true,
+      reading.record.holders.includes(nodeId) && hasLease && isSuccessor(report),
   );
   if (successors.some(({ report }) => report?.reading === 'current')) return [];
   if (successors.length > 0) {
@@ -101,6 +110,7 @@ function obstaclesOnPrimary(view: PrimaryView, reading: Reading): readonly Obsta
 
 function whyNoSuccessor({ neverTakesOver, hasLease, report }: ReplicaFacts): string {
   if (neverTakesOver) return 'never takes over';
+  if (report?.priority === 0) return 'has a failoverPriority of 0';
   if (!hasLease) return 'is not in step: it is down, cut off or behind';
   return report?.mayTakeOver === false ? 'is unfit to take over: see its status' : 'is not a holder yet';
 }
@@ -116,7 +126,8 @@ function obstacleOnReplica(view: ReplicaView, record: FailoverRecord, pause: Pau
   const isOnlySuccessor = successors.every((nodeId) => nodeId === view.nodeId);
   if (!isOnlySuccessor || forbidsTakeover(pause, record.pause)) return undefined;
   if (view.barrier !== undefined) return { kind: 'no-successor', reason: view.barrier };
-  return view.hasBeenInStep
+  if (view.priority === 0) return { kind: 'no-successor', reason: 'this node has a failoverPriority of 0' };
+  return view.isProven
     ? undefined
     : { kind: 'no-successor', reason: 'this node has not been in step since it started' };
 }

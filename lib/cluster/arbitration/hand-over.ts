@@ -1,17 +1,25 @@
 /**
- * Lets a primary that is about to stop hand its role to a holder, so that writes need not wait for a timeout.
+ * Lets a primary hand its role to a holder: before it stops, so that writes need not wait for a timeout, and
+ * when it can't do its work.
  */
-import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { isShiplogError } from '../../base/coded-error.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
 import type { PromoteEvent } from '../../protocol/promotion-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import { PeerCalls, peerAnswer, readPeerCall } from '../failover/peer-calls.ts';
 import { Promotion, type PromotionParts } from '../failover/promotion.ts';
-import type { StepReadsApi } from '../step/step-reads-api.ts';
+import type { Member } from '../membership/member-list.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
+import { isSuccessor } from '../record/failover-report.ts';
+import { AILMENTS, type Ailment, isClearlyFit } from '../record/fitness.ts';
+import type { StepReadsApi } from '../step/step-reads-api.ts';
+import { TICK_MS } from './disk-watch.ts';
+import { type HandoverFacts, planHandover } from './handover-plan.ts';
 import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
-import type { Takeover } from './takeover.ts';
 
 /** The primary asks a holder on this route to promote itself by a switchover. */
 export const SUCCEED_ROUTE = '/peer/succeed';
@@ -22,65 +30,130 @@ const SWITCHOVER_TIMEOUT_MS = 4_000;
  * up its lease as it stops, so that the successor's writes need not wait for that lease to expire.
  */
 const IN_STEP_TIMEOUT_MS = 1_000;
+/** A sick primary may need several slow writes to end its epoch. */
+const SICK_SWITCHOVER_TIMEOUT_MS = 20_000;
+const RETRY_MS = 5_000;
+/** After a handover because of a sickness, neither of the two nodes begins another one for this long. */
+const COOLDOWN_MS = 180_000;
+/** A primary that can't end its epoch is silent for `failoverAfterMs` and this much more. */
+const TAKEOVER_MS = 6_000;
 
-export interface HandOverParts extends ReplicaSurveyParts {
-  readonly node: Pick<ClusterOptions, 'environment' | 'logger'>;
+export interface HandOverParts extends ReplicaSurveyParts, PromotionParts {
+  readonly node: Pick<ClusterOptions, 'name' | 'failoverAfterMs'>;
   readonly facts: NodeFacts;
   readonly step: Pick<StepReadsApi, 'untilSure'>;
   readonly file: Pick<FailoverFile, 'pause'>;
 }
 
-/** Asks the holder with the longest log to take over. Never rejects. */
-export async function handOver(parts: HandOverParts): Promise<void> {
-  const { node, facts, members, step, file } = parts;
-  const { environment, logger } = node;
-  if (facts.state !== 'primary' || file.pause.isPaused) return;
-  const lsnOf = (nodeId: string): number => facts.confirmedLsn(nodeId) ?? 0;
-  const [best] = surveyReplicas(parts)
-    .filter(({ hasLease, report }) => hasLease && report?.mayTakeOver === true)
-    .toSorted((one, other) => lsnOf(other.nodeId) - lsnOf(one.nodeId));
-  const successor = members.all.find(({ nodeId }) => nodeId === best?.nodeId);
-  if (successor === undefined) return;
+export class HandOver {
+  readonly #parts: HandOverParts;
+  readonly #failure: LogOnce;
+  #cooldownEndMs = Number.NEGATIVE_INFINITY;
+  #silence: { readonly epochId: string | null; readonly endMs: number } | undefined;
 
-  logger.info('handing over before the stop', { successor: successor.name });
-  try {
-    const content = { clusterId: facts.clusterId, nodeId: successor.nodeId };
-    await new PeerCalls(environment).ask(successor.url, SUCCEED_ROUTE, content, SWITCHOVER_TIMEOUT_MS);
-  } catch (error) {
-    return logger.warn('the handover did not succeed', {
-      successor: successor.name,
-      reason: messageOf(error),
+  constructor(parts: HandOverParts) {
+    this.#parts = parts;
+    this.#failure = new LogOnce(parts.logger, 'the handover did not succeed');
+  }
+
+  /** True while this primary sends no sign of life, so that its successor takes over. */
+  get isSilent(): boolean {
+    const silence = this.#silence;
+    return (
+      silence !== undefined &&
+      this.#nowMs() < silence.endMs &&
+      silence.epochId === this.#parts.facts.term.lastEpochId
+    );
+  }
+
+  /** Never rejects. */
+  async beforeStop(): Promise<void> {
+    const { logger, step } = this.#parts;
+    const successor = this.#choose('stop');
+    if (successor === undefined) return;
+    logger.info('handing over before the stop', { successor: successor.name });
+    try {
+      await this.#ask(successor, 'stop', SWITCHOVER_TIMEOUT_MS);
+    } catch (error) {
+      return this.#failure.note(error, { successor: successor.name });
+    }
+    // A timeout only ends the wait. The node stops in any case.
+    await step.untilSure(IN_STEP_TIMEOUT_MS).catch(() => {});
+  }
+
+  /** Hands over if a holder is clearly fitter. Returns the time until the next call is due. */
+  async becauseOf(ailment: Ailment): Promise<number> {
+    const { node, logger, facts } = this.#parts;
+    const successor = this.#choose('sickness');
+    if (successor === undefined) return TICK_MS;
+    logger.warn('handing over to a fitter node', { successor: successor.name, reason: AILMENTS[ailment] });
+    try {
+      await this.#ask(successor, 'sickness', SICK_SWITCHOVER_TIMEOUT_MS);
+      this.#failure.end();
+    } catch (error) {
+      this.#failure.note(error, { successor: successor.name });
+      if (ailment !== 'disk-full' || !isShiplogError(error, 'disk-full')) return RETRY_MS;
+      logger.warn("this node can't end its epoch: it falls silent, so that a holder takes over");
+      const silentMs = (node.failoverAfterMs ?? LIMITS.failoverAfterMs) + TAKEOVER_MS;
+      this.#silence = { epochId: facts.term.lastEpochId, endMs: this.#nowMs() + silentMs };
+    }
+    this.#beginCooldown();
+    return TICK_MS;
+  }
+
+  /**
+   * Serves the primary's request: promotes this node by a switchover.
+   * @throws ShiplogError `disk-full` if the switchover has failed for want of space, else `promotion-refused`.
+   */
+  async serve(request: TransportRequest): Promise<TransportResponse> {
+    const { node, facts } = this.#parts;
+    const { clusterId, nodeId, cause } = await readPeerCall(request);
+    const report = facts.peerState().failover;
+    const isAble = isSuccessor(report) && (cause !== 'sickness' || isClearlyFit(report?.fitness));
+    if (clusterId !== facts.clusterId || nodeId !== facts.nodeId || !isAble) {
+      throw new ShiplogError(
+        'promotion-refused',
+        `${node.name} is not the node asked for, or can't take over`,
+      );
+    }
+    if (cause === 'sickness') this.#beginCooldown();
+    const events: PromoteEvent[] = [];
+    await new Promotion(
+      this.#parts,
+      { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' },
+      (event) => events.push(event),
+    ).run();
+    const outcome = events.at(-1)!;
+    if (outcome.type !== 'refused') return peerAnswer({});
+    throw new ShiplogError(outcome.code === 'disk-full' ? 'disk-full' : 'promotion-refused', outcome.message);
+  }
+
+  #choose(cause: HandoverFacts['cause']): Member | undefined {
+    const { facts, members, file } = this.#parts;
+    if (facts.state !== 'primary') return undefined;
+    const chosen = planHandover({
+      cause,
+      isPaused: file.pause.isPaused,
+      isCoolingDown: this.#nowMs() < this.#cooldownEndMs,
+      replicas: surveyReplicas(this.#parts).map((replica) => ({
+        ...replica,
+        confirmedLsn: facts.confirmedLsn(replica.nodeId) ?? 0,
+      })),
     });
+    return members.all.find(({ nodeId }) => nodeId === chosen?.nodeId);
   }
-  // A timeout only ends the wait. The node stops in any case.
-  await step.untilSure(IN_STEP_TIMEOUT_MS).catch(() => {});
-}
 
-export interface SucceedParts extends Omit<PromotionParts, 'environment' | 'logger'> {
-  readonly node: Pick<ClusterOptions, 'environment' | 'logger' | 'name'>;
-  readonly takeover: Pick<Takeover, 'isAble'>;
-}
-
-/**
- * Serves the request that `handOver` sends: promotes this node by a switchover.
- * @throws ShiplogError `promotion-refused`.
- */
-export async function serveSucceed(
-  parts: SucceedParts,
-  request: TransportRequest,
-): Promise<TransportResponse> {
-  const { node, facts, takeover } = parts;
-  const { clusterId, nodeId } = await readPeerCall(request);
-  if (clusterId !== facts.clusterId || nodeId !== facts.nodeId || !takeover.isAble) {
-    throw new ShiplogError('promotion-refused', `${node.name} is not the node asked for, or can't take over`);
+  async #ask({ nodeId, url }: Member, cause: HandoverFacts['cause'], timeoutMs: number): Promise<void> {
+    const { environment, facts } = this.#parts;
+    const content = { clusterId: facts.clusterId, nodeId, cause };
+    await new PeerCalls(environment).ask(url, SUCCEED_ROUTE, content, timeoutMs);
   }
-  const events: PromoteEvent[] = [];
-  await new Promotion(
-    { ...parts, environment: node.environment, logger: node.logger },
-    { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' },
-    (event) => events.push(event),
-  ).run();
-  const outcome = events.at(-1)!;
-  if (outcome.type === 'refused') throw new ShiplogError('promotion-refused', outcome.message);
-  return peerAnswer({});
+
+  #beginCooldown(): void {
+    this.#cooldownEndMs = this.#nowMs() + COOLDOWN_MS;
+  }
+
+  #nowMs(): number {
+    return this.#parts.environment.clock.monotonicMs();
+  }
 }

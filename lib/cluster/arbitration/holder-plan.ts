@@ -36,6 +36,8 @@ export interface HolderFacts {
   readonly isInDoubt: boolean;
   /** True if the primary runs on a copy of a data directory, and has not swapped since. */
   readonly isCopy: boolean;
+  /** The arbiter that binds the primary, if its configuration names another one by now. */
+  readonly formerArbiter: string | undefined;
 }
 
 export type HolderPlan =
@@ -84,11 +86,25 @@ function mayJoin({ hasLease, isFollowing, knowsMembers, report }: ReplicaFacts):
  * Covers the cases in which winning a swap would not prove that this node is still the primary. The replicas
  * have to prove it instead, by following this node.
  */
-function reasonToWait({ reading, known, pause, replicas, isCopy }: HolderFacts): string | undefined {
+function reasonToWait(facts: HolderFacts): string | undefined {
+  const { reading, known, pause, replicas, isCopy, formerArbiter } = facts;
   const awaited = replicas.filter(({ isAwaited, isReplaced }) => isAwaited && !isReplaced);
   const away = awaited.filter(({ isFollowing }) => !isFollowing);
   if (isCopy && away.length > 0) {
     return `the primary runs on a copied data directory, and waits until ${namesOf(away)} can follow it`;
+  }
+  if (formerArbiter !== undefined) {
+    if (pause.isPaused) return undefined;
+    const unmoved = awaited.filter(
+      ({ nodeId, isFollowing, report }) =>
+        known?.holders.includes(nodeId) && (!isFollowing || report === undefined),
+    );
+    if (unmoved.length > 0) {
+      return (
+        `the primary stays bound to its former arbiter ${formerArbiter} until ${namesOf(unmoved)} can follow it ` +
+        'with the new one, or until shiplog failover pause'
+      );
+    }
   }
   if (reading.kind === 'outdated' && !pause.isPaused && away.length > 0) {
     return `the primary replaces the record once ${namesOf(away)} can follow it`;

@@ -68,6 +68,11 @@ export class MemberReports {
     return entry !== undefined && nowMs - entry.receivedMs < FRESH_MS ? entry.report : undefined;
   }
 
+  /** Returns the member's last report, however old, and whichever arbiter it names. */
+  latest(nodeId: string): FailoverReport | undefined {
+    return this.#entries.get(nodeId)?.report;
+  }
+
   /** Returns true if the member's last state, however old, named another arbiter or none. */
   differs(nodeId: string): boolean {
     const entry = this.#entries.get(nodeId);

@@ -13,12 +13,13 @@ import type { CurrentGeneration } from '../current-generation.ts';
 import type { RoleChange } from '../failover/change-lock.ts';
 import type { Fencing } from '../failover/fencing.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
-import { commitsWrites } from '../role-machine.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import { type FailoverRecord, isNewer } from '../record/failover-record.ts';
-import { planHolders, replicasToAwait } from './holder-plan.ts';
 import { type VersionedReading, hasVersion } from '../record/reading.ts';
 import type { RecordRegister } from '../record/record-register.ts';
+import { commitsWrites } from '../role-machine.ts';
+import { planHolders, replicasToAwait } from './holder-plan.ts';
+import type { Proof } from './proof/proof.ts';
 import { type ReplicaSurveyParts, nameOf, surveyReplicas } from './replica-survey.ts';
 
 export interface RecordKeeperParts extends ReplicaSurveyParts {
@@ -28,6 +29,7 @@ export interface RecordKeeperParts extends ReplicaSurveyParts {
   readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
   readonly file: FailoverFile;
   readonly register: RecordRegister;
+  readonly proof: Pick<Proof, 'accept'>;
   readonly fencing: Pick<Fencing, 'fence'>;
   readonly failover: { readonly changeUnderWay: RoleChange | undefined; wake(): void };
   readonly dropMember: (nodeId: string) => Promise<void>;
@@ -56,14 +58,18 @@ export class RecordKeeper {
   /**
    * Call this at the start, before the node takes writes. The previous process may have swapped any member
    * into the record without saving that, so a bound primary waits for all of them.
+   * @returns true if a record binds this node.
    */
-  resumeTerm(): void {
+  resumeTerm(): boolean {
     const { directory, facts, members, file, register, awaited } = this.#parts;
     const { known } = register;
-    if (directory.identity.role !== 'primary' || file.binding === null || known === null) return;
+    if (directory.identity.role !== 'primary' || known === null) return false;
+    // A disk that was rolled back may lack its binding. Only a forced epoch is ahead of the record.
+    if (file.binding === null && known.epoch.number < (this.#epoch?.number ?? 0)) return false;
     const ids = new Set([...members.all.map(({ nodeId }) => nodeId), ...known.holders]);
     ids.delete(facts.nodeId);
     awaited.reset([...ids], this.#endLsn);
+    return true;
   }
 
   /**
@@ -73,7 +79,8 @@ export class RecordKeeper {
    * primary then waits for no holder until it has written a record.
    */
   async beginTerm(record: FailoverRecord | null): Promise<void> {
-    const { file, awaited } = this.#parts;
+    const { file, awaited, proof } = this.#parts;
+    proof.accept();
     this.#knowledge = record === null ? { kind: 'doubt' } : { kind: 'certain', record };
     this.#waitReason = undefined;
     awaited.reset(record === null ? null : replicasOf(record), this.#endLsn);
@@ -86,8 +93,8 @@ export class RecordKeeper {
     const { register, file } = this.#parts;
     if (register.reading.kind === 'down' && this.#isUrgent) await register.read();
     if (!this.#isInCharge) return false;
-    const epoch = this.#parts.generation.engine!.history.current!;
-    if (this.#stepDownIfReplaced(epoch)) return false;
+    const epoch = this.#epoch!;
+    if (this.stepDownIfReplaced()) return false;
     this.#resolveDoubt(epoch);
     this.#updateAwaited();
     const { reading, known } = register;
@@ -100,7 +107,8 @@ export class RecordKeeper {
       pause: file.pause,
       replicas: surveyReplicas(this.#parts),
       isInDoubt: this.#knowledge.kind === 'doubt',
-      isCopy: file.binding !== null && file.binding.copiedMs !== this.#copiedMs,
+      isCopy: file.isCopiedSinceBinding(this.#parts.directory.identity),
+      formerArbiter: file.formerArbiter,
     });
     if (plan.kind === 'wait') this.#waitReason = plan.reason;
     return plan.kind === 'swap' && (await this.#swap(reading, epoch, plan.replicas));
@@ -139,7 +147,8 @@ export class RecordKeeper {
   }
 
   /** Fences this node if a record shows that another node has taken over. An arbiter's failure never does. */
-  #stepDownIfReplaced(epoch: EpochRef): boolean {
+  stepDownIfReplaced(): boolean {
+    const epoch = this.#epoch!;
     const { register, members, fencing, failover } = this.#parts;
     const { known } = register;
     if (known === null) return false;
@@ -193,6 +202,10 @@ export class RecordKeeper {
       holders: record.holders.map((nodeId) => nameOf(nodeId, members)).join(', '),
       isPaused: record.pause.isPaused,
     });
+  }
+
+  get #epoch(): EpochRef | undefined {
+    return this.#parts.generation.engine?.history.current;
   }
 
   get #endLsn(): number {

@@ -11,6 +11,7 @@ import type { PeerState } from '../failover/peer-state.ts';
 import type { FailoverRecord } from '../record/failover-record.ts';
 import { type Pause, forbidsTakeover } from '../record/pause.ts';
 import { type Reading, describeReading } from '../record/reading.ts';
+import { isResuming } from '../role-machine.ts';
 
 export interface TakeoverFacts {
   readonly own: PeerState;
@@ -18,8 +19,8 @@ export interface TakeoverFacts {
   readonly peers: readonly PeerState[];
   readonly reading: Reading;
   readonly pause: Pause;
-  /** True if this node has been in step since its process started, and since it was last no holder. */
-  readonly hasBeenInStep: boolean;
+  /** True if this process has shown that its disk is neither rolled back nor a clone. */
+  readonly isProven: boolean;
   /** True if the record's primary, when last heard, used another arbiter or none. */
   readonly isRecordIgnored: boolean;
   /** How long this node has heard nothing from the record's primary. */
@@ -31,6 +32,8 @@ export interface TakeoverFacts {
 export type TakeoverPlan =
   | ({ readonly kind: 'take-over' } & Swap)
   | { readonly kind: 'wait' }
+  /** The node could take over if it were proven. */
+  | { readonly kind: 'prove' }
   | { readonly kind: 'barred'; readonly reason: string };
 
 /** A node yields to a better successor for this long after its timeout. That node may be unable to act. */
@@ -47,6 +50,7 @@ export function planTakeover(facts: TakeoverFacts): TakeoverPlan {
   }
   const reason = reasonAgainst(facts, record);
   if (reason !== undefined) return { kind: 'barred', reason };
+  if (!facts.isProven) return { kind: peers.some(isProvingItself) ? 'wait' : 'prove' };
   if (facts.silentMs < facts.timeoutMs + PATIENCE_MS && hasBetterSuccessor(facts, record)) {
     return { kind: 'wait' };
   }
@@ -62,41 +66,34 @@ function isPrimaryAlive({ peers }: TakeoverFacts, record: FailoverRecord): boole
 }
 
 function reasonAgainst(facts: TakeoverFacts, record: FailoverRecord): string | undefined {
-  const { own, pause, hasBeenInStep, isRecordIgnored } = facts;
+  const { own, pause, isRecordIgnored } = facts;
+  if (own.failover?.priority === 0) return `${own.name} has a failoverPriority of 0`;
   if (forbidsTakeover(pause, record.pause)) return 'automatic failover is paused';
   if (isRecordIgnored) return 'the primary does not use this arbiter, so the record may be wrong';
   if (own.state === 'fenced' && record.epoch.id === own.history.current?.id) {
     return `${own.name} was replaced by a primary that the arbiter does not name`;
   }
-  // The record's own primary is trusted after a restart, as it is when it simply goes on in its epoch.
-  const isOwnRecord = record.primary === own.nodeId && record.epoch.id === own.history.current?.id;
-  if (!hasBeenInStep && !isOwnRecord && !isPositionConfirmed(facts, record)) {
-    return (
-      `${own.name} has not been in step since it started, and no other holder confirms its position: ` +
-      `if its disk was not rolled back, promote ${own.url}`
-    );
-  }
   return undefined;
 }
 
-/**
- * A volume that was rolled back looks like a restart. But another holder has every acknowledged write too, so
- * a node whose log reaches as far has lost none.
- */
-function isPositionConfirmed({ own, peers }: TakeoverFacts, { holders }: FailoverRecord): boolean {
-  const verdicts = peers
-    .filter(({ nodeId, state }) => holders.includes(nodeId) && state !== 'bootstrapping')
-    .map((peer) => judgePeer(own, peer).kind);
-  return verdicts.length > 0 && verdicts.every((kind) => kind === 'same-epoch' || kind === 'behind');
+/** A restarted primary that can use the arbiter gets the first challenge, so that it can keep its role. */
+function isProvingItself({ state, failover }: PeerState): boolean {
+  return state === 'proving' && failover?.reading === 'current';
 }
 
-/** Returns true if another node is promoting itself, the primary is starting, or a holder is further. */
+/**
+ * Returns true if another node is promoting itself, the primary is starting, or a holder is further, or as far
+ * and of a higher priority.
+ */
 function hasBetterSuccessor({ own, peers }: TakeoverFacts, record: FailoverRecord): boolean {
   return peers.some((peer) => {
     if (peer.promises.some(({ targetNodeId }) => targetNodeId === peer.nodeId)) return true;
-    if (peer.state === 'starting') return peer.nodeId === record.primary;
-    const isAble = peer.failover?.mayTakeOver === true && peer.failover.reading === 'current';
+    if (isResuming(peer.state)) return peer.nodeId === record.primary;
+    const { failover: report } = peer;
+    const isAble = report?.mayTakeOver === true && report.priority > 0 && report.reading === 'current';
+    if (!isAble || !record.holders.includes(peer.nodeId)) return false;
     const { kind } = judgePeer(own, peer);
-    return isAble && record.holders.includes(peer.nodeId) && (kind === 'ahead' || kind === 'superseded');
+    const isEqual = kind === 'same-epoch' && peer.end.lsn === own.end.lsn;
+    return kind === 'ahead' || kind === 'superseded' || (isEqual && report.priority > own.failover!.priority);
   });
 }

@@ -24,9 +24,9 @@ import type { FailoverRecord } from '../record/failover-record.ts';
 import type { RecordRegister } from '../record/record-register.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { SUCCESSOR_WAIT_MS } from '../step/step-lease.ts';
-import type { StepReadsApi } from '../step/step-reads-api.ts';
 import type { MemberReports } from './member-reports.ts';
 import { PrimarySilence } from './primary-silence.ts';
+import type { Proof } from './proof/proof.ts';
 import { planTakeover } from './takeover-plan.ts';
 
 /** The members have at least this long to answer, and attempts are at most this far apart. */
@@ -39,7 +39,7 @@ export interface TakeoverParts {
   readonly members: Pick<MemberList, 'all'>;
   readonly generation: Pick<CurrentGeneration, 'downstream'>;
   readonly upstream: Pick<UpstreamLink, 'primaryContactMs'>;
-  readonly step: Pick<StepReadsApi, 'isSure'>;
+  readonly proof: Pick<Proof, 'isProven' | 'attempt'>;
   readonly failover: Failover;
   readonly file: FailoverFile;
   readonly register: RecordRegister;
@@ -50,8 +50,6 @@ export class Takeover {
   readonly #parts: TakeoverParts;
   readonly #failoverAfterMs: number;
   readonly #silence: PrimarySilence;
-  #hasBeenInStep = false;
-  #sampledRecord: FailoverRecord | null = null;
   /** The epoch of the latest record, and when this node first saw it. */
   #recorded: { readonly epochId: string; readonly seenMs: number } | undefined;
   #barrier: { readonly reason: string; readonly foundMs: number } | undefined;
@@ -71,11 +69,6 @@ export class Takeover {
     return state === 'following' || state === 'promised' || state === 'handed-over';
   }
 
-  /** True if this node has been in step since it started, which shows that its disk was not rolled back. */
-  get hasBeenInStep(): boolean {
-    return this.#hasBeenInStep;
-  }
-
   /** Says why this node does not take over although the primary is silent. */
   get barrier(): string | undefined {
     return this.#barrier?.reason;
@@ -83,13 +76,6 @@ export class Takeover {
 
   /** Notes the node's state. Call it several times a second, and whenever the role changes. */
   sample(): void {
-    const { facts, register, step } = this.#parts;
-    // If this node's id returns to the record while the node is away, a clone of its machine has earned that.
-    if (register.known !== this.#sampledRecord && register.known?.holders.includes(facts.nodeId) === false) {
-      this.#hasBeenInStep = false;
-    }
-    this.#sampledRecord = register.known;
-    this.#hasBeenInStep ||= step.isSure;
     this.#silence.measureMs();
     if (!this.isAble) this.#silence.restart();
   }
@@ -114,12 +100,14 @@ export class Takeover {
       peers,
       reading,
       pause: this.#parts.file.pause,
-      hasBeenInStep: this.#hasBeenInStep,
+      isProven: this.#parts.proof.isProven,
       isRecordIgnored: this.#parts.reports.differs(record.primary),
       silentMs: Math.min(this.#silence.measureMs(), this.#sinceClaimMs(record)),
       timeoutMs: this.#isRefusing(record.primary) ? this.#shortTimeoutMs : this.#failoverAfterMs,
     });
-    this.#barrier = plan.kind === 'barred' ? { reason: plan.reason, foundMs: this.#nowMs() } : undefined;
+    const verdict = plan.kind === 'prove' ? this.#parts.proof.attempt(peers) : plan;
+    this.#barrier = 'reason' in verdict ? { reason: verdict.reason, foundMs: this.#nowMs() } : undefined;
+    if (verdict.kind === 'proven') return 0;
     if (plan.kind === 'take-over') await this.#takeOver(plan, peers);
     await this.#turnToWinner();
     const leftMs = this.#failoverAfterMs - this.#silence.measureMs();

@@ -9,7 +9,8 @@ import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
-import { type Arbitration, TICK_MS } from '../arbitration/arbitration.ts';
+import type { Arbitration } from '../arbitration/arbitration.ts';
+import { TICK_MS } from '../arbitration/disk-watch.ts';
 import type { Failover } from '../failover/failover.ts';
 import { isEnding } from '../role-machine.ts';
 import type { Role } from '../role.ts';
@@ -78,7 +79,11 @@ export class ControlLoop {
     return {
       state: role.state,
       running: new Set(this.#running.keys()),
-      hasArbiter: arbitration !== undefined,
+      arbitration: arbitration && {
+        isProven: arbitration.proof.isProven,
+        isOnTrial: arbitration.proof.isOnTrial,
+        ailment: arbitration.ailment,
+      },
     };
   }
 
@@ -122,6 +127,16 @@ export class ControlLoop {
         return arbitration!.keepRecord();
       case 'take-over':
         return arbitration!.takeOver();
+      case 'hand-over':
+        return arbitration!.handOver.becauseOf(arbitration!.ailment!);
+      case 'prove':
+        return arbitration!.restart.prove();
+      case 'challenge':
+        return arbitration!.proof.challenge();
+      case 'check-archive':
+        return arbitration!.proof.checkArchive();
+      case 'object':
+        return arbitration!.objector.poll();
     }
   }
 

@@ -1,4 +1,5 @@
 /** Decides what a node has to do about the question who the primary is. This module is pure. */
+import type { Ailment } from '../record/fitness.ts';
 import { type RoleState, commitsWrites } from '../role-machine.ts';
 
 export type Duty =
@@ -9,23 +10,50 @@ export type Duty =
   /** Keeps the holders in the arbiter's record true. */
   | 'keep-record'
   /** Replaces the primary if it is silent. */
-  | 'take-over';
+  | 'take-over'
+  /** Gives the role of a sick primary to a fitter holder. */
+  | 'hand-over'
+  /** Decides whether a restarted primary may go on. */
+  | 'prove'
+  /** Asks through the arbiter whether any node objects to this process as the primary. */
+  | 'challenge'
+  /** Looks whether the archive has more than this node. */
+  | 'check-archive'
+  /** Answers the challenge of another process. */
+  | 'object';
 
 export interface DutyFacts {
   readonly state: RoleState;
   /** The duties that are still under way. */
   readonly running: ReadonlySet<Duty>;
-  readonly hasArbiter: boolean;
+  /** This is undefined if the node has no arbiter. */
+  readonly arbitration: ArbitrationFacts | undefined;
+}
+
+export interface ArbitrationFacts {
+  readonly isProven: boolean;
+  /** True if this process wants to lead, and its peers alone can't prove it. */
+  readonly isOnTrial: boolean;
+  readonly ailment: Ailment | undefined;
 }
 
 /** Each of these duties may swap the record, so only one of them runs at a time. */
 const SWAPPING: readonly Duty[] = ['keep-record', 'take-over'];
 
 /** Returns the duties that the node may begin now. */
-export function planDuties({ state, running, hasArbiter }: DutyFacts): readonly Duty[] {
+export function planDuties({ state, running, arbitration }: DutyFacts): readonly Duty[] {
   const duties: Duty[] = ['upkeep', 'poll'];
-  if (hasArbiter && !SWAPPING.some((duty) => running.has(duty))) {
-    duties.push(commitsWrites(state) ? 'keep-record' : 'take-over');
-  }
-  return duties.filter((duty) => !running.has(duty));
+  if (arbitration !== undefined) duties.push(...dutiesWithArbiter(state, arbitration));
+  const isSwapping = SWAPPING.some((duty) => running.has(duty));
+  return duties.filter((duty) => !running.has(duty) && !(isSwapping && SWAPPING.includes(duty)));
+}
+
+function dutiesWithArbiter(state: RoleState, { isProven, isOnTrial, ailment }: ArbitrationFacts): Duty[] {
+  const duties: Duty[] = isOnTrial ? ['object', 'challenge', 'check-archive'] : ['object'];
+  if (state === 'proving') return [...duties, 'prove'];
+  if (!commitsWrites(state)) return [...duties, 'take-over'];
+  if (!isProven) return [...duties, 'prove'];
+  // A primary whose disk hangs can't end its epoch. It is silent instead.
+  if (ailment !== undefined && ailment !== 'disk-hung') duties.push('hand-over');
+  return [...duties, 'keep-record'];
 }

@@ -2,10 +2,11 @@
  * Writes an epoch into the record before this node opens it. Of two nodes that want to become the primary,
  * only one wins that swap. Only a forced promotion opens an epoch that the record does not name.
  */
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { FailoverRecord } from '../record/failover-record.ts';
+import type { ProbeEntry } from '../record/probe-entry.ts';
 import { type VersionedReading, hasVersion } from '../record/reading.ts';
 import type { RecordRegister } from '../record/record-register.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
@@ -22,6 +23,9 @@ export interface EpochClaimsParts {
   readonly facts: Pick<NodeFacts, 'peerState'>;
   readonly upstream: Pick<UpstreamLink, 'stop' | 'grantedMs'>;
   readonly register: RecordRegister;
+  readonly probe: Pick<ProbeEntry, 'testWrite'>;
+  /** Tries to show that this node's disk is neither rolled back nor a clone. Returns why that has failed. */
+  readonly doubtOf: (peers: readonly PeerState[]) => string | undefined;
   /** Is told which record binds this node in its new epoch. Null means that none does. */
   readonly keeper: { beginTerm(record: FailoverRecord | null): Promise<void> };
 }
@@ -33,6 +37,8 @@ export interface Claim {
   readonly isSwitchover: boolean;
   /** If true, the operator has accepted any loss, and the record's objections don't count. */
   readonly isForced: boolean;
+  /** True if an operator or the primary has asked for the promotion. Otherwise the process must be proven. */
+  readonly isRequested: boolean;
   /** The swap that a takeover has decided on. If it loses, the claim fails without a second attempt. */
   readonly swap?: Swap | undefined;
 }
@@ -56,12 +62,35 @@ export class EpochClaims {
   }
 
   /**
+   * Call this before a primary ends its epoch for this node. If the claim failed after that, writes would stop.
+   * @throws ShiplogError `promotion-refused` if the arbiter takes no write of this node.
+   */
+  async requireWritable(): Promise<void> {
+    const { register, probe } = this.#parts;
+    if (register.known === null) return;
+    await probe.testWrite().catch((error: unknown) => {
+      throw refusal(
+        `the arbiter takes no writes, so it could not record the new primary: ${messageOf(error)}`,
+      );
+    });
+  }
+
+  /**
    * Claims the epoch of a promotion. Resolves when this node may open it.
    * @returns the objection that `isForced` has overridden, if there was one.
    * @throws ShiplogError `promotion-refused`.
    */
-  async claim({ epoch, peers, isSwitchover, isForced, swap }: Claim): Promise<string | undefined> {
-    const { facts, keeper } = this.#parts;
+  async claim({
+    epoch,
+    peers,
+    isSwitchover,
+    isForced,
+    isRequested,
+    swap,
+  }: Claim): Promise<string | undefined> {
+    const { facts, keeper, doubtOf } = this.#parts;
+    const doubt = isRequested ? undefined : doubtOf(peers);
+    if (doubt !== undefined) throw refusal(doubt);
     if (swap !== undefined) {
       if (await this.#swapIn(swap.judged, epoch, swap.replicas)) return undefined;
       throw refusal(this.#swapFailure);

@@ -17,7 +17,7 @@ import type { TransportRequest, TransportResponse } from '../../env/network/tran
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { DataReplacement } from '../bootstrap/data-replacement.ts';
-import { commitsWrites, isEnding } from '../role-machine.ts';
+import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
 import { ChangeLock, type RoleChange } from './change-lock.ts';
 import type { EpochChanges } from './epoch-changes.ts';
 import type { EpochClaims } from './epoch-claims.ts';
@@ -300,7 +300,7 @@ export class Failover {
   #judgeAsPrimary(peers: readonly PeerState[]): void {
     for (const peer of peers) {
       const { state } = this.#facts;
-      if (state !== 'primary' && state !== 'handing-over' && state !== 'starting') return;
+      if (!commitsWrites(state) && !isResuming(state)) return;
       this.judgeRival(peer);
     }
   }
@@ -369,6 +369,7 @@ export class Failover {
           'lost-data',
           `${who} holds epoch ${own.history.current!.number} up to LSN ${peer.end.lsn}, this node, ` +
             `its primary, only up to ${own.end.lsn}: this node has lost durable data; ` +
+            (own.failover === undefined ? '' : 'if no node takes over, ') +
             `promote ${peer.url}`,
         );
         return true;

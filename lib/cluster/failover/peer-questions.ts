@@ -141,6 +141,7 @@ export class PeerQuestions {
       case 'diverged':
         break;
       case 'starting':
+      case 'proving':
       case 'stopping':
       case 'failed':
         return undefined;

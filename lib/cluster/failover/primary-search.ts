@@ -106,6 +106,7 @@ export class PrimarySearch {
       case 'bootstrapping':
         break;
       case 'starting':
+      case 'proving':
       case 'primary':
       case 'handing-over':
       case 'stopping':

@@ -117,6 +117,7 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
         );
       }
       break;
+    case 'proving':
     case 'handed-over':
     case 'following':
     case 'promised':

@@ -301,6 +301,8 @@ export class Promotion {
 
   async #switchOver(primary: PeerState, asked: Asked): Promise<void> {
     const { members, answers } = asked;
+    const { force, acceptLoss } = this.#options;
+    if (!force || !isAccepted('unknown', acceptLoss)) await this.#parts.claims?.requireWritable();
     const vote = this.#newVote('switchover', answers);
     await this.#failover.book.cast(vote);
     this.#step('stopping-writes', `${primary.name} finishes the writes it has taken and ends its epoch`);

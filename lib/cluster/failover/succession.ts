@@ -32,7 +32,7 @@ export interface SuccessionParts {
 /** Describes an epoch that this node wants to open, and on what grounds. */
 export interface Candidacy extends Pick<Claim, 'epoch' | 'peers' | 'swap'> {
   readonly kind: Exclude<PromotionKind, 'none'>;
-  /** What the operator has allowed, if an operator has asked for the promotion. */
+  /** What the operator has allowed, if an operator or the primary has asked for the promotion. */
   readonly consent?: Pick<PromoteOptions, 'force' | 'acceptLoss'>;
   /** The number of operations that the old primary has announced, and that this node lacks. */
   readonly lostCount?: number;
@@ -97,7 +97,8 @@ async function claimAndWait(
 ): Promise<string | undefined> {
   const isSwitchover = kind === 'switchover';
   const isForced = consent?.force === true && consent.acceptLoss === 'unknown';
-  const overridden = await claims.claim({ epoch, peers, isSwitchover, isForced, swap });
+  const isRequested = consent !== undefined;
+  const overridden = await claims.claim({ epoch, peers, isSwitchover, isForced, isRequested, swap });
   if (!isSwitchover) {
     await following.pause();
     if (!commitsWrites(facts.state)) await fencing.untilIdle();

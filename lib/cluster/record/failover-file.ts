@@ -7,6 +7,8 @@
 import * as v from 'valibot';
 import type { Disk } from '../../env/disk/disk.ts';
 import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { Identity } from '../../storage/directory/identity.ts';
 import { FAILOVER_RECORD, type FailoverRecord, isNewer } from './failover-record.ts';
 import { NEVER_PAUSED, PAUSE, type Pause, isLaterPause } from './pause.ts';
 
@@ -37,23 +39,41 @@ const FILE_NAME = 'failover.json';
 
 export class FailoverFile {
   readonly #file: DurableJsonFile;
+  /** The URL of the arbiter in the node's configuration. */
+  readonly #arbiter: string;
   #content: Content;
   #saved: Content;
 
-  private constructor(file: DurableJsonFile, content: Content) {
+  private constructor(file: DurableJsonFile, content: Content, arbiter: string) {
+    this.#arbiter = arbiter;
     this.#file = file;
     this.#content = content;
     this.#saved = content;
   }
 
-  /** Reads the file. If it refers to another arbiter, only the pause is kept. */
-  static async load(disk: Disk, directory: string, arbiter: string): Promise<FailoverFile> {
-    const stored = await readValidatedJson(disk, directory, FILE_NAME, CONTENT);
+  /**
+   * Reads the file. If it refers to another arbiter, only the pause is kept, except on a primary that no pause
+   * has released: a holder may still take over through that arbiter.
+   */
+  static async load(
+    disk: Disk,
+    { path, identity }: Pick<DataDirectory, 'path' | 'identity'>,
+    arbiter: string,
+  ): Promise<FailoverFile> {
+    const stored = await readValidatedJson(disk, path, FILE_NAME, CONTENT);
     const blank = { arbiter, record: null, pause: stored?.pause ?? NEVER_PAUSED, binding: null };
-    return new FailoverFile(
-      new DurableJsonFile(disk, directory, FILE_NAME),
-      stored?.arbiter === arbiter ? stored : blank,
-    );
+    const isStillBound = identity.role === 'primary' && stored?.binding != null && !stored.pause.isPaused;
+    const content = stored?.arbiter === arbiter || isStillBound ? stored : blank;
+    return new FailoverFile(new DurableJsonFile(disk, path, FILE_NAME), content, arbiter);
+  }
+
+  /** The URL of the arbiter that binds this node, if the configuration names another one by now. */
+  get formerArbiter(): string | undefined {
+    return this.#content.arbiter === this.#arbiter ? undefined : this.#content.arbiter;
+  }
+
+  isCopiedSinceBinding({ copiedMs }: Identity): boolean {
+    return this.binding !== null && this.binding.copiedMs !== (copiedMs ?? null);
   }
 
   /** Returns the latest record of the given cluster that this node has read, written or been told of. */
@@ -94,8 +114,10 @@ export class FailoverFile {
     if (isLaterPause(pause, this.pause)) this.#content = { ...this.#content, pause };
   }
 
+  /** Binds this node to the configured arbiter, or with null releases it. */
   setBinding(binding: Binding | null): void {
-    if (binding?.copiedMs !== this.binding?.copiedMs) this.#content = { ...this.#content, binding };
+    if (binding?.copiedMs === this.binding?.copiedMs && this.formerArbiter === undefined) return;
+    this.#content = { ...this.#content, arbiter: this.#arbiter, binding };
   }
 
   /** Writes the file if it is out of date. Changes that arrive during one write share the next write. */

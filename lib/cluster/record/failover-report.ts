@@ -1,6 +1,9 @@
 /** Defines what a node with an arbiter tells its peers. The report is a part of its `PeerState`. */
 import * as v from 'valibot';
+import { LIMITS } from '../../base/limits.ts';
+import { WHOLE_NUMBER } from '../../base/schema.ts';
 import { FAILOVER_RECORD, type FailoverRecord } from './failover-record.ts';
+import { FITNESS, type Fitness } from './fitness.ts';
 import { PAUSE, type Pause } from './pause.ts';
 
 export interface FailoverReport {
@@ -16,6 +19,12 @@ export interface FailoverReport {
   readonly mayTakeOver: boolean;
   /** True if the node is the primary, and can't acknowledge writes because of its disk or its holders. */
   readonly isStuck: boolean;
+  /** True if the process has shown that its disk is neither rolled back nor a clone. */
+  readonly isProven: boolean;
+  /** The node's `failoverPriority`. */
+  readonly priority: number;
+  /** Releases up to 0.19 do not report their fitness. */
+  readonly fitness?: Fitness | undefined;
 }
 
 export const FAILOVER_REPORT: v.GenericSchema<unknown, FailoverReport> = v.object({
@@ -25,4 +34,13 @@ export const FAILOVER_REPORT: v.GenericSchema<unknown, FailoverReport> = v.objec
   pause: PAUSE,
   mayTakeOver: v.boolean(),
   isStuck: v.boolean(),
+  // Releases up to 0.19 know no proof, and are trusted as they trust each other.
+  isProven: v.optional(v.boolean(), true),
+  priority: v.optional(WHOLE_NUMBER, LIMITS.failoverPriority),
+  fitness: v.optional(FITNESS),
 });
+
+/** Returns true if the node would take over by itself, provided that it is a holder. */
+export function isSuccessor(report: FailoverReport | undefined): boolean {
+  return report !== undefined && report.mayTakeOver && report.isProven && report.priority > 0;
+}

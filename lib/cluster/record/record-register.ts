@@ -12,13 +12,13 @@ import type { FailoverFile } from './failover-file.ts';
 import { type FailoverRecord, RECORD_URLS_MAX, encodeRecord } from './failover-record.ts';
 import { type Reading, type VersionedReading, judgeStored } from './reading.ts';
 
-const CALL_TIMEOUT_MS = 3_000;
+export const CALL_TIMEOUT_MS = 3_000;
 /** A verification takes several calls. */
 const VERIFY_TIMEOUT_MS = 10_000;
 /** A call that takes longer than this has probably failed. */
 const SLOW_MS = 500;
 /** Each node reads this often while nothing happens, so that its status shows a failed arbiter. */
-const REST_INTERVAL_MS = 2_000;
+export const REST_INTERVAL_MS = 2_000;
 /** An unfit arbiter is verified again this often, because an operator may have replaced the store. */
 const UNFIT_INTERVAL_MS = 30_000;
 

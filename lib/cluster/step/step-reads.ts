@@ -78,7 +78,8 @@ export class StepReads implements StepReadsApi {
 
   get doubt(): StepDoubt | undefined {
     if (!this.#options.keepsStep() || this.isInStep) return undefined;
-    return this.#options.role.state === 'primary' ? 'alone' : 'behind';
+    const { state } = this.#options.role;
+    return state === 'primary' || state === 'proving' ? 'alone' : 'behind';
   }
 
   get isSure(): boolean {

@@ -177,6 +177,19 @@ export const OPTIONS = {
     group: 'failover',
     description: 'how long the primary may be silent before a replica takes over',
   }),
+  failoverPriority: option({
+    type: integer(0, 1_000),
+    fallback: LIMITS.failoverPriority,
+    group: 'failover',
+    description: 'among replicas with equal logs, the highest takes over; 0 never does',
+  }),
+  restartGraceMs: option({
+    type: duration(1_000, 3_600_000),
+    fallback: LIMITS.restartGraceMs,
+    group: 'failover',
+    description:
+      'how long a restarted primary waits for a replica that may have more, before it goes on alone',
+  }),
   arbiterCredentialsFile: optional({
     type: filePath,
     group: 'failover',

@@ -162,7 +162,7 @@ describe("the holders in the arbiter's record", () => {
     });
 
     it('include all members after a restart, until a swap has succeeded', async () => {
-      const { cluster, a, b } = await ArbitratedCluster.of(2);
+      const { cluster, a, b } = await ArbitratedCluster.of(3);
       await b.stop();
       await cluster.expectWritten(a, 'alone');
       await cluster.clock.advance(500);

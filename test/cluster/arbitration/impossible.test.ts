@@ -37,7 +37,7 @@ describe('automatic failover never', () => {
     cluster.isolate(a);
     await a.start();
     expect(a.node.step.doubt).to.equal('alone');
-    expect(await cluster.write(a, 'key', 'local')).to.equal('outcome-unknown');
+    expect(await cluster.write(a, 'key', 'local')).to.equal('not-primary');
     cluster.arbiter.faults.clear();
     await cluster.until(() => stateOf(a) === 'fenced');
   });

@@ -27,7 +27,7 @@ describe('a pair with an arbiter', () => {
     a.kill();
     cluster.arbiter.stored = null;
     cluster.heal();
-    await a.start();
+    await a.start({ restartGraceMs: 1_000 });
     await cluster.untilHealed(a, b);
     await cluster.expectWritten(a, 'key', 'all');
   });
@@ -91,8 +91,8 @@ describe('a pair with an arbiter', () => {
     b.losePower();
     a.mount(copy, { fileMark: 'copy' });
     await a.start();
-    await cluster.clock.advance(3_000);
-    expect(await cluster.write(a, 'key')).to.equal('too-few-replicas');
+    await cluster.clock.advance(40_000);
+    expect(await cluster.write(a, 'key')).to.equal('not-primary');
     expect(reasonsOf(a)).to.include('runs on a copied data directory');
   });
 

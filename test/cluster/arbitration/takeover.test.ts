@@ -79,7 +79,8 @@ describe('a takeover', () => {
 
   it('does not happen while another holder still hears the primary', async () => {
     const { cluster, a, b } = await ArbitratedCluster.of(3);
-    cluster.arbiter.faults.set('a', 'silent');
+    // Without the arbiter, a can neither remove b nor hand over to c.
+    for (const name of ['a', 'c']) cluster.arbiter.faults.set(name, 'silent');
     cluster.network.partition(a.url, b.url);
     await cluster.expectPrimariesToStay('a');
     expect(cluster.isHolder(b)).to.equal(true);

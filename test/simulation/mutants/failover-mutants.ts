@@ -127,7 +127,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: 'cluster/failover/claim-plan.ts', from: 'if (!hasEveryWrite) {', to: 'if (false) {' },
       {
-        file: 'cluster/arbitration/takeover.ts',
+        file: 'cluster/arbitration/proof/proof.ts',
         from: '.includes(facts.nodeId) === false',
         to: '.length < 0',
       },
@@ -192,7 +192,13 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     name: 'rolled-back-holder-takes-over',
     bug: 'B37',
     story: 'a holder takes over right after a restart, though its disk may have been rolled back',
-    edits: [{ file: TAKEOVER_PLAN, from: 'if (!hasBeenInStep &&', to: 'if (false &&' }],
+    edits: [
+      {
+        file: 'cluster/arbitration/proof/proof.ts',
+        from: 'if (this.#isProven || record === null)',
+        to: "if (facts.state === 'following') this.accept(); if (this.#isProven || record === null)",
+      },
+    ],
     plan: { ...WITH_ARBITER, faultMs: 2_000, faults: [['holder-set-back', 1]] },
     caughtAt: 1,
   },

@@ -1,0 +1,32 @@
+/** Chooses the replica to which a primary hands its role. This module is pure. */
+import { isSuccessor } from '../record/failover-report.ts';
+import { isClearlyFit } from '../record/fitness.ts';
+import type { ReplicaFacts } from './holder-plan.ts';
+
+export interface HandoverFacts {
+  /** `stop`: the primary is about to stop. `sickness`: it can't do its work. */
+  readonly cause: 'stop' | 'sickness';
+  readonly isPaused: boolean;
+  /** True if this node has lately given or taken the role because of a sickness. */
+  readonly isCoolingDown: boolean;
+  readonly replicas: readonly (ReplicaFacts & { readonly confirmedLsn: number })[];
+}
+
+/**
+ * Returns the successor, or undefined if the primary keeps its role. The successor gets the whole log in any
+ * case, so fitness and priority come before the length of its log.
+ */
+export function planHandover({
+  cause,
+  isPaused,
+  isCoolingDown,
+  replicas,
+}: HandoverFacts): ReplicaFacts | undefined {
+  if (isPaused || (cause === 'sickness' && isCoolingDown)) return undefined;
+  const able = replicas.filter(({ hasLease, report }) => hasLease && isSuccessor(report));
+  const fit = able.filter(({ report }) => report!.reading === 'current' && isClearlyFit(report!.fitness));
+  const candidates = cause === 'stop' && fit.length === 0 ? able : fit;
+  return candidates.toSorted(
+    (one, other) => other.report!.priority - one.report!.priority || other.confirmedLsn - one.confirmedLsn,
+  )[0];
+}

@@ -1,0 +1,112 @@
+/**
+ * Asks through the arbiter whether any node objects to this process as the primary. That reaches nodes to
+ * which this process has no route, as when it is a clone in a test network. `Objector` is the other side.
+ *
+ * The challenge passes while the entry stays unchanged, once the others have had two polls to see it.
+ */
+import { messageOf } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import type { Environment } from '../../../env/environment.ts';
+import { randomId } from '../../../env/random.ts';
+import { isPrimary } from '../../failover/find-clone.ts';
+import type { NodeFacts } from '../../failover/node-facts.ts';
+import type { Challenge, ProbeEntry } from '../../record/probe-entry.ts';
+import { describeReading, hasVersion } from '../../record/reading.ts';
+import { REST_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
+import type { Finding } from './proof-plan.ts';
+
+/** This covers two polls of the other nodes, and a heartbeat that a replica awaits before it objects. */
+const OBJECTION_WINDOW_MS = 2 * REST_INTERVAL_MS + 1.5 * LIMITS.heartbeatIntervalMs;
+/** On a slow arbiter, the window grows by the time of this many writes. */
+const OBJECTOR_CALL_COUNT = 3;
+const READ_INTERVAL_MS = 500;
+
+export interface ChallengerParts {
+  readonly environment: Pick<Environment, 'clock' | 'random'>;
+  readonly facts: Pick<NodeFacts, 'peerState'>;
+  readonly register: Pick<RecordRegister, 'read' | 'reading'>;
+  readonly probe: ProbeEntry;
+}
+
+export class Challenger {
+  readonly #parts: ChallengerParts;
+  #posted: { readonly challenge: Challenge; readonly passesMs: number } | undefined;
+  #finding: Finding = { kind: 'pending' };
+  #readMs = Number.NEGATIVE_INFINITY;
+
+  constructor(parts: ChallengerParts) {
+    this.#parts = parts;
+  }
+
+  /** A pass counts only while it is recent, because a node that has just come back may object at any time. */
+  get finding(): Finding {
+    const isStale = this.#nowMs() - this.#readMs > OBJECTION_WINDOW_MS;
+    return this.#finding.kind === 'passed' && isStale ? { kind: 'pending' } : this.#finding;
+  }
+
+  /** Posts the challenge or looks after it, and returns the time until the next call is due. */
+  async advance(): Promise<number> {
+    if (this.#finding.kind === 'refuted') return REST_INTERVAL_MS;
+    try {
+      return await (this.#posted === undefined ? this.#post() : this.#check(this.#posted));
+    } catch (error) {
+      // The other nodes may have missed their polls too, so the challenge begins again.
+      this.#posted = undefined;
+      this.#finding = { kind: 'unavailable', reason: `the arbiter can't be used: ${messageOf(error)}` };
+      return REST_INTERVAL_MS;
+    }
+  }
+
+  async #post(): Promise<number> {
+    const { environment, facts, register, probe } = this.#parts;
+    // The first read verifies the arbiter, which would overwrite a challenge.
+    const reading = hasVersion(register.reading) ? register.reading : await register.read();
+    if (!hasVersion(reading)) {
+      this.#finding = { kind: 'unavailable', reason: describeReading(reading) };
+      return REST_INTERVAL_MS;
+    }
+    const entry = await probe.read();
+    const own = facts.peerState();
+    const challenge: Challenge = {
+      kind: 'challenge',
+      nonce: randomId(environment.random),
+      clusterId: own.clusterId!,
+      name: own.name,
+      epochNumber: own.history.current!.number,
+      endLsn: isPrimary(own) ? null : own.end.lsn,
+    };
+    const sentMs = this.#nowMs();
+    if (!(await probe.replace(entry, challenge))) return this.#retryAfter(0);
+    const windowMs = OBJECTION_WINDOW_MS + OBJECTOR_CALL_COUNT * (this.#nowMs() - sentMs);
+    this.#posted = { challenge, passesMs: this.#nowMs() + windowMs };
+    this.#finding = { kind: 'pending' };
+    return READ_INTERVAL_MS;
+  }
+
+  async #check({ challenge, passesMs }: { challenge: Challenge; passesMs: number }): Promise<number> {
+    const { facts, probe } = this.#parts;
+    const askedMs = this.#nowMs();
+    const { message } = await probe.read();
+    if (message?.nonce !== challenge.nonce) {
+      // Two challengers would overwrite each other for ever, so the other one gets the time to finish.
+      return this.#retryAfter(message?.kind === 'challenge' ? OBJECTION_WINDOW_MS + REST_INTERVAL_MS : 0);
+    }
+    // If this log has grown since, a holder with more than the challenge states proves nothing.
+    if (challenge.endLsn !== null && challenge.endLsn !== facts.peerState().end.lsn)
+      return this.#retryAfter(0);
+    this.#readMs = askedMs;
+    if (message.kind === 'objection') this.#finding = { kind: 'refuted', reason: message.reason };
+    else if (askedMs >= passesMs) this.#finding = { kind: 'passed' };
+    return askedMs < passesMs ? Math.min(READ_INTERVAL_MS, passesMs - this.#nowMs()) : READ_INTERVAL_MS;
+  }
+
+  #retryAfter(delayMs: number): number {
+    this.#posted = undefined;
+    this.#finding = { kind: 'pending' };
+    return delayMs + this.#parts.environment.random.uniform() * READ_INTERVAL_MS;
+  }
+
+  #nowMs(): number {
+    return this.#parts.environment.clock.monotonicMs();
+  }
+}

@@ -1,0 +1,86 @@
+/** Lets a restarted primary go on in its epoch once it is proven, and fences it if it is refuted. */
+import { LIMITS } from '../../../base/limits.ts';
+import { LogOnce } from '../../../env/observe/log-once.ts';
+import type { Logger } from '../../../env/observe/logger.ts';
+import { type Clock, sleep } from '../../../env/time/clock.ts';
+import type { Fencing } from '../../failover/fencing.ts';
+import type { PeerState } from '../../failover/peer-state.ts';
+import { type PrimaryStartParts, lookForRivals } from '../../failover/primary-start.ts';
+import type { MemberList } from '../../membership/member-list.ts';
+import type { RecordRegister } from '../../record/record-register.ts';
+import type { Role } from '../../role.ts';
+import type { MemberReports } from '../member-reports.ts';
+import type { RecordKeeper } from '../record-keeper.ts';
+import type { Proof } from './proof.ts';
+
+/** At its start, a primary that misses a member waits this long for the record, which names the holders. */
+const FIRST_READ_MS = 1_500;
+const ASK_AGAIN_MS = 250;
+
+export interface PrimaryRestartParts extends PrimaryStartParts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly role: Pick<Role, 'apply'>;
+  readonly members: Pick<MemberList, 'all'>;
+  readonly fencing: Pick<Fencing, 'fence'>;
+  readonly register: Pick<RecordRegister, 'read'>;
+  readonly reports: Pick<MemberReports, 'note'>;
+  readonly keeper: Pick<RecordKeeper, 'resumeTerm' | 'stepDownIfReplaced'>;
+  readonly proof: Proof;
+}
+
+export class PrimaryRestart {
+  readonly #parts: PrimaryRestartParts;
+  readonly #waiting: LogOnce;
+
+  constructor(parts: PrimaryRestartParts) {
+    this.#parts = parts;
+    this.#waiting = new LogOnce(parts.logger, 'this node takes no writes yet: it may not be the primary');
+  }
+
+  /** Ends the state `starting`, in which the node has found no rival among these peers. */
+  async begin(peers: readonly PeerState[]): Promise<void> {
+    const { clock, facts, role, members, register, reports, keeper, proof } = this.#parts;
+    for (const peer of peers) reports.note(peer);
+    const isAnyAway = members.all.some(
+      ({ nodeId }) => nodeId !== facts.nodeId && peers.every((peer) => peer.nodeId !== nodeId),
+    );
+    if (isAnyAway) await Promise.race([register.read(), sleep(clock, FIRST_READ_MS)]);
+    if (facts.state !== 'starting') return;
+    const isBound = keeper.resumeTerm();
+    if (!isBound) proof.accept();
+    this.#decide(peers);
+    if (facts.state === 'starting') role.apply('recovered-unproven');
+  }
+
+  /** Asks the peers again, and returns the time until the next call is due. */
+  async prove(): Promise<number> {
+    const { facts, failover, reports } = this.#parts;
+    const isServing = facts.state !== 'proving';
+    const peers = isServing
+      ? await failover.peers.askOthers()
+      : await lookForRivals(this.#parts, this.#waiting);
+    const isUndecided = facts.state === 'proving' || facts.state === 'primary';
+    if (peers !== undefined && isUndecided && failover.changeUnderWay?.kind !== 'promotion') {
+      for (const peer of peers) reports.note(peer);
+      this.#decide(peers);
+    }
+    return isServing ? LIMITS.heartbeatIntervalMs : ASK_AGAIN_MS;
+  }
+
+  #decide(peers: readonly PeerState[]): void {
+    const { facts, role, fencing, failover, keeper, proof } = this.#parts;
+    if (keeper.stepDownIfReplaced()) return;
+    const plan = proof.attempt(peers);
+    if (plan.kind === 'refuted') {
+      fencing.fence('lost-data', `this node's disk is a clone, or was rolled back: ${plan.reason}`);
+      return failover.wake();
+    }
+    if (facts.state === 'primary') return;
+    if (plan.kind === 'proven' || (plan.kind === 'challenge' && plan.mayServe)) {
+      role.apply('recovered-as-primary');
+    } else {
+      this.#waiting.note(plan.reason);
+    }
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * Decides whether a process that has just started may lead. Its disk may be an old snapshot or a clone, which
+ * looks like a restart from the inside. So the evidence has to come from the outside: from the other holders,
+ * from a challenge in the arbiter, and from the archive. This module is pure.
+ */
+import { isPrimary } from '../../failover/find-clone.ts';
+import { judgePeer } from '../../failover/judge-peer.ts';
+import type { PeerState } from '../../failover/peer-state.ts';
+import type { FailoverRecord } from '../../record/failover-record.ts';
+import { namesOf } from '../holder-plan.ts';
+
+/** The result so far of a challenge, or of a look at the archive. */
+export type Finding =
+  | { readonly kind: 'pending' | 'passed' }
+  /** The store does not answer, or takes no writes. */
+  | { readonly kind: 'unavailable'; readonly reason: string }
+  | { readonly kind: 'refuted'; readonly reason: string };
+
+export interface ProofFacts {
+  readonly own: PeerState;
+  /** The states of the nodes that have answered. */
+  readonly peers: readonly PeerState[];
+  /** The ids of the peers that stream from this process. */
+  readonly followerIds: readonly string[];
+  /** The latest record that this node knows. */
+  readonly record: FailoverRecord;
+  /** True if the files of the data directory are known to be copies. */
+  readonly isCopy: boolean;
+  readonly challenge: Finding;
+  readonly archive: Finding;
+  /** The time that is left for the holders to boot, and for the archive to answer. */
+  readonly graceLeftMs: number;
+}
+
+export type ProofPlan =
+  | { readonly kind: 'proven' }
+  /** The process must never lead on the data that it has. */
+  | { readonly kind: 'refuted'; readonly reason: string }
+  /** No challenge could prove the process now. */
+  | { readonly kind: 'wait'; readonly reason: string }
+  /** The process needs a challenge and a look at the archive. With `mayServe`, a primary goes on meanwhile. */
+  | { readonly kind: 'challenge'; readonly reason: string; readonly mayServe: boolean };
+
+export function planProof(facts: ProofFacts): ProofPlan {
+  const { own, peers, followerIds, record, challenge, archive } = facts;
+  if (challenge.kind === 'refuted') return challenge;
+  if (archive.kind === 'refuted') return archive;
+  const holders = peers.filter(
+    ({ nodeId, state }) =>
+      nodeId !== own.nodeId && record.holders.includes(nodeId) && state !== 'bootstrapping',
+  );
+  const further = holders.find((peer) => !['same-epoch', 'behind'].includes(judgePeer(own, peer).kind));
+  if (further !== undefined) return { kind: 'wait', reason: `${further.name} has more of the log` };
+  const engaged = holders.find(({ nodeId, isFollowing }) => isFollowing && !followerIds.includes(nodeId));
+  if (engaged !== undefined) return { kind: 'wait', reason: `${engaged.name} hears another primary` };
+  // A proven holder has every acknowledged write, so a node whose log reaches as far has lost none.
+  if (holders.some(({ failover }) => failover?.isProven === true)) return { kind: 'proven' };
+
+  const isOwnRecord = record.primary === own.nodeId && record.epoch.id === own.history.current?.id;
+  if (holders.length === 0 && !isOwnRecord && own.state !== 'proving' && !isPrimary(own)) {
+    const reason =
+      `${own.name} has not been in step since it started, and no other holder confirms its position: ` +
+      `if its disk was not rolled back, promote ${own.url}`;
+    return { kind: 'wait', reason };
+  }
+  return planChallenge(facts, holders.length > 0);
+}
+
+function planChallenge(facts: ProofFacts, hasReachedHolder: boolean): ProofPlan {
+  const { own, peers, record, isCopy, challenge, archive, graceLeftMs } = facts;
+  const pending = (reason: string, mayServe = false): ProofPlan => ({ kind: 'challenge', reason, mayServe });
+  const away = own.members.filter(
+    ({ nodeId }) => nodeId !== own.nodeId && peers.every((peer) => peer.nodeId !== nodeId),
+  );
+  const graceLeft = `up to ${Math.ceil(graceLeftMs / 1_000)} s more`;
+  if (isCopy && peers.length === 0 && away.length > 0) {
+    return pending(`it runs on a copied data directory, and waits for ${namesOf(away)}`);
+  }
+  const hasOtherHolder = record.holders.some((nodeId) => nodeId !== own.nodeId);
+  if (!hasReachedHolder && hasOtherHolder && graceLeftMs > 0) {
+    return pending(`it waits ${graceLeft} for another holder, which may have more of the log`);
+  }
+  if (archive.kind !== 'passed' && graceLeftMs > 0) {
+    const cause = archive.kind === 'unavailable' ? `: ${archive.reason}` : '';
+    return pending(`it waits ${graceLeft} for the archive${cause}`);
+  }
+  // Without the arbiter, every write waits for all members. If they all follow, there is no other primary.
+  if (challenge.kind === 'unavailable') return pending(challenge.reason, away.length === 0);
+  if (challenge.kind !== 'passed') return pending('it asks through the arbiter whether another node objects');
+  return { kind: 'proven' };
+}

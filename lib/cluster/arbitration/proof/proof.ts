@@ -1,0 +1,161 @@
+/**
+ * Knows whether this process is proven: whether its disk has been shown to be neither rolled back nor a clone.
+ * Only a proven process vouches for others, swaps the record by itself, or archives.
+ *
+ * A replica becomes proven in step with a proven primary. A process that wants to lead before that asks
+ * `planProof`. An operator's promotion counts as a proof too.
+ */
+import { Broadcast } from '../../../base/async/broadcast.ts';
+import { messageOf } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
+import type { DataDirectory } from '../../../storage/directory/data-directory.ts';
+import type { ClusterOptions } from '../../cluster-options.ts';
+import type { NodeFacts } from '../../failover/node-facts.ts';
+import type { PeerState } from '../../failover/peer-state.ts';
+import type { FailoverFile } from '../../record/failover-file.ts';
+import type { FailoverRecord } from '../../record/failover-record.ts';
+import { REST_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
+import type { UpstreamLink } from '../../replication/upstream-link.ts';
+import { commitsWrites } from '../../role-machine.ts';
+import type { StepReadsApi } from '../../step/step-reads-api.ts';
+import type { MemberReports } from '../member-reports.ts';
+import { Challenger, type ChallengerParts } from './challenger.ts';
+import { type Finding, type ProofPlan, planProof } from './proof-plan.ts';
+
+/** A trial ends if no plan has asked for it for this long. */
+const TRIAL_IDLE_MS = 10_000;
+
+export interface ProofParts extends ChallengerParts {
+  readonly node: Pick<ClusterOptions, 'restartGraceMs'>;
+  readonly directory: Pick<DataDirectory, 'identity' | 'isCopy'>;
+  readonly facts: NodeFacts;
+  readonly upstream: Pick<UpstreamLink, 'lastHeartbeat'>;
+  readonly step: Pick<StepReadsApi, 'isSure'>;
+  readonly file: Pick<FailoverFile, 'isCopiedSinceBinding'>;
+  readonly register: RecordRegister;
+  readonly reports: Pick<MemberReports, 'latest'>;
+  /** Resolves with true if the archive has writes that this node's log lacks. */
+  readonly isArchiveAhead: (signal: AbortSignal) => Promise<boolean>;
+  readonly stopping: AbortSignal;
+}
+
+/** A challenge and a look at the archive, which run side by side. */
+interface Trial {
+  readonly challenger: Challenger;
+  readonly beganMs: number;
+  wantedMs: number;
+  archive: Finding;
+}
+
+export class Proof {
+  /** Fires when this process has become proven, or a trial has begun. */
+  readonly changes = new Broadcast();
+  readonly #parts: ProofParts;
+  #isProven = false;
+  #sampledRecord: FailoverRecord | null = null;
+  #trial: Trial | undefined;
+  #plan: ProofPlan | undefined;
+
+  constructor(parts: ProofParts) {
+    this.#parts = parts;
+  }
+
+  get isProven(): boolean {
+    return this.#isProven;
+  }
+
+  /** True if the primary that this node has last heard says that it is proven. */
+  get isPrimaryProven(): boolean {
+    const { upstream, reports } = this.#parts;
+    const primaryId = upstream.lastHeartbeat?.path[0];
+    return primaryId !== undefined && reports.latest(primaryId)?.isProven === true;
+  }
+
+  /** Says why the last attempt to prove this process has not succeeded. */
+  get reason(): string | undefined {
+    return this.#plan?.kind === 'proven' ? undefined : this.#plan?.reason;
+  }
+
+  get isOnTrial(): boolean {
+    return this.#trial !== undefined;
+  }
+
+  /** Notes the node's state. Call it several times a second, and whenever the role changes. */
+  sample(): void {
+    const { facts, register, step } = this.#parts;
+    // If this node's id returns to the record while the node is away, a clone of its machine has earned that.
+    const isDropped = register.known?.holders.includes(facts.nodeId) === false;
+    if (register.known !== this.#sampledRecord && isDropped && !commitsWrites(facts.state)) {
+      this.#isProven = false;
+    }
+    this.#sampledRecord = register.known;
+    if (facts.state === 'following' && step.isSure && this.isPrimaryProven) this.accept();
+    if (this.#trial && this.#nowMs() - this.#trial.wantedMs > TRIAL_IDLE_MS) this.#trial = undefined;
+  }
+
+  /** Takes this process as proven from now on. */
+  accept(): void {
+    if (this.#isProven) return;
+    this.#isProven = true;
+    this.#trial = undefined;
+    this.#plan = undefined;
+    this.changes.fire();
+  }
+
+  /** Tries to prove this process with the states of its peers, and begins a trial if they are not enough. */
+  attempt(peers: readonly PeerState[]): ProofPlan {
+    const { node, directory, facts, file, register } = this.#parts;
+    const record = register.known;
+    if (this.#isProven || record === null) return { kind: 'proven' };
+    if (this.#plan?.kind === 'refuted') return this.#plan;
+    const nowMs = this.#nowMs();
+    const plan = planProof({
+      own: facts.peerState(),
+      peers,
+      followerIds: peers.map(({ nodeId }) => nodeId).filter((nodeId) => facts.isStreamingTo(nodeId)),
+      record,
+      isCopy: directory.isCopy || file.isCopiedSinceBinding(directory.identity),
+      challenge: this.#trial?.challenger.finding ?? { kind: 'pending' },
+      archive: this.#trial?.archive ?? { kind: 'pending' },
+      graceLeftMs: (this.#trial?.beganMs ?? nowMs) + (node.restartGraceMs ?? LIMITS.restartGraceMs) - nowMs,
+    });
+    this.#plan = plan;
+    if (plan.kind === 'proven') this.accept();
+    if (plan.kind === 'challenge') this.#continueTrial(nowMs);
+    return plan;
+  }
+
+  #continueTrial(nowMs: number): void {
+    if (this.#trial !== undefined) {
+      this.#trial.wantedMs = nowMs;
+      return;
+    }
+    const challenger = new Challenger(this.#parts);
+    this.#trial = { challenger, beganMs: nowMs, wantedMs: nowMs, archive: { kind: 'pending' } };
+    this.changes.fire();
+  }
+
+  // ——— the duties of a trial, each of which returns the time until it is due again ———
+
+  challenge(): Promise<number> | number {
+    return this.#trial?.challenger.advance() ?? 0;
+  }
+
+  async checkArchive(): Promise<number> {
+    const { isArchiveAhead, stopping } = this.#parts;
+    const trial = this.#trial;
+    if (trial?.archive.kind !== 'pending' && trial?.archive.kind !== 'unavailable') return REST_INTERVAL_MS;
+    try {
+      trial.archive = (await isArchiveAhead(stopping))
+        ? { kind: 'refuted', reason: 'the archive has writes that this node lacks' }
+        : { kind: 'passed' };
+    } catch (error) {
+      trial.archive = { kind: 'unavailable', reason: messageOf(error) };
+    }
+    return REST_INTERVAL_MS;
+  }
+
+  #nowMs(): number {
+    return this.#parts.environment.clock.monotonicMs();
+  }
+}

@@ -1,0 +1,41 @@
+/** Defines the one measure of whether a node can do the work of a primary. This module is pure. */
+import * as v from 'valibot';
+import { MIB } from '../../base/limits.ts';
+
+export const AILMENTS = {
+  'disk-hung': 'its disk hangs',
+  'disk-full': 'its disk is full',
+  'disk-slow': 'its disk takes half a second or more for a small write',
+  'no-arbiter': "it can't use the arbiter, and writes wait for that",
+} as const;
+
+export type Ailment = keyof typeof AILMENTS;
+
+export interface Fitness {
+  /** An `Ailment`, or null if the node is fit. A later release may report one that this release lacks. */
+  readonly ailment: string | null;
+  /** The share of the last seconds in which a small write to the disk was overdue, from 0 to 1. */
+  readonly slowShare: number;
+  /** The free space on the disk, or null if it is not known. */
+  readonly freeBytes: number | null;
+}
+
+export const FITNESS = v.object({
+  ailment: v.nullable(v.pipe(v.string(), v.maxLength(32))),
+  slowShare: v.number(),
+  freeBytes: v.nullable(v.number()),
+});
+
+/** A disk is slow from this `slowShare` on. */
+export const SLOW_SHARE_MIN = 0.6;
+/** A disk that has refused a write counts as full while it has less free space than this. */
+export const LOW_SPACE_BYTES = 64 * MIB;
+
+/** A clearly fit node is far from each threshold, so that nodes which are equally sick never swap roles. */
+export function isClearlyFit(fitness: Fitness | undefined): boolean {
+  return (
+    fitness?.ailment === null &&
+    fitness.slowShare <= SLOW_SHARE_MIN / 4 &&
+    (fitness.freeBytes ?? 0) >= 2 * LOW_SPACE_BYTES
+  );
+}

@@ -1,0 +1,82 @@
+/**
+ * Reads and writes the arbiter's second entry. A process that has just started puts a challenge there, and a
+ * node that knows better replaces it with an objection. The record can't carry these messages, because a
+ * newer record would fence a live primary. All methods throw if the arbiter does not answer in time.
+ */
+import * as v from 'valibot';
+import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
+import { randomId } from '../../env/random.ts';
+import { MEMBER_NAME } from '../membership/member-list.ts';
+import { callArbiter } from './call-arbiter.ts';
+import { CALL_TIMEOUT_MS, type RecordRegisterOptions } from './record-register.ts';
+
+const REASON_LENGTH_MAX = 500;
+/** Other nodes may write the entry at the same moment, so a test of the arbiter has several attempts. */
+const ATTEMPTS_MAX = 3;
+
+const CHALLENGE = v.object({
+  kind: v.literal('challenge'),
+  nonce: ID,
+  clusterId: ID,
+  name: v.pipe(v.string(), v.regex(MEMBER_NAME)),
+  epochNumber: WHOLE_NUMBER,
+  /** The end of the challenger's log, or null if all members follow it and the log still grows. */
+  endLsn: v.nullable(WHOLE_NUMBER),
+});
+
+const MESSAGE = v.variant('kind', [
+  CHALLENGE,
+  v.object({
+    kind: v.literal('objection'),
+    /** The nonce of the challenge. */
+    nonce: ID,
+    reason: v.pipe(v.string(), v.maxLength(REASON_LENGTH_MAX)),
+  }),
+  v.object({ kind: v.literal('test'), nonce: ID }),
+]);
+
+export type Challenge = v.InferOutput<typeof CHALLENGE>;
+export type ProbeMessage = v.InferOutput<typeof MESSAGE>;
+
+export interface ProbeReading {
+  readonly version: string | null;
+  /** This is undefined if the entry is absent, or holds some other text. */
+  readonly message: ProbeMessage | undefined;
+}
+
+export class ProbeEntry {
+  readonly #options: Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'stopping'>;
+
+  constructor(options: Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'stopping'>) {
+    this.#options = options;
+  }
+
+  async read(): Promise<ProbeReading> {
+    const stored = await this.#call((signal) => this.#options.arbiter.probe.read(signal));
+    const message = validated(v.pipe(v.string(), v.parseJson(), MESSAGE), stored?.text);
+    return { version: stored?.version ?? null, message };
+  }
+
+  /** Stores a message. Returns false if the entry has changed since it was read. */
+  async replace({ version }: ProbeReading, message: ProbeMessage): Promise<boolean> {
+    const { probe } = this.#options.arbiter;
+    const result = await this.#call((signal) =>
+      probe.compareAndSwap(version, JSON.stringify(message), signal),
+    );
+    return result.kind === 'swapped';
+  }
+
+  /** Resolves once the arbiter has taken a write of this node. */
+  async testWrite(): Promise<void> {
+    const nonce = randomId(this.#options.environment.random);
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+      if (await this.replace(await this.read(), { kind: 'test', nonce })) return;
+    }
+    throw new Error('its probe entry keeps changing');
+  }
+
+  #call<Result>(call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    const { environment, stopping } = this.#options;
+    return callArbiter(environment.clock, CALL_TIMEOUT_MS, call, stopping);
+  }
+}
