@@ -4,7 +4,7 @@
  */
 import { type Counters, addCounts, noCounts } from './counters.ts';
 import type { ProfileName, SimulationPlan } from './plan.ts';
-import { type SeedReport, type SeedWorker, workersOnAllCores } from './seed-worker.ts';
+import { type SeedReport, type SeedWorker, seedWorkers } from './seed-worker.ts';
 
 export interface CampaignOptions {
   readonly fromSeed: number;
@@ -20,6 +20,8 @@ export interface CampaignOptions {
   ) => void;
   /** The caller closes these. By default, the campaign has one of its own for each core. */
   readonly workers?: readonly SeedWorker[];
+  /** Limits the campaign's own workers. */
+  readonly workerCount?: number | undefined;
   /** The name of the mutant to run in place of the product. */
   readonly mutant?: string;
   /** In place of what each seed draws. */
@@ -38,7 +40,7 @@ export interface CampaignResult {
 export async function runCampaign(options: CampaignOptions): Promise<CampaignResult> {
   const startMs = performance.now();
   const campaign = new Campaign(options, startMs);
-  const workers = options.workers ?? workersOnAllCores();
+  const workers = options.workers ?? seedWorkers(options.workerCount);
   try {
     await Promise.all(workers.map((worker) => campaign.work(worker)));
   } finally {

@@ -33,15 +33,12 @@ export class Connection {
     timeoutMs: number,
   ): Promise<Outcome<Value>> {
     const { clock, network } = this.#world;
-    const state = { isSent: false };
-    const patience = new AbortController();
-    const late = sleep(clock, timeoutMs, patience.signal).then(
-      (): Outcome<Value> => (state.isSent ? { kind: 'no-answer' } : { kind: 'not-sent' }),
-      () => new Promise<never>(() => {}),
-    );
+    const state = { isSent: false, isOver: false };
+    const late = Promise.withResolvers<Outcome<Value>>();
+    const timer = clock.setTimer(timeoutMs, () => late.resolve({ kind: state.isSent ? 'no-answer' : 'not-sent' }));
     const exchange = async (): Promise<Outcome<Value>> => {
       await this.#travel(this.#from, machine.url);
-      if (patience.signal.aborted) return { kind: 'not-sent' };
+      if (state.isOver) return { kind: 'not-sent' };
       const { node } = machine;
       // No power: not even a refusal comes.
       if (node === undefined && network.isDark(machine.url)) return await new Promise<never>(() => {});
@@ -56,8 +53,9 @@ export class Connection {
       });
       return await Promise.race([answered, gone]);
     };
-    const outcome = await Promise.race([exchange(), late]);
-    patience.abort(new Error('answered'));
+    const outcome = await Promise.race([exchange(), late.promise]);
+    state.isOver = true;
+    timer.cancel();
     return outcome;
   }
 

@@ -33,6 +33,7 @@ and judges what the clients saw. Exit code 1 where a promise was broken, 2 when 
   --failover like --swarm, but the nodes have an arbiter, which has faults of its own
   --archive  the nodes archive to a store that has faults of its own, and a judge restores from it
   --steps    client operations of each run while faults happen (default ${STEPS_DEFAULT})
+  --workers  runs so many seeds at a time (default: one for each core)
   --minutes  ends after so long
   --plan     in place of what the seeds draw, such as '{"newcomers":2}'
   --quiet    with --seed: no trace, only the verdict
@@ -52,7 +53,8 @@ async function main(): Promise<number> {
   }
   if (order === undefined) return 0;
   if (order.mutants !== undefined) {
-    return (await survivors({ names: order.mutants, fromSeed: order.from, seeds: order.seeds })) === 0
+    const { mutants: names, from: fromSeed, seeds, workerCount } = order;
+    return (await survivors({ names, fromSeed, seeds, workerCount })) === 0
       ? 0
       : 1;
   }
@@ -66,6 +68,7 @@ interface Order {
   readonly steps: number;
   readonly profile: ProfileName;
   readonly minutes: number;
+  readonly workerCount: number | undefined;
   readonly isQuiet: boolean;
   readonly plan: Partial<SimulationPlan>;
   /** Names of some; none means all. Undefined where the product as it is shall run. */
@@ -116,6 +119,7 @@ async function runMany(order: Order): Promise<number> {
     steps: order.steps,
     profile: order.profile,
     plan: order.plan,
+    workerCount: order.workerCount,
     budgetMs: order.minutes * 60_000,
     onSeed: ({ seed, violations }, { done, failed }) => {
       bar.update(done, { failed });
@@ -194,6 +198,7 @@ function readOrder(): Order | undefined {
       from: { type: 'string' },
       steps: { type: 'string' },
       minutes: { type: 'string' },
+      workers: { type: 'string' },
       swarm: { type: 'boolean' },
       failover: { type: 'boolean' },
       archive: { type: 'boolean' },
@@ -221,7 +226,10 @@ function readOrder(): Order | undefined {
         : `what is ${JSON.stringify(stray)}?`,
     );
   }
+  const workerCount = values.workers === undefined ? undefined : wholeNumber('--workers', values.workers);
+  if (workerCount === 0) throw new Error('--workers takes 1 or more, got 0');
   return {
+    workerCount,
     seed: values.seed === undefined ? undefined : wholeNumber('--seed', values.seed),
     seeds: wholeNumber('--seeds', values.seeds ?? String(isForMutants ? MUTANT_SEEDS_DEFAULT : 1)),
     from: wholeNumber('--from', values.from ?? '1'),

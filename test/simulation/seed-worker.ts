@@ -55,9 +55,9 @@ export class SeedWorker {
   }
 }
 
-/** A worker starts its process when it gets its first seed. */
-export function workersOnAllCores(): readonly [SeedWorker, ...SeedWorker[]] {
-  return [new SeedWorker(), ...Array.from({ length: availableParallelism() - 1 }, () => new SeedWorker())];
+/** By default there is one for each core. A worker starts its process when it gets its first seed. */
+export function seedWorkers(count = availableParallelism()): readonly [SeedWorker, ...SeedWorker[]] {
+  return [new SeedWorker(), ...Array.from({ length: count - 1 }, () => new SeedWorker())];
 }
 
 /** Whether the worker ended or hung before the run could be judged. */

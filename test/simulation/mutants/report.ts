@@ -1,6 +1,6 @@
 /** `npm run simulate -- --mutants`: every mutant in turn, and a table of what caught it. */
 import { SingleBar } from 'cli-progress';
-import { workersOnAllCores } from '../seed-worker.ts';
+import { seedWorkers } from '../seed-worker.ts';
 import { type Catch, type Miss, hunt } from './hunt.ts';
 import type { Mutant } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
@@ -11,10 +11,11 @@ export interface ReportOptions {
   readonly fromSeed: number;
   /** For each. */
   readonly seeds: number;
+  readonly workerCount: number | undefined;
 }
 
 /** @returns how many no seed has caught. */
-export async function survivors({ names, fromSeed, seeds }: ReportOptions): Promise<number> {
+export async function survivors({ names, fromSeed, seeds, workerCount }: ReportOptions): Promise<number> {
   const mutants = MUTANTS.filter(({ name }) => names.length === 0 || names.includes(name)).toSorted(
     (one, other) => numberOf(one) - numberOf(other),
   );
@@ -26,7 +27,7 @@ export async function survivors({ names, fromSeed, seeds }: ReportOptions): Prom
   });
   bar.start(mutants.length, 0, { mutant: '', seed: fromSeed });
   process.stdout.write('| bug | mutant | caught at seed | verdict | others |\n|---|---|---|---|---|\n');
-  const workers = workersOnAllCores();
+  const workers = seedWorkers(workerCount);
   let survived = 0;
   for (const mutant of mutants) {
     const found = await hunt(mutant, {
