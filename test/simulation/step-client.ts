@@ -29,6 +29,8 @@ export class StepClient {
   #keyToDelete: string | undefined;
   /** The last key whose deletion was acknowledged without a stamp. */
   #deletedKey: string | undefined;
+  /** The number of forced promotions when the current round began. */
+  #forcedCount = 0;
 
   constructor(world: World, name: string) {
     this.#world = world;
@@ -39,6 +41,7 @@ export class StepClient {
 
   async run(mayGoOn: () => boolean): Promise<void> {
     while (mayGoOn()) {
+      this.#forgetAfterForce();
       let isWriting = true;
       const writing = this.#write().finally(() => {
         isWriting = false;
@@ -52,6 +55,18 @@ export class StepClient {
       this.#world.counters.operations += 1;
       await this.#world.sleep(this.#world.plan.thinkMs * this.#random.uniform());
     }
+  }
+
+  /** A forced promotion may give up acknowledged writes, so the client begins anew after it. */
+  #forgetAfterForce(): void {
+    if (!this.#wasForced) return;
+    this.#forcedCount = this.#world.forcedCount;
+    this.#known = 0;
+    this.#deletedKey = undefined;
+  }
+
+  get #wasForced(): boolean {
+    return this.#world.forcedCount > this.#forcedCount;
   }
 
   async #write(): Promise<StampedAnswer | undefined> {
@@ -94,7 +109,7 @@ export class StepClient {
       return judged;
     }
     world.counters.calmOperations += 1;
-    if (answer.value < known) {
+    if (answer.value < known && !this.#wasForced) {
       world.violate(
         'stale-in-step',
         `${what} shows ${answer.value} without a stamp, after ${known} was known`,
@@ -121,7 +136,7 @@ export class StepClient {
     const [deleted, toDelete] = [this.#deletedKey, this.#keyToDelete];
     if (deleted !== undefined) {
       const found = await this.#call(this.#random.pick(this.#world.machines), (calls) => calls.get(deleted));
-      if (found && found.stamp === undefined && found.value !== 0) {
+      if (found && found.stamp === undefined && found.value !== 0 && !this.#wasForced) {
         this.#world.violate('stale-in-step', `${deleted} is back, though its deletion had no stamp`);
       }
     }

@@ -462,6 +462,10 @@ export class World {
     return this.#promotions.filter(({ epochId }) => this.terms.get(epochId) !== undefined);
   }
 
+  get forcedCount(): number {
+    return this.promotions.filter(({ kind }) => kind === 'forced').length;
+  }
+
   noteEpochs(machine: SimulatedMachine, data: Buffer): void {
     const nodeId = machine.nodeId ?? machine.name;
     for (const { epochId, opener } of this.terms.note(nodeId, data, (epoch) =>
