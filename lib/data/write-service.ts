@@ -233,7 +233,7 @@ export class WriteService implements Writes {
     // A node that is no longer the primary may lack keys of the range, and must not report it as empty.
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
     this.#writable([], undefined);
-    yield* deleteKeys(
+    const removals = deleteKeys(
       {
         listed: listedOf(engine),
         table: engine.table,
@@ -242,6 +242,12 @@ export class WriteService implements Writes {
       },
       range,
     );
+    let hasDeleted = false;
+    for await (const removal of removals) {
+      hasDeleted ||= removal.deleted > 0;
+      yield removal;
+    }
+    if (!hasDeleted) await this.acknowledgeUnchanged(engine, durability);
   }
 
   async #executeDeletes(
@@ -279,6 +285,17 @@ export class WriteService implements Writes {
     );
     if (outcome.endLsn !== null) await this.#acknowledged(outcome.endLsn, level, durability, true);
     return outcome;
+  }
+
+  /**
+   * Ends a call that has found nothing to write. Its answer rests on earlier writes, such as those of its own
+   * first attempt, so it waits for them as a write would.
+   * @throws ShiplogError with the codes of `execute`.
+   */
+  async acknowledgeUnchanged(scanned: Engine, durability: WriteDurability): Promise<void> {
+    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
+    this.#writable([], undefined);
+    await this.#acknowledged(scanned.visibleLsn, this.#admitSynced(durability), durability, false);
   }
 
   /**

@@ -26,11 +26,11 @@ const RUNNING_MAX = { undos: LIMITS.undosMax, histories: LIMITS.historiesMax } a
 
 export class PastService implements NodePast {
   readonly #host: PastHost;
-  readonly #writes: Pick<WriteService, 'executeGuarded'>;
+  readonly #writes: Pick<WriteService, 'executeGuarded' | 'acknowledgeUnchanged'>;
   readonly #bytesMax: number;
   readonly #running = { undos: 0, histories: 0 };
 
-  constructor(host: PastHost, writes: Pick<WriteService, 'executeGuarded'>) {
+  constructor(host: PastHost, writes: Pick<WriteService, 'executeGuarded' | 'acknowledgeUnchanged'>) {
     this.#host = host;
     this.#writes = writes;
     this.#bytesMax = host.pastBytesMax ?? LIMITS.pastBytesMax;

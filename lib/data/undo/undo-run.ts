@@ -123,6 +123,10 @@ export class UndoRun implements RunningUndo {
   async run(): Promise<void> {
     const { low: lowest, high } = boundsOf(this.#request.range);
     for (let low = lowest; Buffer.compare(low, high) < 0;) low = await this.#undoSlice({ low, high });
+    const { isDryRun, durability } = this.#request;
+    if (!isDryRun && this.#writer.written === undefined) {
+      await this.#parts.writes.acknowledgeUnchanged(this.#parts.engine, durability);
+    }
     if (changedCount(this.counts) > 0) return;
     this.phase = 'reading';
     this.lastChanges = await findLastChanges(this.#parts.past, this.#request.range, this.#base?.lsn ?? 0);

@@ -17,7 +17,7 @@ import { UndoTally } from './undo-tally.ts';
 export interface UndoWriterParts {
   readonly engine: Engine;
   readonly clock: Clock;
-  readonly writes: Pick<WriteService, 'executeGuarded'>;
+  readonly writes: Pick<WriteService, 'executeGuarded' | 'acknowledgeUnchanged'>;
 }
 
 /** A changed key with its old row. */
