@@ -3,7 +3,7 @@
  * decides which role the node starts in.
  */
 import { ShiplogError, messageOf, unreachable } from '../base/errors.ts';
-import { findCluster } from '../cluster/arbitration/find-cluster.ts';
+import { findCluster, findFormerCluster } from '../cluster/arbitration/find-cluster.ts';
 import { awaitCluster } from '../cluster/bootstrap/await-cluster.ts';
 import { findNodeId, findUpstream, findUpstreamOfFirst } from '../cluster/bootstrap/peer-search.ts';
 import type { CurrentGeneration } from '../cluster/current-generation.ts';
@@ -73,8 +73,7 @@ export class Recovery {
   }
 
   async #begin(): Promise<RoleEvent> {
-    const { environment, logger, follow, peers, firstPrimary, isNewCluster, advertiseUrl } =
-      this.#options.node;
+    const { logger, follow, peers, firstPrimary, isNewCluster, advertiseUrl } = this.#options.node;
     const { identity, current } = this.#options.directory;
     const facts = {
       hasData: current !== undefined,
@@ -118,12 +117,24 @@ export class Recovery {
       case 'join':
         return this.#join(plan.upstreamUrl, this.#storedFollowsPrimary(plan.upstreamUrl));
       case 'ask-peers':
-        return this.#join(await findUpstream(plan.peers, { ...environment, logger }, plan.knownUrl), true);
+        return this.#join(await this.#askPeers(plan.peers, plan.knownUrl), true);
       case 'await-cluster':
         // The wait needs an open port, so it happens in `beginWithoutData`.
         return 'recovered-without-data';
       default:
         return unreachable(plan);
+    }
+  }
+
+  /** Returns the node to follow. If no peer belongs to a cluster, the arbiter's record may name one. */
+  async #askPeers(peers: readonly string[], knownUrl: string | undefined): Promise<string> {
+    const { node } = this.#options;
+    try {
+      return await findUpstream(peers, { ...node.environment, logger: node.logger }, knownUrl);
+    } catch (error) {
+      const recordedUrl = await findFormerCluster(node);
+      if (recordedUrl === undefined) throw error;
+      return recordedUrl;
     }
   }
 
@@ -148,14 +159,16 @@ export class Recovery {
     }
     const { nodeId } = directory.identity;
     const { environment, logger, follow, peers, isNewCluster } = node;
-    if ((await findNodeId(upstreamUrl, environment)) !== nodeId) {
+    const upstreamId = await findNodeId(upstreamUrl, environment);
+    if (upstreamId !== nodeId) {
       if (isNewCluster && follow !== undefined) {
         throw new ShiplogError(
           'bad-config',
           `a node either follows another one (${follow}) or founds a cluster: drop follow or newCluster`,
         );
       }
-      return 'recovered-without-data';
+      const recordedUrl = upstreamId === undefined ? await findFormerCluster(node) : undefined;
+      return recordedUrl === undefined ? 'recovered-without-data' : this.#join(recordedUrl, true);
     }
     const what = `this node has no data, and ${upstreamUrl}, which it is to follow, is its own address`;
     if (follow !== upstreamUrl) {

@@ -35,7 +35,9 @@ export class Connection {
     const { clock, network } = this.#world;
     const state = { isSent: false, isOver: false };
     const late = Promise.withResolvers<Outcome<Value>>();
-    const timer = clock.setTimer(timeoutMs, () => late.resolve({ kind: state.isSent ? 'no-answer' : 'not-sent' }));
+    const timer = clock.setTimer(timeoutMs, () =>
+      late.resolve({ kind: state.isSent ? 'no-answer' : 'not-sent' }),
+    );
     const exchange = async (): Promise<Outcome<Value>> => {
       await this.#travel(this.#from, machine.url);
       if (state.isOver) return { kind: 'not-sent' };

@@ -54,9 +54,7 @@ async function main(): Promise<number> {
   if (order === undefined) return 0;
   if (order.mutants !== undefined) {
     const { mutants: names, from: fromSeed, seeds, workerCount } = order;
-    return (await survivors({ names, fromSeed, seeds, workerCount })) === 0
-      ? 0
-      : 1;
+    return (await survivors({ names, fromSeed, seeds, workerCount })) === 0 ? 0 : 1;
   }
   return order.seed === undefined ? await runMany(order) : await replay(order.seed, order);
 }

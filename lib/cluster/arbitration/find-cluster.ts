@@ -47,6 +47,28 @@ export async function findCluster(node: ClusterOptions, arbiter: Arbiter): Promi
   }
 }
 
+/**
+ * Finds the cluster for a member that has lost its data, and whose configuration leads to no node. The nodes
+ * that it names may have moved or died. Returns undefined if the record does not list this node, or leads
+ * nowhere either.
+ */
+export async function findFormerCluster(node: ClusterOptions): Promise<string | undefined> {
+  const { arbiter, advertiseUrl, environment, logger } = node;
+  if (arbiter === undefined) return undefined;
+  try {
+    const stored = await callArbiter(environment.clock, READ_TIMEOUT_MS, (signal) => arbiter.read(signal));
+    const record = stored === null ? undefined : parseRecord(stored.text);
+    if (typeof record !== 'object' || !record.urls.includes(advertiseUrl)) return undefined;
+    return await findUpstream(
+      record.urls.filter((url) => url !== advertiseUrl),
+      { ...environment, logger },
+    );
+  } catch (error) {
+    logger.warn("the arbiter's record leads to no node either", { reason: messageOf(error) });
+    return undefined;
+  }
+}
+
 async function readPatiently({ environment }: ClusterOptions, arbiter: Arbiter): Promise<StoredText | null> {
   const { clock } = environment;
   for (const endMs = clock.monotonicMs() + WAIT_MS; ; await sleep(clock, RETRY_MS)) {

@@ -96,6 +96,28 @@ describe('a pair with an arbiter', () => {
     expect(reasonsOf(a)).to.include('runs on a copied data directory');
   });
 
+  for (const [option, outdated] of [
+    ['follow', { follow: 'http://moved' }],
+    ['peers', { follow: undefined, peers: ['http://moved'] }],
+  ] as const) {
+    it(`lets an emptied member find the cluster by the record, if its option ${option} is out of date`, async () => {
+      const { cluster, a, b } = await ArbitratedCluster.of(2);
+      await cluster.expectWritten(a, 'key');
+      b.kill();
+      b.mount(undefined);
+      await b.start(outdated);
+      await cluster.untilHealed(a, b);
+      expect(b.get('key')).to.equal('key');
+    });
+  }
+
+  it('lets a new node wait for the node that it is told to follow', async () => {
+    const { cluster, c } = await ArbitratedCluster.of(2);
+    await c.start({ follow: 'http://later' });
+    await cluster.clock.advance(3_000);
+    expect(c.node.report.status().upstream?.url).to.equal('http://later');
+  });
+
   it('founds no second cluster if the nodes in the record are gone, or the arbiter is down', async () => {
     const { cluster, a, b } = await ArbitratedCluster.of(2);
     a.kill();
