@@ -25,7 +25,7 @@ export interface LeaseStream {
 }
 
 export interface LeaseGranterOptions {
-  readonly wal: Pick<Wal, 'end'>;
+  readonly wal: Pick<Wal, 'end' | 'ended'>;
   readonly clock: Clock;
   readonly members: Pick<MemberList, 'all'>;
   readonly membership: Pick<Membership, 'others' | 'confirmedMembers'>;
@@ -206,6 +206,8 @@ export class LeaseGranter {
       stream.pendingGrant = { ask: request, lsn: 0 };
       return stream.wake();
     }
+    // The successor waits for one lease from the start of its epoch. A later grant would outlast that wait.
+    if (wal.ended !== undefined) return;
     const counts = membership.confirmedMembers.some(
       (member) => member.nodeId === nodeId && member.durableLsn !== null,
     );
