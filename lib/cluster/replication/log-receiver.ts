@@ -28,7 +28,7 @@ export interface LogReceiverOptions extends StreamSessionOptions {
   readonly neverTakesOver?: boolean | undefined;
   readonly onMembers: (members: readonly Member[]) => void;
   /** Is called when the primary reports how far all replicas with a read lease have applied the log. */
-  readonly onMinAppliedLsn?: () => void;
+  readonly onMinAppliedLsn?: (heldLsn: HeartbeatFrame['heldLsn']) => void;
   readonly onHeartbeat?: (heartbeat: HeartbeatFrame) => void;
   readonly onGrant?: () => void;
   /**
@@ -379,7 +379,7 @@ export class LogReceiver {
       case 'end':
         throw new ShiplogError('stopping', `${upstreamUrl} ended the stream: ${control.reason}`);
       case 'everywhere':
-        return this.#options.onMinAppliedLsn?.();
+        return this.#options.onMinAppliedLsn?.(control.heldLsn);
       case 'lease':
         this.#grantedMs = this.#options.clock.monotonicMs();
         return this.#options.onGrant?.();

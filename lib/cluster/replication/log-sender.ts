@@ -44,7 +44,10 @@ export interface LogSenderOptions {
   readonly nodeName: string;
   readonly members: Pick<MemberList, 'all' | 'onChange'>;
   readonly followers: FollowerTable;
-  readonly leases: Pick<LeaseGranter, 'minAppliedLsn' | 'mustAnnounce' | 'revoke' | 'isMuted'>;
+  readonly leases: Pick<
+    LeaseGranter,
+    'minAppliedLsn' | 'sharedHeldLsn' | 'mustAnnounce' | 'revoke' | 'isMuted'
+  >;
   readonly knownWrites: Pick<KnownWrites, 'refuseOutdated'>;
   /**
    * Builds the next heartbeat for a follower. The heartbeat says where the primary's log ends, as far as this
@@ -301,7 +304,7 @@ export class LogSender implements LogHolder {
         }
         if (clock.monotonicMs() >= heartbeatDueMs) {
           heartbeatDueMs = clock.monotonicMs() + LIMITS.heartbeatIntervalMs;
-          if (!leases.isMuted) yield encodeControl(this.#options.heartbeat());
+          if (!leases.isMuted) yield this.#heartbeat();
         }
         if (stream.pendingGrant !== undefined) {
           const grant = stream.pendingGrant;
@@ -310,7 +313,8 @@ export class LogSender implements LogHolder {
         }
         if (leases.mustAnnounce(stream)) {
           stream.announcedLsn = leases.minAppliedLsn;
-          yield encodeControl({ kind: 'everywhere', lsn: stream.announcedLsn });
+          const lsn = Number.isFinite(stream.announcedLsn) ? stream.announcedLsn : -1;
+          yield encodeControl({ kind: 'everywhere', lsn, heldLsn: leases.sharedHeldLsn });
         }
         if (
           wal.durable.lsn > cursor.point.lsn ||
@@ -349,6 +353,11 @@ export class LogSender implements LogHolder {
     stream.sentAckBound = bound;
     const control = encodeControl({ kind: 'ack-bound', bound: bound ?? null });
     return Buffer.concat([chunk.subarray(0, openFrameBytes), control, chunk.subarray(openFrameBytes)]);
+  }
+
+  #heartbeat(): Buffer {
+    const { heartbeat, leases } = this.#options;
+    return encodeControl({ ...heartbeat(), heldLsn: leases.sharedHeldLsn });
   }
 
   #hello(stream: OutgoingStream): Buffer {

@@ -84,6 +84,11 @@ export interface HeartbeatFrame {
    * receiving replica must keep that part.
    */
   readonly neededAfterLsn?: number;
+  /**
+   * The LSN through which every holder in the arbiter's record has the log, or -1 if that is not known. It is
+   * absent if no other replica could take over. A replica does not relay it.
+   */
+  readonly heldLsn?: number | undefined;
 }
 
 export type ControlFrame =
@@ -93,7 +98,7 @@ export type ControlFrame =
   | { readonly kind: 'end'; readonly reason: string }
   | ({ readonly kind: 'lease' } & StepGrant)
   /** Tells a replica that all replicas with a read lease have applied the log through `lsn`. */
-  | { readonly kind: 'everywhere'; readonly lsn: number }
+  | { readonly kind: 'everywhere'; readonly lsn: number; readonly heldLsn?: HeartbeatFrame['heldLsn'] }
   /** Carries the ack bound for the log frames from here on. A stream begins without one. */
   | { readonly kind: 'ack-bound'; readonly bound: AckBound | null }
   /**
@@ -138,11 +143,12 @@ const PAYLOADS: { readonly [Kind in ControlKind]: v.GenericSchema<unknown, Paylo
     isAwaited: v.exactOptional(v.boolean()),
     keepsStep: v.exactOptional(v.boolean()),
     neededAfterLsn: v.exactOptional(INTEGER),
+    heldLsn: v.exactOptional(INTEGER),
   }),
   end: v.object({ reason: v.string() }),
   members: v.object({ members: MEMBERS, listCount: INTEGER }),
   lease: v.object({ ask: INTEGER, lsn: INTEGER }),
-  everywhere: v.object({ lsn: INTEGER }),
+  everywhere: v.object({ lsn: INTEGER, heldLsn: v.exactOptional(INTEGER) }),
   'ack-bound': v.object({ bound: v.nullable(ACK_BOUND) }),
 };
 

@@ -35,6 +35,9 @@ export interface UpstreamLinkOptions {
   readonly onSinkFailed: (error: unknown) => void;
 }
 
+/** A failover is expected to be over this long after `failoverAfterMs`. */
+const FAILOVER_MS_MAX = 5_000;
+
 export class UpstreamLink {
   readonly #options: UpstreamLinkOptions;
   #receiver: LogReceiver | undefined;
@@ -46,6 +49,9 @@ export class UpstreamLink {
   #lastHeartbeat: HeartbeatFrame | undefined;
   #grantedMs: number;
   #primaryHeartbeatMs = Number.NEGATIVE_INFINITY;
+  #heldLsn = Number.POSITIVE_INFINITY;
+  /** The monotonic time at which `#heldLsn` stops counting. */
+  #heldUntilMs = 0;
 
   constructor(options: UpstreamLinkOptions) {
     this.#options = options;
@@ -70,7 +76,10 @@ export class UpstreamLink {
       neverTakesOver: node.neverTakesOver,
       onGrant: () => (this.#grantedMs = this.#nowMs()),
       onMembers: (list) => listener().onMembers(list),
-      onMinAppliedLsn: this.#options.onMinAppliedLsn,
+      onMinAppliedLsn: (heldLsn) => {
+        this.#noteHeld(heldLsn);
+        this.#options.onMinAppliedLsn();
+      },
       members,
       tableFinding: () => findingOf(engine),
       onHeartbeat: (heartbeat) => {
@@ -129,7 +138,15 @@ export class UpstreamLink {
   #onHeartbeat(heartbeat: HeartbeatFrame): void {
     this.#lastHeartbeat = heartbeat;
     if (heartbeat.path.length === 1) this.#primaryHeartbeatMs = this.#nowMs();
+    this.#noteHeld(heartbeat.heldLsn);
     this.#options.listener().onHeartbeat(heartbeat);
+  }
+
+  #noteHeld(lsn = Number.POSITIVE_INFINITY): void {
+    if (lsn < 0) return;
+    const { failoverAfterMs = LIMITS.failoverAfterMs } = this.#options.node;
+    this.#heldLsn = lsn;
+    this.#heldUntilMs = this.#nowMs() + failoverAfterMs + FAILOVER_MS_MAX;
   }
 
   /** Closes the stream, and resolves when nothing more can arrive. Until then, `start` has no effect. */
@@ -185,6 +202,15 @@ export class UpstreamLink {
     return this.#receiver === undefined || this.#options.members.all.length <= 2
       ? Number.POSITIVE_INFINITY
       : this.#receiver.minAppliedLsn;
+  }
+
+  /**
+   * Returns the LSN through which no automatic failover discards this replica's log, or Infinity. The limit
+   * outlasts the stream for as long as a failover may take. If none comes, watchers get the rest of the log.
+   */
+  get replicatedLsn(): number {
+    const isLimited = this.#heldLsn !== Number.POSITIVE_INFINITY && this.#nowMs() < this.#heldUntilMs;
+    return isLimited ? this.#heldLsn : Number.POSITIVE_INFINITY;
   }
 
   get isQuiet(): boolean {

@@ -114,6 +114,12 @@ export class LeaseGranter {
     return lsn < 0 ? Number.POSITIVE_INFINITY : lsn;
   }
 
+  /** This is `holdersLsn` for the replicas. It is undefined if no failover can discard a replica's log. */
+  get sharedHeldLsn(): number | undefined {
+    const lsn = this.holdersLsn;
+    return this.#options.members.all.length > 2 && Number.isFinite(lsn) ? lsn : undefined;
+  }
+
   /** True if this node must send neither heartbeats nor grants, so that a replica takes over. */
   get isMuted(): boolean {
     return this.recordedIds !== null && this.#options.fence!()!.isMuted;
@@ -132,15 +138,16 @@ export class LeaseGranter {
    * the replica which writes all other lease holders have applied. The replica's reads can then return those
    * writes.
    *
+   * With an arbiter, replicas without a lease are told too, because the message also carries `sharedHeldLsn`.
    * A cluster of two has no other lease holder, so the result is always false there.
    */
   mustAnnounce({ nodeId, announcedLsn }: LeaseStream): boolean {
     return (
       announcedLsn !== this.#minAppliedLsn &&
-      this.#minAppliedLsn !== Number.POSITIVE_INFINITY &&
       this.#options.members.all.length > 2 &&
       nodeId !== undefined &&
-      this.isInStep(nodeId)
+      (this.recordedIds !== null ||
+        (this.#minAppliedLsn !== Number.POSITIVE_INFINITY && this.isInStep(nodeId)))
     );
   }
 

@@ -29,7 +29,7 @@ export interface StepReadsApi {
    * @returns undefined if no wait is needed.
    */
   untilEverywhere(lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined;
-  /** The LSN through which no automatic failover discards the log. It is Infinity except on a primary. */
+  /** The LSN through which no automatic failover discards the log. It is Infinity without an arbiter. */
   readonly replicatedLsn: number;
   /**
    * Returns the LSN of the last write that decides what a read of this key shows.

@@ -13,6 +13,7 @@ import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { commitsWrites } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import { ReplicatedReads } from './replicated-reads.ts';
 import { LEASE_MS } from './step-lease.ts';
@@ -35,7 +36,7 @@ export interface StepReadsOptions {
   readonly node: ClusterOptions;
   readonly role: Pick<Role, 'state'>;
   readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
-  readonly upstream: Pick<UpstreamLink, 'isInStep' | 'minAppliedLsn'>;
+  readonly upstream: Pick<UpstreamLink, 'isInStep' | 'minAppliedLsn' | 'replicatedLsn'>;
   /** Returns true if this node's configuration uses `ack=step`. */
   readonly keepsStep: () => boolean;
   readonly minAppliedChanges: Broadcast;
@@ -73,7 +74,9 @@ export class StepReads implements StepReadsApi {
   }
 
   get replicatedLsn(): number {
-    return this.#replicated.replicatedLsn;
+    const { role, upstream } = this.#options;
+    const lsn = this.#replicated.replicatedLsn;
+    return lsn !== Number.POSITIVE_INFINITY || commitsWrites(role.state) ? lsn : upstream.replicatedLsn;
   }
 
   get doubt(): StepDoubt | undefined {
@@ -116,7 +119,8 @@ export class StepReads implements StepReadsApi {
     const { engine } = this.#options.generation;
     if (engine === undefined || engine.visibleLsn <= minAppliedLsn) return undefined;
     const restsOnLsn = this.restsOnLsn(lsn, key);
-    if (restsOnLsn > this.replicatedLsn) {
+    // Only the primary waits while it is out of step. A replica goes on answering, with the warning `behind`.
+    if (restsOnLsn > this.#replicated.replicatedLsn) {
       return this.#replicated.untilReplicated(restsOnLsn, this.#untilApplied(restsOnLsn));
     }
     return restsOnLsn <= minAppliedLsn || !this.isInStep ? undefined : this.#untilApplied(restsOnLsn);

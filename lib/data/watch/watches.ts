@@ -112,7 +112,7 @@ export class Watches implements NodeWatches {
    *
    * At `ack=step`, the primary waits for a set of up-to-date replicas. On that primary and those replicas,
    * watchers see a write only after the whole set has applied it. So a failover cannot undo an event that a
-   * client has received. A primary with an arbiter keeps to that rule even while it is cut off.
+   * client has received. A node with an arbiter keeps to that rule even while it is cut off.
    */
   #shownLsn(engine: Engine): number {
     const host = this.#host;
