@@ -11,11 +11,15 @@ import type { ClusterParts } from './assemble-cluster.ts';
 import type { AdminApi } from './node-api.ts';
 import type { NodeOptions } from './node-options.ts';
 
+/** `forget` waits at most this long for the primary to drop a holder that has just stopped. */
+const DROP_TIMEOUT_MS = 1_000;
+
 export interface AdminServiceParts extends Pick<
   ClusterParts,
   | 'role'
   | 'generation'
   | 'facts'
+  | 'step'
   | 'following'
   | 'epochs'
   | 'fencing'
@@ -50,7 +54,7 @@ export class AdminService implements AdminApi {
   }
 
   async forget(nodeIdOrName: string): Promise<void> {
-    const { role, directory, members, generation, facts, dropMember } = this.#parts;
+    const { role, directory, members, generation, facts, step, dropMember } = this.#parts;
     if (role.state !== 'primary') {
       throw new ShiplogError('not-primary', 'only the primary can forget a node');
     }
@@ -68,7 +72,12 @@ export class AdminService implements AdminApi {
     if (facts.isStreamingTo(node.nodeId)) {
       throw new ShiplogError('bad-request', `${node.name} follows this node at this moment: stop it first`);
     }
-    if (facts.recordedIds?.includes(node.nodeId) === true) {
+    const isHolder = (): boolean => facts.recordedIds?.includes(node.nodeId) === true;
+    if (isHolder() && generation.downstream?.leases.hasLease(node.nodeId) === false) {
+      // An idle primary keeps a stopped holder until something waits for it. A timeout is reported below.
+      await step.untilSure(DROP_TIMEOUT_MS).catch(() => {});
+    }
+    if (isHolder()) {
       throw new ShiplogError(
         'bad-request',
         `the arbiter's record may still name ${node.name} as a holder: shiplog status says why it stays`,

@@ -190,6 +190,8 @@ export class OpenGeneration {
       primaryNeededAfterLsn: () => this.#primaryNeededAfterLsn,
       askMembers,
       fence: this.#options.fence,
+      failoverAfterMs: node.failoverAfterMs,
+      hasWaitingWrites: () => acknowledgements.waiterCount > 0,
     });
   }
 

@@ -13,6 +13,8 @@ export interface ReplicaFacts {
   /** True if the replica is awaited, and has every write that was acknowledged without it. */
   readonly hasCaughtUp: boolean;
   readonly hasLease: boolean;
+  /** True if the replica has no lease, and its grace is over too (see `step/holder-grace`). */
+  readonly isGone: boolean;
   /** True if the replica has confirmed a recent grant, which proves that it has not taken over. */
   readonly isFollowing: boolean;
   /** True if the replica has saved the current list of members. */
@@ -69,7 +71,7 @@ export function planHolders(facts: HolderFacts): HolderPlan {
   const isOwn = reading.kind === 'current' && reading.record.epoch.id === epoch.id;
   const named = isOwn ? reading.record.holders.filter((id) => id !== reading.record.primary) : [];
   const stays = (replica: ReplicaFacts): boolean =>
-    named.includes(replica.nodeId) && replica.isAwaited && replica.hasLease;
+    named.includes(replica.nodeId) && replica.isAwaited && !replica.isGone;
   const joins = (replica: ReplicaFacts): boolean => replica.hasCaughtUp && mayJoin(replica);
   const wanted = replicas.filter((replica) => stays(replica) || joins(replica)).map(({ nodeId }) => nodeId);
   const isUnchanged = wanted.length === named.length && wanted.every((id) => named.includes(id));

@@ -29,7 +29,8 @@ export function surveyReplicas(parts: ReplicaSurveyParts): readonly ReplicaFacts
       name,
       isAwaited: awaited.ids?.includes(nodeId) === true,
       hasCaughtUp: awaited.hasCaughtUp(nodeId, follower?.appliedLsn ?? -1),
-      hasLease: downstream?.leases.isInStep(nodeId) === true,
+      hasLease: downstream?.leases.hasLease(nodeId) === true,
+      isGone: downstream?.leases.isGone(nodeId) !== false,
       isFollowing: downstream?.leases.isFollowedBy(nodeId) === true,
       knowsMembers: follower?.members === members.all,
       isReplaced:

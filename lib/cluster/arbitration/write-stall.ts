@@ -25,7 +25,7 @@ export class WriteStall {
   /** @param cause returns what keeps the primary from changing the record. */
   sample(replicas: readonly ReplicaFacts[], cause: () => string): void {
     const nowMs = this.#clock.monotonicMs();
-    const gone = replicas.filter(({ isAwaited, hasLease }) => isAwaited && !hasLease);
+    const gone = replicas.filter(({ isAwaited, isGone }) => isAwaited && isGone);
     this.#sinceMs = gone.length === 0 ? undefined : (this.#sinceMs ?? nowMs);
     this.#reason =
       this.#sinceMs === undefined || nowMs - this.#sinceMs < STALLED_AFTER_MS

@@ -11,7 +11,6 @@ import {
   queryOf,
 } from '../../env/network/transport.ts';
 import type { Logger } from '../../env/observe/logger.ts';
-import type { Clock } from '../../env/time/clock.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { Membership } from '../membership/membership.ts';
 import type { LeaseGranter } from '../step/lease-granter.ts';
@@ -21,12 +20,11 @@ import type { OutgoingStream } from './outgoing-stream.ts';
 
 export interface ConfirmationIntakeOptions {
   readonly wal: Pick<Wal, 'history'>;
-  readonly clock: Clock;
   readonly logger: Logger;
   readonly streams: ReadonlyMap<string, OutgoingStream>;
   readonly followers: Pick<FollowerTable, 'ofStream' | 'confirm'>;
   readonly membership: Pick<Membership, 'enroll' | 'noteConfirmation'>;
-  readonly leases: Pick<LeaseGranter, 'noteConfirmation'>;
+  readonly leases: Pick<LeaseGranter, 'notePace' | 'noteConfirmation'>;
 }
 
 export class ConfirmationIntake {
@@ -84,10 +82,10 @@ export class ConfirmationIntake {
   }
 
   #confirm(stream: OutgoingStream, confirmation: Confirmation): void {
-    const { wal, clock, logger, followers, membership, leases } = this.#options;
+    const { wal, logger, followers, membership, leases } = this.#options;
     const follower = followers.ofStream(stream);
     if (follower === undefined) return;
-    stream.pace.noteConfirmation(follower, clock.monotonicMs());
+    leases.notePace(follower, stream);
     // The follower reports how far its log goes, and in which epoch. If this node's log does not contain that
     // epoch, the same LSNs may stand for different writes. The report then counts as LSN 0.
     const isOurs = wal.history.find(confirmation.epochId) !== undefined || confirmation.durableLsn === 0;

@@ -26,7 +26,10 @@ export interface DownstreamOptions
   extends
     Omit<LogSenderOptions, 'members' | 'followers' | 'leases' | 'knownWrites'>,
     Pick<MembershipOptions, 'isPrimary'>,
-    Pick<LeaseGranterOptions, 'keepsStep' | 'askMembers' | 'onConfirmed' | 'fence'>,
+    Pick<
+      LeaseGranterOptions,
+      'keepsStep' | 'askMembers' | 'onConfirmed' | 'fence' | 'failoverAfterMs' | 'hasWaitingWrites'
+    >,
     Pick<FollowerRetentionOptions, 'primaryNeededAfterLsn'> {
   readonly members: MemberList;
   /**

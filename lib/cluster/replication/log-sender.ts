@@ -267,7 +267,6 @@ export class LogSender implements LogHolder {
     stream.wake = wake;
     gone.addEventListener('abort', wake, { once: true });
     let salt: Buffer | undefined;
-    let heartbeatDueMs = 0;
     let isBetweenFrames = true;
     try {
       yield this.#hello(stream);
@@ -300,10 +299,10 @@ export class LogSender implements LogHolder {
           });
           // Send a heartbeat right after a new list of cluster members. The follower does not remove a member
           // from its own list until a heartbeat shows that the new list is current.
-          heartbeatDueMs = 0;
+          stream.heartbeatDueMs = 0;
         }
-        if (clock.monotonicMs() >= heartbeatDueMs) {
-          heartbeatDueMs = clock.monotonicMs() + LIMITS.heartbeatIntervalMs;
+        if (clock.monotonicMs() >= stream.heartbeatDueMs) {
+          stream.heartbeatDueMs = clock.monotonicMs() + LIMITS.heartbeatIntervalMs;
           if (!leases.isMuted) yield this.#heartbeat();
         }
         if (stream.pendingGrant !== undefined) {
@@ -325,7 +324,7 @@ export class LogSender implements LogHolder {
         ) {
           continue;
         }
-        await notifier.next(heartbeatDueMs - clock.monotonicMs());
+        await notifier.next(stream.heartbeatDueMs - clock.monotonicMs());
       }
       // Announce a graceful end with an end frame. If a log frame is only partly sent, no other frame can
       // follow, so the connection closes without the announcement.

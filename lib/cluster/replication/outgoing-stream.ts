@@ -4,7 +4,7 @@ import type { WalCursor } from '../../storage/wal/wal-cursor.ts';
 import type { Member } from '../membership/member-list.ts';
 import type { LeaseStream } from '../step/lease-granter.ts';
 import type { StepGrant } from '../step/step-lease.ts';
-import { StepPace } from '../step/step-pace.ts';
+import { HOLDER_LAG_MS_MAX, STEP_LAG_MS_MAX, StepPace } from '../step/step-pace.ts';
 import type { FollowerIdentity } from './follower.ts';
 
 /** Holds the sender's state for one open `GET /wal` response. */
@@ -31,7 +31,9 @@ export class OutgoingStream implements LeaseStream {
   listCount = 0;
   /** The ack bound that was last sent on this stream. */
   sentAckBound: AckBound | undefined;
-  readonly pace = new StepPace();
+  readonly readerPace = new StepPace(STEP_LAG_MS_MAX);
+  readonly holderPace = new StepPace(HOLDER_LAG_MS_MAX);
+  heartbeatDueMs = 0;
   pendingGrant: StepGrant | undefined;
   announcedLsn = Number.NaN;
   wake = (): void => {};

@@ -11,6 +11,6 @@ export interface HolderFence {
   readonly isMuted: boolean;
   /** True if the primary can't remove a holder at the moment, because the arbiter is unavailable. */
   readonly isFixed: boolean;
-  /** `LeaseGranter` fires this when a lease has expired, or a replica has given its lease up. */
+  /** `LeaseGranter` fires this when a lease or a grace has ended, or a replica has given its lease up. */
   readonly leaseEnds: Broadcast;
 }

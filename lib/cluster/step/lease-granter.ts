@@ -2,20 +2,29 @@
  * The primary's side of `ack=step`: grants leases to replicas that keep up, and tracks the LSN that all lease
  * holders have applied. `step-lease.ts` describes the protocol.
  */
+import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { Membership } from '../membership/membership.ts';
 import type { Confirmation } from '../replication/confirmation.ts';
 import type { FollowerTable } from '../replication/follower-table.ts';
+import type { Follower } from '../replication/follower.ts';
 import type { HolderFence } from './holder-fence.ts';
-import { GrantedLeases, RELEASE_REQUEST, type StepGrant, UNREACHABLE_LSN } from './step-lease.ts';
-import { FIXED_HOLDER_LAG_MS_MAX, STEP_LAG_MS_MAX, type StepPace } from './step-pace.ts';
+import { HolderGrace } from './holder-grace.ts';
+import { OwnStalls, SAMPLE_INTERVAL_MS } from './own-stalls.ts';
+import { GrantedLeases, LEASE_MS, RELEASE_REQUEST, type StepGrant, UNREACHABLE_LSN } from './step-lease.ts';
+import { FIXED_HOLDER_LAG_MS_MAX, type StepPace } from './step-pace.ts';
 
 /** The part of a follower's log stream that carries lease messages. */
 export interface LeaseStream {
   readonly nodeId: string | undefined;
-  readonly pace: StepPace;
+  /** Says whether the replica is fast enough to serve up-to-date reads. */
+  readonly readerPace: StepPace;
+  /** Says whether the replica is fast enough to stay in the arbiter's record. */
+  readonly holderPace: StepPace;
+  /** The monotonic time at which the next heartbeat is due. */
+  heartbeatDueMs: number;
   /** The primary's reply to a lease request, while that reply waits to be sent on this stream. */
   pendingGrant: StepGrant | undefined;
   /** The value of `LeaseGranter.minAppliedLsn` that was last sent to the replica. */
@@ -29,7 +38,7 @@ export interface LeaseGranterOptions {
   readonly clock: Clock;
   readonly members: Pick<MemberList, 'all'>;
   readonly membership: Pick<Membership, 'others' | 'confirmedMembers'>;
-  readonly followers: Pick<FollowerTable, 'get' | 'lagMs'>;
+  readonly followers: Pick<FollowerTable, 'get'>;
   readonly streams: () => Iterable<LeaseStream>;
   /** Returns true if this node is the primary and is configured to grant leases. */
   readonly keepsStep: () => boolean;
@@ -41,11 +50,20 @@ export interface LeaseGranterOptions {
   readonly isPrimary: () => boolean;
   /** Returns the demands of automatic failover, or undefined if this node has no arbiter. */
   readonly fence?: () => HolderFence | undefined;
+  readonly failoverAfterMs?: number | undefined;
+  /** Returns true if the answer to a write is waiting for replicas. */
+  readonly hasWaitingWrites?: () => boolean;
 }
 
 export class LeaseGranter {
   readonly #options: LeaseGranterOptions;
   readonly #leases: GrantedLeases;
+  readonly #stalls: OwnStalls;
+  readonly #grace: HolderGrace;
+  /** The holders whose last grant was unusable because they are late. */
+  readonly #lateIds = new Set<string>();
+  /** The monotonic time at which a fresh read last waited for this node to be in step. */
+  #readWaitedMs = Number.NEGATIVE_INFINITY;
   #minAppliedLsn = Number.POSITIVE_INFINITY;
   /**
    * True if the other members have been asked who the primary is. This node asks them when no replica holds a
@@ -58,6 +76,15 @@ export class LeaseGranter {
   constructor(options: LeaseGranterOptions) {
     this.#options = options;
     this.#leases = new GrantedLeases(options.clock, () => this.#noteEnded());
+    this.#stalls = new OwnStalls(options.clock);
+    this.#grace = new HolderGrace({
+      clock: options.clock,
+      stalls: this.#stalls,
+      failoverAfterMs: options.failoverAfterMs ?? LIMITS.failoverAfterMs,
+      fence: () => (this.recordedIds === null ? undefined : options.fence!()),
+      isWaitedFor: (nodeId) => this.#isWaitedFor(nodeId),
+      onUnmuted: () => this.#sendHeartbeats(),
+    });
     this.presumeLeases();
   }
 
@@ -129,8 +156,26 @@ export class LeaseGranter {
     return this.#leases.isFollowedBy(nodeId);
   }
 
-  isInStep(nodeId: string): boolean {
+  /** True if the replica has a lease, even one that it can't use for reads. */
+  hasLease(nodeId: string): boolean {
     return this.#leases.holders.includes(nodeId);
+  }
+
+  isInStep(nodeId: string): boolean {
+    return this.hasLease(nodeId) && !this.#lateIds.has(nodeId);
+  }
+
+  /**
+   * True if the primary does not expect to go on with this replica: it has neither a lease nor a grace. While
+   * the primary is muted, no grace helps a write, but the grace is back when the mute ends.
+   */
+  isGone(nodeId: string): boolean {
+    return !this.hasLease(nodeId) && (!this.#grace.covers(nodeId) || this.isMuted);
+  }
+
+  /** Call this again and again while a fresh read waits for this node to be in step. */
+  noteWaitingRead(): void {
+    this.#readWaitedMs = this.#options.clock.monotonicMs();
   }
 
   /**
@@ -147,7 +192,7 @@ export class LeaseGranter {
       this.#options.members.all.length > 2 &&
       nodeId !== undefined &&
       (this.recordedIds !== null ||
-        (this.#minAppliedLsn !== Number.POSITIVE_INFINITY && this.isInStep(nodeId)))
+        (this.#minAppliedLsn !== Number.POSITIVE_INFINITY && this.hasLease(nodeId)))
     );
   }
 
@@ -163,8 +208,18 @@ export class LeaseGranter {
     const { keepsStep, membership, followers } = this.#options;
     for (const { nodeId } of keepsStep() ? membership.others : []) {
       if (followers.get(nodeId)?.streamId == null) this.#leases.presume(nodeId);
+      this.#grace.renew(nodeId, LEASE_MS);
     }
+    this.#grace.watch();
     this.#updateMinAppliedLsn();
+  }
+
+  /** Call this for each progress report, before the report is stored in the follower table. */
+  notePace(follower: Follower, stream: LeaseStream): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    const lagMs = this.#lagMs(follower, follower.awaitedLsn);
+    stream.readerPace.noteLag(follower, lagMs, nowMs);
+    stream.holderPace.noteLag(follower, lagMs, nowMs);
   }
 
   /**
@@ -188,11 +243,13 @@ export class LeaseGranter {
   /** Ends a replica's lease early. This is only safe if the replica has already stopped relying on it. */
   end(nodeId: string): void {
     this.#leases.end(nodeId);
+    this.#grace.end(nodeId);
     this.#noteEnded();
   }
 
   /** Recomputes `minAppliedLsn`, and passes the news on to the replicas' streams and to waiting writes. */
   publish(): void {
+    this.#grace.watch();
     this.#updateMinAppliedLsn();
     for (const stream of this.#options.streams()) if (this.mustAnnounce(stream)) stream.wake();
     this.#options.onConfirmed();
@@ -201,12 +258,14 @@ export class LeaseGranter {
   close(): void {
     this.#isClosed = true;
     this.#leases.close();
+    this.#grace.close();
   }
 
   #handleRequest(request: number, nodeId: string, stream: LeaseStream): void {
     const { wal, clock, membership, keepsStep } = this.#options;
     if (request === RELEASE_REQUEST) {
       this.#leases.end(nodeId);
+      this.#grace.renew(nodeId, 0);
       this.#options.fence?.()?.leaseEnds.fire();
       // Acknowledge that the replica has given up its lease. The replica waits for this reply before it
       // disconnects, to be sure that its message has arrived.
@@ -218,23 +277,54 @@ export class LeaseGranter {
     const counts = membership.confirmedMembers.some(
       (member) => member.nodeId === nodeId && member.durableLsn !== null,
     );
-    if (!keepsStep() || !counts || this.isMuted || !this.#isFastEnough(nodeId, stream)) return;
+    if (!keepsStep() || !counts || this.isMuted) return;
+    const pace = this.#judgePace(nodeId, stream);
+    if (pace === 'too-slow') return;
+    if (pace === 'late') this.#lateIds.add(nodeId);
+    else this.#lateIds.delete(nodeId);
     const grant = { ask: request, lsn: wal.end.lsn };
     this.#leases.grant(nodeId, grant);
-    // If another holder may have taken over, this replica must not serve up-to-date reads. It still gets a
-    // grant, because confirming one is how it proves that it follows this node.
-    const isUsable = this.#areAllFollowing(this.recordedIds?.filter((id) => id !== nodeId) ?? []);
+    this.#grace.renew(nodeId, LEASE_MS);
+    // A replica must not serve up-to-date reads if it is late, or if another holder may have taken over. It
+    // still gets a grant, because confirming one is how it proves that it follows this node.
+    const isUsable =
+      pace === 'in-step' && this.#areAllFollowing(this.recordedIds?.filter((id) => id !== nodeId) ?? []);
     stream.pendingGrant = isUsable ? grant : { ask: request, lsn: UNREACHABLE_LSN };
-    stream.pace.noteGrant(clock.monotonicMs());
+    stream.readerPace.noteGrant(clock.monotonicMs());
+    stream.holderPace.noteGrant(clock.monotonicMs());
     stream.wake();
   }
 
-  #isFastEnough(nodeId: string, stream: LeaseStream): boolean {
-    const { followers, fence } = this.#options;
-    const lagMs = followers.lagMs(followers.get(nodeId)!);
-    if (stream.pace.isSteady && lagMs <= STEP_LAG_MS_MAX) return true;
-    const isFixedHolder = this.recordedIds?.includes(nodeId) === true && fence!()!.isFixed;
-    return isFixedHolder && lagMs <= FIXED_HOLDER_LAG_MS_MAX;
+  #judgePace(nodeId: string, stream: LeaseStream): 'in-step' | 'late' | 'too-slow' {
+    const { wal, followers, fence } = this.#options;
+    const lagMs = this.#lagMs(followers.get(nodeId)!, wal.end.lsn);
+    if (stream.readerPace.allows(lagMs)) return 'in-step';
+    if (this.recordedIds?.includes(nodeId) !== true) return 'too-slow';
+    if (fence!()!.isFixed && lagMs <= FIXED_HOLDER_LAG_MS_MAX) return 'in-step';
+    return stream.holderPace.allows(lagMs) ? 'late' : 'too-slow';
+  }
+
+  /** Returns the lag that is the follower's own fault, or 0 if it has applied `lsn`. */
+  #lagMs({ appliedLsn, awaitedSinceMs }: Follower, lsn: number): number {
+    return appliedLsn >= lsn ? 0 : this.#stalls.runningMsSince(awaitedSinceMs);
+  }
+
+  #isWaitedFor(nodeId: string): boolean {
+    const { wal, clock, hasWaitingWrites } = this.#options;
+    return (
+      this.#appliedLsnOf([nodeId]) < wal.end.lsn ||
+      hasWaitingWrites?.() === true ||
+      clock.monotonicMs() - this.#readWaitedMs <= SAMPLE_INTERVAL_MS ||
+      // A silent holder keeps the other replicas out of step, and this node does not see their reads.
+      this.#leases.holders.some((id) => id !== nodeId)
+    );
+  }
+
+  #sendHeartbeats(): void {
+    for (const stream of this.#options.streams()) {
+      stream.heartbeatDueMs = 0;
+      stream.wake();
+    }
   }
 
   #areAllFollowing(nodeIds: readonly string[]): boolean {

@@ -1,16 +1,15 @@
 /**
- * Decides whether a follower is fast enough to hold a lease. An occasional delay is normal, but repeated
- * delays would keep slowing down writes. Each delay counts as a "strike". After three strikes, the follower
- * gets no lease until it has kept up for a while.
+ * Decides whether a follower is fast enough for writes to wait for it. An occasional delay is normal, but
+ * repeated delays would keep slowing down writes. Each delay counts as a "strike". After three strikes, the
+ * follower is too slow until it has kept up for a while.
  */
 import type { Follower } from '../replication/follower.ts';
 import { LEASE_MS } from './step-lease.ts';
 
-/**
- * A follower is late if it takes longer than this to apply an operation. A late follower gets no lease,
- * because writes at `ack=step` would have to wait for it.
- */
+/** A follower that takes longer than this to apply an operation is late, and gets no read lease. */
 export const STEP_LAG_MS_MAX = 200;
+/** A late holder stays in the arbiter's record up to this lag. */
+export const HOLDER_LAG_MS_MAX = 400;
 /**
  * A holder that the primary can't remove from the arbiter's record keeps its lease up to this lag, whatever
  * its strikes. Writes must wait for it in any case, and slow writes are better than none.
@@ -21,6 +20,7 @@ const STRIKES_MAX = 3;
 const STRIKE_RESET_MS = 5_000;
 
 export class StepPace {
+  readonly #lagMsMax: number;
   #strikeCount = 0;
   #lateMs = Number.NEGATIVE_INFINITY;
   /**
@@ -30,21 +30,22 @@ export class StepPace {
   #lateLsn = -1;
   #leasedUntilMs = Number.NEGATIVE_INFINITY;
 
-  get isSteady(): boolean {
-    return this.#strikeCount < STRIKES_MAX;
+  constructor(lagMsMax: number) {
+    this.#lagMsMax = lagMsMax;
+  }
+
+  allows(lagMs: number): boolean {
+    return this.#strikeCount < STRIKES_MAX && lagMs <= this.#lagMsMax;
   }
 
   noteGrant(nowMs: number): void {
     this.#leasedUntilMs = nowMs + LEASE_MS;
   }
 
-  /**
-   * Records a delay (a "strike") if the follower has taken too long to apply an operation. Call this for each
-   * progress report, before the report's values are stored in the `Follower` object.
-   */
-  noteConfirmation({ appliedLsn, awaitedLsn, awaitedSinceMs }: Follower, nowMs: number): void {
+  /** Records a strike if `lagMs`, the time that the follower has taken for its awaited LSN, is too long. */
+  noteLag({ awaitedLsn, awaitedSinceMs }: Follower, lagMs: number, nowMs: number): void {
     if (nowMs - this.#lateMs > STRIKE_RESET_MS) this.#strikeCount = 0;
-    if (appliedLsn >= awaitedLsn || nowMs - awaitedSinceMs <= STEP_LAG_MS_MAX) return;
+    if (lagMs <= this.#lagMsMax) return;
     // Count the delay against the follower, but only once per LSN. Do not count it if the follower had no
     // lease when the delay began: writes wait only for lease holders, so the delay slowed nobody down.
     if (awaitedLsn !== this.#lateLsn && awaitedSinceMs < this.#leasedUntilMs) this.#strikeCount += 1;

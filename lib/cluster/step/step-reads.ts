@@ -90,7 +90,7 @@ export class StepReads implements StepReadsApi {
   }
 
   async untilSure(waitMs: number, signal?: AbortSignal): Promise<void> {
-    const { node, keepsStep } = this.#options;
+    const { node, generation, keepsStep } = this.#options;
     if (!keepsStep()) {
       throw new ShiplogError(
         'bad-request',
@@ -100,6 +100,7 @@ export class StepReads implements StepReadsApi {
     const { clock } = node.environment;
     for (const endMs = clock.monotonicMs() + waitMs; !this.isSure;) {
       const leftMs = endMs - clock.monotonicMs();
+      generation.downstream?.leases.noteWaitingRead();
       if (leftMs <= 0) throw this.notSure();
       await sleep(clock, Math.min(POLL_INTERVAL_MS, leftMs), signal);
     }
