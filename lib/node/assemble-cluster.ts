@@ -27,6 +27,7 @@ import { UpstreamLink } from '../cluster/replication/upstream-link.ts';
 import { commitsWrites } from '../cluster/role-machine.ts';
 import { Role } from '../cluster/role.ts';
 import { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
+import { LongLeases } from '../cluster/step/long-leases.ts';
 import { StepReads } from '../cluster/step/step-reads.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { ClusterTime } from '../storage/table/cluster-time.ts';
@@ -112,10 +113,12 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
   // ——— the upstream and the generation ———
 
   const upstreamAddress = new UpstreamAddress({ follow: node.follow, directory, fullDisk });
+  const longLeases = failoverFile && new LongLeases(clock, failoverFile, node.failoverAfterMs);
   const upstream: UpstreamLink = new UpstreamLink({
     node,
     nodeId: () => directory.identity.nodeId,
     members,
+    longLeases,
     followsPrimary: () => directory.identity.followsPrimary,
     listener: () => upstreamEvents,
     onMinAppliedLsn: () => minAppliedChanges.fire(),
@@ -144,6 +147,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     freeBytes,
     onConfirmed: () => minAppliedChanges.fire(),
     askMembers: () => failover.askBriefly(),
+    longLeases,
+    isHandingOver: () => role.state === 'handing-over',
     fence: () => arbitration?.awaited,
     mayArchive: () => arbitration === undefined || arbitration.proof.isProven,
     lastHeartbeat: () => upstream.lastHeartbeat,

@@ -10,6 +10,7 @@ import { Downstream } from '../cluster/replication/downstream.ts';
 import { neededAfterLsn } from '../cluster/replication/log-holder.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
 import type { HolderFence } from '../cluster/step/holder-fence.ts';
+import type { LongLeases } from '../cluster/step/long-leases.ts';
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { Engine } from '../storage/engine.ts';
@@ -40,6 +41,8 @@ export interface OpenGenerationOptions {
   readonly askMembers: () => Promise<void>;
   /** Returns the demands of automatic failover on a primary, or undefined if this node has no arbiter. */
   readonly fence: () => HolderFence | undefined;
+  readonly longLeases: LongLeases | undefined;
+  readonly isHandingOver: () => boolean;
   /** Returns false while this process may be a clone, or may run on a disk that was rolled back. */
   readonly mayArchive: () => boolean;
   /** Returns the last heartbeat that this node received from its upstream. */
@@ -190,6 +193,8 @@ export class OpenGeneration {
       primaryNeededAfterLsn: () => this.#primaryNeededAfterLsn,
       askMembers,
       fence: this.#options.fence,
+      longLeases: this.#options.longLeases,
+      isHandingOver: this.#options.isHandingOver,
       failoverAfterMs: node.failoverAfterMs,
       hasWaitingWrites: () => acknowledgements.waiterCount > 0,
     });

@@ -17,6 +17,8 @@ export interface ReplicaFacts {
   readonly isGone: boolean;
   /** True if the replica has confirmed a recent grant, which proves that it has not taken over. */
   readonly isFollowing: boolean;
+  /** True if the replica, should it take over, would wait out the leases of all other replicas. */
+  readonly outwaitsLeases: boolean;
   /** True if the replica has saved the current list of members. */
   readonly knowsMembers: boolean;
   /** True if the replica is away, and another node now runs under its name. */
@@ -72,7 +74,8 @@ export function planHolders(facts: HolderFacts): HolderPlan {
   const named = isOwn ? reading.record.holders.filter((id) => id !== reading.record.primary) : [];
   const stays = (replica: ReplicaFacts): boolean =>
     named.includes(replica.nodeId) && replica.isAwaited && !replica.isGone;
-  const joins = (replica: ReplicaFacts): boolean => replica.hasCaughtUp && mayJoin(replica);
+  const joins = (replica: ReplicaFacts): boolean =>
+    replica.hasCaughtUp && mayJoin(replica) && replica.outwaitsLeases;
   const wanted = replicas.filter((replica) => stays(replica) || joins(replica)).map(({ nodeId }) => nodeId);
   const isUnchanged = wanted.length === named.length && wanted.every((id) => named.includes(id));
   return isOwn && isUnchanged && !isInDoubt && !isLaterPause(pause, reading.record.pause)

@@ -32,6 +32,7 @@ export function surveyReplicas(parts: ReplicaSurveyParts): readonly ReplicaFacts
       hasLease: downstream?.leases.hasLease(nodeId) === true,
       isGone: downstream?.leases.isGone(nodeId) !== false,
       isFollowing: downstream?.leases.isFollowedBy(nodeId) === true,
+      outwaitsLeases: downstream?.leases.isOutwaitedBy(nodeId) === true,
       knowsMembers: follower?.members === members.all,
       isReplaced:
         !isPresent(nodeId) && members.all.some((member) => member.name === name && isPresent(member.nodeId)),

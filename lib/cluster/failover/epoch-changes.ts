@@ -3,6 +3,7 @@
  * steps to finish a promotion that a crash has interrupted.
  */
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { sleep } from '../../env/time/clock.ts';
 import type { EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
 import type { EpochBeginKind, Operation } from '../../protocol/operation.ts';
 import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
@@ -62,6 +63,7 @@ export class EpochChanges {
     const { committer, history, wal } = generation.engine!;
     role.apply('handover-begun');
     try {
+      await this.#outwaitLongLeases();
       // Wait for the write queue to drain. It cannot refill, because new writes are held back in the state
       // `handing-over`.
       await generation.untilIdle();
@@ -81,6 +83,16 @@ export class EpochChanges {
     }
     if (this.#state === 'handing-over') role.apply('epoch-ended');
     return wal.end;
+  }
+
+  /**
+   * Waits until no third node's lease has more than the usual length left, which is all that the successor
+   * waits for. In the state `handing-over`, no replica gets a new long lease that it can use.
+   */
+  async #outwaitLongLeases(): Promise<void> {
+    const { node, members, generation } = this.#options;
+    const excessMs = (generation.downstream?.leases.leftMsMax ?? LEASE_MS) - LEASE_MS;
+    if (excessMs > 0 && members.all.length > 2) await sleep(node.environment.clock, excessMs);
   }
 
   /**

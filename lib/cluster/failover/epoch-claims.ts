@@ -10,7 +10,6 @@ import type { ProbeEntry } from '../record/probe-entry.ts';
 import { type VersionedReading, hasVersion } from '../record/reading.ts';
 import type { RecordRegister } from '../record/record-register.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
-import { SUCCESSOR_WAIT_MS } from '../step/step-lease.ts';
 import { type ClaimFacts, planClaim, type Swap } from './claim-plan.ts';
 import type { NodeFacts } from './node-facts.ts';
 import type { PeerState } from './peer-state.ts';
@@ -21,7 +20,7 @@ const ATTEMPTS_MAX = 3;
 export interface EpochClaimsParts {
   readonly clock: Clock;
   readonly facts: Pick<NodeFacts, 'peerState'>;
-  readonly upstream: Pick<UpstreamLink, 'stop' | 'grantedMs'>;
+  readonly upstream: Pick<UpstreamLink, 'stop' | 'promisedUntilMs'>;
   readonly register: RecordRegister;
   readonly probe: Pick<ProbeEntry, 'testWrite'>;
   /** Tries to show that this node's disk is neither rolled back nor a clone. Returns why that has failed. */
@@ -143,7 +142,7 @@ export class EpochClaims {
   async outwaitLeases(): Promise<void> {
     const { clock, upstream } = this.#parts;
     await upstream.stop();
-    const leftMs = upstream.grantedMs + SUCCESSOR_WAIT_MS - clock.monotonicMs();
+    const leftMs = upstream.promisedUntilMs - clock.monotonicMs();
     if (leftMs > 0) await sleep(clock, leftMs);
   }
 }

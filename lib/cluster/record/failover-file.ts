@@ -18,6 +18,8 @@ interface Content {
   readonly record: FailoverRecord | null;
   readonly pause: Pause;
   readonly binding: Binding | null;
+  /** The mark of `step/long-leases`. */
+  readonly hasLongLeases?: boolean | undefined;
 }
 
 /** Says that this node, whenever it is the primary, must wait for the holders before it acknowledges. */
@@ -33,6 +35,7 @@ const CONTENT = v.object({
   record: v.nullable(FAILOVER_RECORD),
   pause: PAUSE,
   binding: v.nullable(v.object({ copiedMs: v.nullable(v.number()) })),
+  hasLongLeases: v.optional(v.boolean()),
 });
 
 const FILE_NAME = 'failover.json';
@@ -52,7 +55,7 @@ export class FailoverFile {
   }
 
   /**
-   * Reads the file. If it refers to another arbiter, only the pause is kept, except on a primary that no pause
+   * Reads the file. If it refers to another arbiter, record and binding go, except on a primary that no pause
    * has released: a holder may still take over through that arbiter.
    */
   static async load(
@@ -63,7 +66,10 @@ export class FailoverFile {
     const stored = await readValidatedJson(disk, path, FILE_NAME, CONTENT);
     const blank = { arbiter, record: null, pause: stored?.pause ?? NEVER_PAUSED, binding: null };
     const isStillBound = identity.role === 'primary' && stored?.binding != null && !stored.pause.isPaused;
-    const content = stored?.arbiter === arbiter || isStillBound ? stored : blank;
+    const content =
+      stored?.arbiter === arbiter || isStillBound
+        ? stored
+        : { ...blank, hasLongLeases: stored?.hasLongLeases };
     return new FailoverFile(new DurableJsonFile(disk, path, FILE_NAME), content, arbiter);
   }
 
@@ -96,6 +102,14 @@ export class FailoverFile {
 
   get isBindingSaved(): boolean {
     return this.#content.binding === this.#saved.binding;
+  }
+
+  get hasLongLeases(): boolean {
+    return this.#content.hasLongLeases === true;
+  }
+
+  set hasLongLeases(hasLongLeases: boolean) {
+    if (hasLongLeases !== this.hasLongLeases) this.#content = { ...this.#content, hasLongLeases };
   }
 
   get isSaved(): boolean {

@@ -7,7 +7,14 @@ import type { Clock } from '../../env/time/clock.ts';
 import { type Transport, readBody } from '../../env/network/transport.ts';
 import { encodeConfirmation } from './confirmation.ts';
 import type { MemberList } from '../membership/member-list.ts';
-import { RELEASE_REQUEST, HeldLease, LEASE_RENEWAL_MS, type StepGrant } from '../step/step-lease.ts';
+import type { LongLeases } from '../step/long-leases.ts';
+import {
+  RELEASE_REQUEST,
+  HeldLease,
+  LEASE_MS,
+  LEASE_RENEWAL_MS,
+  type StepGrant,
+} from '../step/step-lease.ts';
 import type { HeartbeatFrame } from './stream-protocol.ts';
 import type { LogSink } from './log-sink.ts';
 
@@ -25,6 +32,8 @@ export interface ConfirmationSenderOptions {
   readonly members?: Pick<MemberList, 'isSaved'>;
   /** Returns the result of the last integrity check of this node's SQLite table. */
   readonly tableFinding?: () => TableFinding | undefined;
+  /** This is present if the node has an arbiter. */
+  readonly longLeases?: LongLeases | undefined;
 }
 
 /**
@@ -54,6 +63,8 @@ export class ConfirmationSender {
   #releasing: Promise<void> | undefined;
   /** Wakes the confirmation loop when there is something new to confirm. */
   readonly #notifier: Notifier;
+  /** The `sentMs` of a heartbeat that has not been echoed yet, less this node's time at its arrival. */
+  #echoOffsetMs: number | undefined;
 
   constructor(options: ConfirmationSenderOptions, connection: AbortController) {
     this.#options = options;
@@ -62,7 +73,8 @@ export class ConfirmationSender {
     this.#lease = new HeldLease(options.clock);
   }
 
-  noteHeartbeat({ keepsStep = false, path }: HeartbeatFrame): void {
+  noteHeartbeat({ keepsStep = false, path, sentMs }: HeartbeatFrame): void {
+    if (sentMs !== undefined) this.#echoOffsetMs = sentMs - this.#options.clock.monotonicMs();
     const canRequestLease = keepsStep && path.length === 1;
     if (canRequestLease && !this.#canRequestLease) this.#notifier.notify();
     this.#canRequestLease = canRequestLease;
@@ -70,6 +82,7 @@ export class ConfirmationSender {
 
   noteGrant(grant: StepGrant): void {
     if (grant.ask === RELEASE_REQUEST) return this.#onReleased();
+    if (this.#options.longLeases?.admit(grant.leaseMs ?? LEASE_MS) === false) return;
     const wasInStep = this.isInStep;
     // A replica with a read lease must know the LSN that all lease holders have applied. The primary reports
     // that LSN only after granting the first lease. Mark the LSN as unknown (-1) until the report arrives.
@@ -131,6 +144,12 @@ export class ConfirmationSender {
     }
   }
 
+  #nextEchoMs(): number | undefined {
+    const offsetMs = this.#echoOffsetMs;
+    this.#echoOffsetMs = undefined;
+    return offsetMs === undefined ? undefined : Math.round(offsetMs + this.#options.clock.monotonicMs());
+  }
+
   async *#confirmations(): AsyncGenerator<Buffer> {
     const { sink } = this.#options;
     while (!this.#connection.signal.aborted) {
@@ -146,6 +165,8 @@ export class ConfirmationSender {
         listCount,
         leaseRequest,
         receivedGrant: this.#lease.nextReceipt(),
+        leaseMsMax: leaseRequest === undefined ? undefined : this.#options.longLeases?.leaseMsMax,
+        echoMs: this.#nextEchoMs(),
         table: this.#options.tableFinding?.(),
       });
       // Confirm again without waiting if this node stored or applied more of the log, or saved a member list,

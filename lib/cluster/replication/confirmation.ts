@@ -12,6 +12,7 @@ import { hex32 } from '../../base/integers.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
 import { validated } from '../../base/schema.ts';
 import type { TableFinding } from '../../protocol/digest-point.ts';
+import { LEASE_LENGTH } from '../step/step-lease.ts';
 
 export interface Confirmation {
   readonly epochId: string;
@@ -37,6 +38,13 @@ export interface Confirmation {
    * request that the primary granted.
    */
   readonly receivedGrant?: number | undefined;
+  /** Comes with a request for a lease: the longest one that the replica agrees to. The default is `LEASE_MS`. */
+  readonly leaseMsMax?: number | undefined;
+  /**
+   * The `sentMs` of a heartbeat, plus the time that the replica has held it. When this arrives, the primary's
+   * clock is one round trip ahead of it.
+   */
+  readonly echoMs?: number | undefined;
   /**
    * The result of the last integrity check of the replica's SQLite table; undefined before the first check.
    */
@@ -56,6 +64,8 @@ const WIRE_CONFIRMATION = v.object({
   lists: v.optional(INTEGER),
   ask: v.optional(INTEGER),
   granted: v.optional(INTEGER),
+  leaseMsMax: v.optional(LEASE_LENGTH),
+  echoMs: v.optional(INTEGER),
   table: v.optional(v.object({ isSound: v.boolean(), lsn: INTEGER })),
 });
 
@@ -71,6 +81,8 @@ export function encodeConfirmation(confirmation: Confirmation): Buffer {
     lists: confirmation.listCount,
     ask: confirmation.leaseRequest,
     granted: confirmation.receivedGrant,
+    leaseMsMax: confirmation.leaseMsMax,
+    echoMs: confirmation.echoMs,
     table: confirmation.table,
   } satisfies v.InferInput<typeof WIRE_CONFIRMATION>);
   return Buffer.from(`${hex32(crc32(text))} ${text}\n`);
@@ -107,6 +119,8 @@ function parseConfirmation(line: string): Confirmation {
     listCount: wire.lists,
     leaseRequest: wire.ask,
     receivedGrant: wire.granted,
+    leaseMsMax: wire.leaseMsMax,
+    echoMs: wire.echoMs,
     table: wire.table,
   };
 }

@@ -28,7 +28,14 @@ export interface DownstreamOptions
     Pick<MembershipOptions, 'isPrimary'>,
     Pick<
       LeaseGranterOptions,
-      'keepsStep' | 'askMembers' | 'onConfirmed' | 'fence' | 'failoverAfterMs' | 'hasWaitingWrites'
+      | 'keepsStep'
+      | 'askMembers'
+      | 'onConfirmed'
+      | 'fence'
+      | 'longLeases'
+      | 'isHandingOver'
+      | 'failoverAfterMs'
+      | 'hasWaitingWrites'
     >,
     Pick<FollowerRetentionOptions, 'primaryNeededAfterLsn'> {
   readonly members: MemberList;

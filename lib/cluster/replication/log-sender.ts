@@ -46,7 +46,7 @@ export interface LogSenderOptions {
   readonly followers: FollowerTable;
   readonly leases: Pick<
     LeaseGranter,
-    'minAppliedLsn' | 'sharedHeldLsn' | 'mustAnnounce' | 'revoke' | 'isMuted'
+    'minAppliedLsn' | 'sharedHeldLsn' | 'recordedIds' | 'mustAnnounce' | 'revoke' | 'isMuted'
   >;
   readonly knownWrites: Pick<KnownWrites, 'refuseOutdated'>;
   /**
@@ -355,8 +355,9 @@ export class LogSender implements LogHolder {
   }
 
   #heartbeat(): Buffer {
-    const { heartbeat, leases } = this.#options;
-    return encodeControl({ ...heartbeat(), heldLsn: leases.sharedHeldLsn });
+    const { clock, heartbeat, leases } = this.#options;
+    const sentMs = leases.recordedIds === null ? undefined : Math.round(clock.monotonicMs());
+    return encodeControl({ ...heartbeat(), sentMs, heldLsn: leases.sharedHeldLsn });
   }
 
   #hello(stream: OutgoingStream): Buffer {

@@ -3,6 +3,7 @@ import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
 import type { WalCursor } from '../../storage/wal/wal-cursor.ts';
 import type { Member } from '../membership/member-list.ts';
 import type { LeaseStream } from '../step/lease-granter.ts';
+import { ReplicaLink } from '../step/lease-length.ts';
 import type { StepGrant } from '../step/step-lease.ts';
 import { HOLDER_LAG_MS_MAX, STEP_LAG_MS_MAX, StepPace } from '../step/step-pace.ts';
 import type { FollowerIdentity } from './follower.ts';
@@ -33,6 +34,7 @@ export class OutgoingStream implements LeaseStream {
   sentAckBound: AckBound | undefined;
   readonly readerPace = new StepPace(STEP_LAG_MS_MAX);
   readonly holderPace = new StepPace(HOLDER_LAG_MS_MAX);
+  readonly link = new ReplicaLink();
   heartbeatDueMs = 0;
   pendingGrant: StepGrant | undefined;
   announcedLsn = Number.NaN;

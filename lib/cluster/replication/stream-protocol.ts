@@ -12,7 +12,7 @@ import { ShiplogError, assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { ID, validated } from '../../base/schema.ts';
 import { MEMBERS, type Member } from '../membership/member-list.ts';
-import type { StepGrant } from '../step/step-lease.ts';
+import { LEASE_LENGTH, type StepGrant } from '../step/step-lease.ts';
 import {
   FRAME_HEADER_BYTES,
   FRAME_MAGIC,
@@ -89,6 +89,8 @@ export interface HeartbeatFrame {
    * absent if no other replica could take over. A replica does not relay it.
    */
   readonly heldLsn?: number | undefined;
+  /** The sender's monotonic time, if it measures the round trip: see `Confirmation.echoMs`. */
+  readonly sentMs?: number | undefined;
 }
 
 export type ControlFrame =
@@ -144,10 +146,11 @@ const PAYLOADS: { readonly [Kind in ControlKind]: v.GenericSchema<unknown, Paylo
     keepsStep: v.exactOptional(v.boolean()),
     neededAfterLsn: v.exactOptional(INTEGER),
     heldLsn: v.exactOptional(INTEGER),
+    sentMs: v.exactOptional(INTEGER),
   }),
   end: v.object({ reason: v.string() }),
   members: v.object({ members: MEMBERS, listCount: INTEGER }),
-  lease: v.object({ ask: INTEGER, lsn: INTEGER }),
+  lease: v.object({ ask: INTEGER, lsn: INTEGER, leaseMs: v.exactOptional(LEASE_LENGTH) }),
   everywhere: v.object({ lsn: INTEGER, heldLsn: v.exactOptional(INTEGER) }),
   'ack-bound': v.object({ bound: v.nullable(ACK_BOUND) }),
 };

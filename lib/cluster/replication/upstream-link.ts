@@ -11,6 +11,8 @@ import type { Member, MemberList } from '../membership/member-list.ts';
 import type { HeartbeatFrame } from './stream-protocol.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
+import type { LongLeases } from '../step/long-leases.ts';
+import { SUCCESSOR_WAIT_MS } from '../step/step-lease.ts';
 
 export interface UpstreamListener {
   onHeartbeat(heartbeat: HeartbeatFrame): void;
@@ -28,6 +30,8 @@ export interface UpstreamLinkOptions {
   readonly node: ClusterOptions;
   readonly nodeId: () => string;
   readonly members: MemberList;
+  /** This is present if the node has an arbiter. */
+  readonly longLeases?: LongLeases | undefined;
   /** Returns true if the node that this replica follows is known to be, or to have been, the primary. */
   readonly followsPrimary: () => boolean;
   readonly listener: () => UpstreamListener;
@@ -74,6 +78,7 @@ export class UpstreamLink {
       nodeName: name,
       advertiseUrl,
       neverTakesOver: node.neverTakesOver,
+      longLeases: this.#options.longLeases,
       onGrant: () => (this.#grantedMs = this.#nowMs()),
       onMembers: (list) => listener().onMembers(list),
       onMinAppliedLsn: (heldLsn) => {
@@ -172,11 +177,11 @@ export class UpstreamLink {
   }
 
   /**
-   * Returns the monotonic time of the last lease grant on any stream. Until there is one, it is the start of
-   * this process, because the previous process may have received a grant just before.
+   * Returns the monotonic time before which this node must not replace the primary: two leases after each
+   * grant. The start of this process counts as a grant, because the previous one may just have received one.
    */
-  get grantedMs(): number {
-    return this.#grantedMs;
+  get promisedUntilMs(): number {
+    return Math.max(this.#grantedMs + SUCCESSOR_WAIT_MS, this.#options.longLeases?.promisedUntilMs ?? 0);
   }
 
   /** Returns the monotonic time of the last heartbeat or grant that came straight from a primary. */

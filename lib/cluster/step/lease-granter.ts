@@ -12,6 +12,8 @@ import type { FollowerTable } from '../replication/follower-table.ts';
 import type { Follower } from '../replication/follower.ts';
 import type { HolderFence } from './holder-fence.ts';
 import { HolderGrace } from './holder-grace.ts';
+import { type ReplicaLink, leaseLengthMs } from './lease-length.ts';
+import type { LongLeases } from './long-leases.ts';
 import { OwnStalls, SAMPLE_INTERVAL_MS } from './own-stalls.ts';
 import { GrantedLeases, LEASE_MS, RELEASE_REQUEST, type StepGrant, UNREACHABLE_LSN } from './step-lease.ts';
 import { FIXED_HOLDER_LAG_MS_MAX, type StepPace } from './step-pace.ts';
@@ -23,6 +25,7 @@ export interface LeaseStream {
   readonly readerPace: StepPace;
   /** Says whether the replica is fast enough to stay in the arbiter's record. */
   readonly holderPace: StepPace;
+  readonly link: ReplicaLink;
   /** The monotonic time at which the next heartbeat is due. */
   heartbeatDueMs: number;
   /** The primary's reply to a lease request, while that reply waits to be sent on this stream. */
@@ -50,6 +53,10 @@ export interface LeaseGranterOptions {
   readonly isPrimary: () => boolean;
   /** Returns the demands of automatic failover, or undefined if this node has no arbiter. */
   readonly fence?: () => HolderFence | undefined;
+  /** This is present if the node has an arbiter. */
+  readonly longLeases?: LongLeases | undefined;
+  /** Returns true while this node prepares to end its epoch. */
+  readonly isHandingOver?: () => boolean;
   readonly failoverAfterMs?: number | undefined;
   /** Returns true if the answer to a write is waiting for replicas. */
   readonly hasWaitingWrites?: () => boolean;
@@ -64,6 +71,8 @@ export class LeaseGranter {
   readonly #lateIds = new Set<string>();
   /** The monotonic time at which a fresh read last waited for this node to be in step. */
   #readWaitedMs = Number.NEGATIVE_INFINITY;
+  /** The length of lease that the links call for. */
+  #leaseMs = LEASE_MS;
   #minAppliedLsn = Number.POSITIVE_INFINITY;
   /**
    * True if the other members have been asked who the primary is. This node asks them when no replica holds a
@@ -156,6 +165,16 @@ export class LeaseGranter {
     return this.#leases.isFollowedBy(nodeId);
   }
 
+  /** True if this replica, should it take over, would wait out all leases that this node has granted. */
+  isOutwaitedBy(nodeId: string): boolean {
+    return this.#leases.isOutwaitedBy(nodeId, this.leftMsMax);
+  }
+
+  /** No lease that this node knows of lasts longer than this from now. It is at least `LEASE_MS`. */
+  get leftMsMax(): number {
+    return Math.max(LEASE_MS, this.#options.longLeases?.leftMs ?? 0);
+  }
+
   /** True if the replica has a lease, even one that it can't use for reads. */
   hasLease(nodeId: string): boolean {
     return this.#leases.holders.includes(nodeId);
@@ -207,8 +226,8 @@ export class LeaseGranter {
   presumeLeases(): void {
     const { keepsStep, membership, followers } = this.#options;
     for (const { nodeId } of keepsStep() ? membership.others : []) {
-      if (followers.get(nodeId)?.streamId == null) this.#leases.presume(nodeId);
-      this.#grace.renew(nodeId, LEASE_MS);
+      if (followers.get(nodeId)?.streamId == null) this.#leases.presume(nodeId, this.leftMsMax);
+      this.#grace.renew(nodeId, this.leftMsMax);
     }
     this.#grace.watch();
     this.#updateMinAppliedLsn();
@@ -217,7 +236,7 @@ export class LeaseGranter {
   /** Call this for each progress report, before the report is stored in the follower table. */
   notePace(follower: Follower, stream: LeaseStream): void {
     const nowMs = this.#options.clock.monotonicMs();
-    const lagMs = this.#lagMs(follower, follower.awaitedLsn);
+    const lagMs = this.#lagMs(stream, follower, follower.awaitedLsn);
     stream.readerPace.noteLag(follower, lagMs, nowMs);
     stream.holderPace.noteLag(follower, lagMs, nowMs);
   }
@@ -226,9 +245,14 @@ export class LeaseGranter {
    * Handles the lease fields in a replica's progress report (`Confirmation`). Store the report in the
    * follower table before calling this.
    */
-  noteConfirmation(nodeId: string, stream: LeaseStream, { leaseRequest, receivedGrant }: Confirmation): void {
+  noteConfirmation(nodeId: string, stream: LeaseStream, confirmation: Confirmation): void {
+    const { leaseRequest, receivedGrant, leaseMsMax = LEASE_MS, echoMs } = confirmation;
+    if (echoMs !== undefined) stream.link.noteRoundTrip(this.#options.clock.monotonicMs() - echoMs);
     if (receivedGrant !== undefined) this.#leases.noteReceived(nodeId, receivedGrant);
-    if (leaseRequest !== undefined) this.#handleRequest(leaseRequest, nodeId, stream);
+    if (leaseRequest !== undefined) {
+      stream.link.leaseMsMax = leaseMsMax;
+      this.#handleRequest(leaseRequest, nodeId, stream);
+    }
     this.publish();
   }
 
@@ -278,26 +302,52 @@ export class LeaseGranter {
       (member) => member.nodeId === nodeId && member.durableLsn !== null,
     );
     if (!keepsStep() || !counts || this.isMuted) return;
+    this.#leaseMs = this.#chooseLeaseMs();
     const pace = this.#judgePace(nodeId, stream);
     if (pace === 'too-slow') return;
     if (pace === 'late') this.#lateIds.add(nodeId);
     else this.#lateIds.delete(nodeId);
-    const grant = { ask: request, lsn: wal.end.lsn };
+    const leaseMs = this.#leaseMsOf(stream);
+    const grant = { ask: request, lsn: wal.end.lsn, leaseMs: leaseMs === LEASE_MS ? undefined : leaseMs };
     this.#leases.grant(nodeId, grant);
-    this.#grace.renew(nodeId, LEASE_MS);
+    this.#grace.renew(nodeId, leaseMs);
     // A replica must not serve up-to-date reads if it is late, or if another holder may have taken over. It
     // still gets a grant, because confirming one is how it proves that it follows this node.
-    const isUsable =
-      pace === 'in-step' && this.#areAllFollowing(this.recordedIds?.filter((id) => id !== nodeId) ?? []);
-    stream.pendingGrant = isUsable ? grant : { ask: request, lsn: UNREACHABLE_LSN };
+    const isUsable = pace === 'in-step' && this.#endsBeforeSuccessor(nodeId, leaseMs);
+    stream.pendingGrant = isUsable ? grant : { ...grant, lsn: UNREACHABLE_LSN };
     stream.readerPace.noteGrant(clock.monotonicMs());
     stream.holderPace.noteGrant(clock.monotonicMs());
     stream.wake();
   }
 
+  #chooseLeaseMs(): number {
+    const { longLeases, streams, followers } = this.#options;
+    if (longLeases === undefined || this.recordedIds === null) return LEASE_MS;
+    const links = [...streams()]
+      .filter(({ nodeId }) => nodeId !== undefined && followers.get(nodeId)?.neverTakesOver !== true)
+      .map(({ link }) => link);
+    const leaseMs = leaseLengthMs(links, longLeases.leaseMsMax);
+    return longLeases.admit(leaseMs) ? leaseMs : LEASE_MS;
+  }
+
+  #leaseMsOf({ link }: LeaseStream): number {
+    return Math.min(this.#leaseMs, link.leaseMsMax ?? LEASE_MS);
+  }
+
+  /** True if a lease that this replica gets now would end before another primary acknowledges a write. */
+  #endsBeforeSuccessor(nodeId: string, leaseMs: number): boolean {
+    const others = this.recordedIds?.filter((id) => id !== nodeId) ?? [];
+    if (!this.#areAllFollowing(others)) return false;
+    if (leaseMs === LEASE_MS) return true;
+    return (
+      this.#options.isHandingOver?.() !== true &&
+      others.every((id) => this.#leases.isOutwaitedBy(id, leaseMs))
+    );
+  }
+
   #judgePace(nodeId: string, stream: LeaseStream): 'in-step' | 'late' | 'too-slow' {
     const { wal, followers, fence } = this.#options;
-    const lagMs = this.#lagMs(followers.get(nodeId)!, wal.end.lsn);
+    const lagMs = this.#lagMs(stream, followers.get(nodeId)!, wal.end.lsn);
     if (stream.readerPace.allows(lagMs)) return 'in-step';
     if (this.recordedIds?.includes(nodeId) !== true) return 'too-slow';
     if (fence!()!.isFixed && lagMs <= FIXED_HOLDER_LAG_MS_MAX) return 'in-step';
@@ -305,8 +355,10 @@ export class LeaseGranter {
   }
 
   /** Returns the lag that is the follower's own fault, or 0 if it has applied `lsn`. */
-  #lagMs({ appliedLsn, awaitedSinceMs }: Follower, lsn: number): number {
-    return appliedLsn >= lsn ? 0 : this.#stalls.runningMsSince(awaitedSinceMs);
+  #lagMs(stream: LeaseStream, { appliedLsn, awaitedSinceMs }: Follower, lsn: number): number {
+    if (appliedLsn >= lsn) return 0;
+    // The limits of the lag grow by as much as the lease has grown.
+    return this.#stalls.runningMsSince(awaitedSinceMs) - (this.#leaseMsOf(stream) - LEASE_MS);
   }
 
   #isWaitedFor(nodeId: string): boolean {

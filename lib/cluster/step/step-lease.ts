@@ -19,17 +19,22 @@
  * node and then the old value on another. So the primary announces `minAppliedLsn`, the LSN that all holders
  * have applied. If a read finds a value with a higher LSN, the read waits until `minAppliedLsn` catches up.
  */
+import * as v from 'valibot';
 import type { Clock } from '../../env/time/clock.ts';
 import { SharedTimer, type TimedWaiter } from '../../env/time/shared-timer.ts';
 
 /** The duration of a lease, and therefore the longest time that writes wait for a dead or frozen replica. */
 export const LEASE_MS = 600;
+/** On a slow link, a lease may be up to this long (see `long-leases.ts`). */
+export const LEASE_MS_MAX = 2_000;
+/** Checks the length of a lease in a peer's message. */
+export const LEASE_LENGTH = v.pipe(v.number(), v.minValue(LEASE_MS), v.maxValue(LEASE_MS_MAX));
 export const LEASE_RENEWAL_MS = 150;
 /**
  * The primary lets a lease last 1% longer than the replica does, in case their clocks run at different rates.
  * The margin is generous: a quartz clock drifts by about 0.01%.
  */
-const DRIFT_MAX = 0.01;
+export const DRIFT_MAX = 0.01;
 /**
  * A node that replaces the primary waits this long after the last grant that it has received. That grant lets
  * the old primary go on for one lease, and a lease that it grants at the last moment lasts for another.
@@ -50,31 +55,34 @@ export interface StepGrant {
   /** The number of the lease request that this grant answers. */
   readonly ask: number;
   readonly lsn: number;
+  /** The length of the lease, if it is not `LEASE_MS`. */
+  readonly leaseMs?: number | undefined;
 }
 
 /**
  * The time at which a lease starts, on both the monotonic clock and the wall clock. The wall clock is needed
  * because the monotonic clock stops while a machine is suspended.
  *
- * The lease ends as soon as `LEASE_MS` has passed on either clock. So setting the wall clock back can't
+ * The lease ends as soon as `leaseMs` has passed on either clock. So setting the wall clock back can't
  * extend a lease. Setting it forward can end a lease early, which is harmless: the next renewal starts a new
  * one.
  */
 interface LeaseStart {
   readonly monotonicMs: number;
   readonly wallMs: number;
+  readonly leaseMs: number;
 }
 
-function startNow(clock: Clock): LeaseStart {
-  return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+function startNow(clock: Clock, leaseMs = LEASE_MS): LeaseStart {
+  return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs(), leaseMs };
 }
 
 function isRunning(start: LeaseStart | undefined, clock: Clock): boolean {
-  return (
-    start !== undefined &&
-    clock.monotonicMs() - start.monotonicMs < LEASE_MS &&
-    clock.wallMs() - start.wallMs < LEASE_MS
-  );
+  return start !== undefined && ageMs(start, clock) < start.leaseMs;
+}
+
+function ageMs(start: LeaseStart, clock: Clock): number {
+  return Math.max(clock.monotonicMs() - start.monotonicMs, clock.wallMs() - start.wallMs);
 }
 
 interface GrantedLease extends TimedWaiter {
@@ -149,19 +157,25 @@ export class GrantedLeases {
     return isRunning(this.#leases.get(nodeId)?.received, this.#clock);
   }
 
+  /** True if this replica, should it take over, would wait until a lease of `leaseMs` from now has ended. */
+  isOutwaitedBy(nodeId: string, leaseMs: number): boolean {
+    const received = this.#leases.get(nodeId)?.received;
+    return received !== undefined && ageMs(received, this.#clock) + leaseMs <= 2 * received.leaseMs;
+  }
+
   /**
    * Records a lease for the replica. Until the lease ends, writes at `ack=step` wait for that replica. Call
    * this method before sending the grant, because the replica may use the lease as soon as the grant arrives.
    */
-  grant(nodeId: string, { ask, lsn }: StepGrant): void {
+  grant(nodeId: string, { ask, lsn, leaseMs = LEASE_MS }: StepGrant): void {
     const nowMs = this.#clock.monotonicMs();
     const held = this.#leases.get(nodeId);
     const grants = held?.grants ?? new Map<number, LeaseStart>();
     for (const [earlier, start] of grants) if (!isRunning(start, this.#clock)) grants.delete(earlier);
-    this.#set({
+    this.#set(leaseMs, {
       nodeId,
       joinLsn: held !== undefined && held.deadlineMs > nowMs ? held.joinLsn : lsn,
-      grants: grants.set(ask, startNow(this.#clock)),
+      grants: grants.set(ask, startNow(this.#clock, leaseMs)),
       received: held?.received,
     });
   }
@@ -170,12 +184,14 @@ export class GrantedLeases {
    * Makes writes wait for the given replica as if it had just been granted a lease. The replica may still
    * hold a lease that a former primary granted, or that this node granted before a restart.
    */
-  presume(nodeId: string): void {
-    this.#set({ nodeId, joinLsn: -1, grants: new Map(), received: undefined });
+  presume(nodeId: string, leaseMs: number): void {
+    this.#set(leaseMs, { nodeId, joinLsn: -1, grants: new Map(), received: undefined });
   }
 
-  #set(lease: Omit<GrantedLease, 'deadlineMs'>): void {
-    const deadlineMs = this.#clock.monotonicMs() + LEASE_MS * (1 + DRIFT_MAX);
+  #set(leaseMs: number, lease: Omit<GrantedLease, 'deadlineMs'>): void {
+    const endMs = this.#clock.monotonicMs() + leaseMs * (1 + DRIFT_MAX);
+    // The replica may still rely on an earlier, longer lease.
+    const deadlineMs = Math.max(endMs, this.#leases.get(lease.nodeId)?.deadlineMs ?? endMs);
     this.#leases.set(lease.nodeId, { ...lease, deadlineMs });
     this.#timer.schedule(deadlineMs);
   }
@@ -239,16 +255,17 @@ export class HeldLease {
     if (nowMs - this.#lastRequestMs < LEASE_RENEWAL_MS) return undefined;
     this.#lastRequestMs = nowMs;
     this.#requestCount += 1;
-    this.#requests.set(this.#requestCount, startNow(this.#clock));
+    this.#requests.set(this.#requestCount, startNow(this.#clock, LEASE_MS_MAX));
     for (const [request, start] of this.#requests) {
       if (!isRunning(start, this.#clock)) this.#requests.delete(request);
     }
     return this.#requestCount;
   }
 
-  accept({ ask, lsn }: StepGrant, visibleLsn: number): void {
-    const start = this.#requests.get(ask);
-    if (start === undefined) return;
+  accept({ ask, lsn, leaseMs = LEASE_MS }: StepGrant, visibleLsn: number): void {
+    const request = this.#requests.get(ask);
+    if (request === undefined) return;
+    const start = { ...request, leaseMs };
     this.#activate(visibleLsn);
     this.#pending = { start, lsn };
     this.#grantedRequest = ask;

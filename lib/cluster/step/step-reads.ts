@@ -16,7 +16,7 @@ import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import { ReplicatedReads } from './replicated-reads.ts';
-import { LEASE_MS } from './step-lease.ts';
+import { LEASE_MS, LEASE_MS_MAX } from './step-lease.ts';
 import { FIXED_HOLDER_LAG_MS_MAX } from './step-pace.ts';
 import type { StepReadsApi } from './step-reads-api.ts';
 
@@ -29,7 +29,7 @@ import type { StepReadsApi } from './step-reads-api.ts';
  */
 const APPLY_TIMEOUT_MS = 1.1 * LEASE_MS;
 /** With an arbiter, a replica can stay in step for two leases after a late holder's last grant. */
-const HOLDERS_TIMEOUT_MS = FIXED_HOLDER_LAG_MS_MAX + 3 * LEASE_MS;
+const HOLDERS_TIMEOUT_MS = FIXED_HOLDER_LAG_MS_MAX + 3 * LEASE_MS_MAX;
 const POLL_INTERVAL_MS = 10;
 
 export interface StepReadsOptions {

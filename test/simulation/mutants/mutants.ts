@@ -976,8 +976,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/step/step-lease.ts',
-        from: 'const deadlineMs = this.#clock.monotonicMs() + LEASE_MS * (1 + DRIFT_MAX);',
-        to: 'const deadlineMs = this.#clock.monotonicMs() + LEASE_MS / 2;',
+        from: 'const endMs = this.#clock.monotonicMs() + leaseMs * (1 + DRIFT_MAX);',
+        to: 'const endMs = this.#clock.monotonicMs() + leaseMs / 2;',
       },
     ],
     plan: { ...IN_STEP, operations: FEW },
