@@ -249,8 +249,8 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: HOLDER_PLAN,
-        from: 'replica.isAwaited && replica.hasLease',
-        to: 'replica.isAwaited && (replica.hasLease || replica.isReplaced)',
+        from: 'replica.isAwaited && !replica.isGone',
+        to: 'replica.isAwaited && (!replica.isGone || replica.isReplaced)',
       },
     ],
     plan: { ...DRILLS_ONLY, arbiter: { drills: ['replica-emptied'] } },
