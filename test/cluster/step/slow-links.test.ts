@@ -130,7 +130,8 @@ describe('nodes with an arbiter on a slow link', () => {
     it('on a restarted primary, even if its failoverAfterMs is lower now', async () => {
       cluster.isolate(c);
       roundTripsMs = {};
-      cluster.network.faultOf = ({ to }) => ({ refuse: to === c.url });
+      // The primary's questions to the replica fail at once, so that they don't delay its start.
+      cluster.network.lead(a.url, c.url, 'http://nowhere');
       a.kill();
       await a.start({ failoverAfterMs: 1_000 });
       await expectNoStaleRead(a);
