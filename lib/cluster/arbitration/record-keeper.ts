@@ -1,7 +1,7 @@
 /**
  * The primary's side of automatic failover: keeps the holders in the record true.
  *
- * - Shrink first: when a holder's lease ends, the primary swaps it out, and only then stops waiting for it.
+ * - Shrink first: when a holder is gone, the primary swaps it out, and only then stops waiting for it.
  * - Grow last: the primary waits for a replica, lets it catch up, and only then swaps it in.
  * - Doubt: after a restart or a swap without an answer, the primary stops waiting for no replica until the
  *   record's version has moved. No earlier swap can take effect after that.
