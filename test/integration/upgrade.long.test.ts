@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
-import { PROMOTE } from '../support/program.ts';
+import { LAUNCHER, PROMOTE } from '../support/program.ts';
 import { skipNaming } from '../support/requires.ts';
 
 const SMALL = { 'segment-bytes': '64KiB', 'checkpoint-operations': 100 } as const;
@@ -81,6 +81,40 @@ for (const release of releases().slice(0, 2)) {
       await late.restart();
       await fresh.restart();
       await expectTogether(old, [fresh, late], 'exchanged');
+    });
+
+    it('upgrades a pair with an arbiter node by node, and can fail over at each step', async () => {
+      const flags = { arbiter: `file://${cluster.directory}/arbiter`, 'ack-default': 'step' };
+      const a = await cluster.start('a', flags, previous);
+      const b = await cluster.start('b', { ...flags, follow: a.url }, previous);
+      const untilReady = (): Promise<void> =>
+        eventually(async () => {
+          const statuses = await Promise.all([a.status(), b.status()]);
+          return statuses.every(({ inStep, failover }) => inStep && failover!.isPossible);
+        });
+      const failOver = async (from: NodeProcess, to: NodeProcess, value: string): Promise<void> => {
+        await from.set('key', value);
+        await untilReady();
+        await from.kill();
+        await eventually(async () => (await to.status()).role === 'primary');
+        expect(await to.get('key')).to.equal(value);
+        await from.restart();
+        await untilReady();
+      };
+      const upgrade = async (node: NodeProcess): Promise<void> => {
+        await node.stop();
+        node.program = LAUNCHER;
+        await node.restart();
+        await untilReady();
+      };
+
+      await untilReady();
+      await upgrade(b);
+      await failOver(a, b, 'from old to new');
+      await failOver(b, a, 'from new to old');
+      await upgrade(a);
+      expect((await b.status()).role).to.equal('primary');
+      await failOver(b, a, 'between new ones');
     });
   });
 }
