@@ -31,6 +31,8 @@ import { planTakeover } from './takeover-plan.ts';
 
 /** The members have at least this long to answer, and attempts are at most this far apart. */
 const ASK_MS = 250;
+/** A process that has just started does not know yet how far away the members are, and needs their answers. */
+const UNPROVEN_ASK_MS = 1_500;
 
 export interface TakeoverParts {
   readonly node: ClusterOptions;
@@ -38,7 +40,7 @@ export interface TakeoverParts {
   readonly facts: NodeFacts;
   readonly members: Pick<MemberList, 'all'>;
   readonly generation: Pick<CurrentGeneration, 'downstream'>;
-  readonly upstream: Pick<UpstreamLink, 'primaryContactMs'>;
+  readonly upstream: Pick<UpstreamLink, 'primaryContactMs' | 'promisedUntilMs'>;
   readonly proof: Pick<Proof, 'isProven' | 'attempt'>;
   readonly failover: Failover;
   readonly file: FailoverFile;
@@ -132,12 +134,21 @@ export class Takeover {
     return members.all.some((member) => member.nodeId === nodeId && failover.peers.isRefusing(member.url));
   }
 
+  /** On a slow link, the time for the members' answers grows by as much as the lease has grown. */
+  get #askMs(): number {
+    const { proof, upstream } = this.#parts;
+    if (!proof.isProven) return UNPROVEN_ASK_MS;
+    const twoLeasesMs = upstream.promisedUntilMs - upstream.primaryContactMs;
+    return ASK_MS + Math.max(0, Math.round((twoLeasesMs - SUCCESSOR_WAIT_MS) / 2));
+  }
+
   async #askMembers(): Promise<readonly PeerState[]> {
     const { node, facts, members, failover } = this.#parts;
     const urls = members.all.filter(({ nodeId }) => nodeId !== facts.nodeId).map(({ url }) => url);
     // A silent primary uses up the whole wait. So the last wait before the timeout is made to end with it.
     const leftMs = this.#failoverAfterMs - this.#silence.measureMs();
-    const waitMs = leftMs < 2 * ASK_MS ? Math.max(leftMs, ASK_MS) : ASK_MS;
+    const askMs = this.#askMs;
+    const waitMs = leftMs < 2 * askMs ? Math.max(leftMs, askMs) : askMs;
     const answers = await failover.peers.askStates(urls, sleep(node.environment.clock, waitMs));
     return [...answers.values()].filter(({ clusterId }) => clusterId === facts.clusterId);
   }
@@ -190,7 +201,7 @@ export class Takeover {
     const { known } = register;
     const winner = members.all.find(({ nodeId }) => nodeId === known?.primary && nodeId !== facts.nodeId);
     if (winner === undefined || facts.peerState().history.find(known!.epoch.id) !== undefined) return;
-    const answers = await failover.peers.askStates([winner.url], sleep(node.environment.clock, ASK_MS));
+    const answers = await failover.peers.askStates([winner.url], sleep(node.environment.clock, this.#askMs));
     for (const peer of answers.values()) failover.receiveState(peer);
   }
 

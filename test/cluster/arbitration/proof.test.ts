@@ -140,6 +140,15 @@ describe('a primary whose disk was rolled back', () => {
     expect([cluster.primaries, a.get('late')]).to.deep.equal([['b'], 'late']);
   });
 
+  it('leaves the role to a restarted holder at a distant site', async () => {
+    const { cluster, a, b } = await rolledBackPair();
+    b.kill();
+    cluster.network.faultOf = ({ target }) => (target === '/peer/state' ? { delayMs: 600 } : undefined);
+    for (const machine of [a, b]) await machine.start();
+    await cluster.untilWritesAreBack(b);
+    expect(b.get('late')).to.equal('late');
+  });
+
   it('stays out if a holder that it does not reach objects', async () => {
     const { cluster, a, b } = await rolledBackPair();
     b.kill();
