@@ -58,6 +58,9 @@ export interface RoutingHost extends Pick<EngineSource, 'state' | 'engine'> {
   readonly notReady: () => ShiplogError;
 }
 
+/** A write waits this much longer for a restarted primary, so that it outlasts a challenge. */
+const PROOF_MS = 5_000;
+
 const LOCAL: WriteRoute = { kind: 'local' };
 
 export class WriteRouter implements WriteRouting {
@@ -98,10 +101,11 @@ export class WriteRouter implements WriteRouting {
     return isChanging(state) || (state === 'following' && this.#host.upstreamUrl() === null);
   }
 
-  /** Waits while a new primary is taking over, but for at most `forwardTimeoutMs`. */
+  /** Waits for a limited time while a new primary takes over, or a restarted one proves itself. */
   async untilRoleSettled(): Promise<void> {
     const { changes, clock, settings } = this.#host;
-    const deadline = deadlineAfter(clock, settings().forwardTimeoutMs, () => new Error('the deadline'));
+    const waitMs = settings().forwardTimeoutMs + (this.#host.state() === 'proving' ? PROOF_MS : 0);
+    const deadline = deadlineAfter(clock, waitMs, () => new Error('the deadline'));
     while (this.isPrimaryChanging && !deadline.signal.aborted) {
       await changes.next(deadline.signal).catch(() => {});
     }

@@ -27,7 +27,7 @@ describe('a pair with an arbiter', () => {
     a.kill();
     cluster.arbiter.stored = null;
     cluster.heal();
-    await a.start({ restartGraceMs: 1_000 });
+    await a.start();
     await cluster.untilHealed(a, b);
     await cluster.expectWritten(a, 'key', 'all');
   });

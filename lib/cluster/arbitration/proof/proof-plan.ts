@@ -76,8 +76,11 @@ function planChallenge(facts: ProofFacts, hasReachedHolder: boolean): ProofPlan 
   if (isCopy && peers.length === 0 && away.length > 0) {
     return pending(`it runs on a copied data directory, and waits for ${namesOf(away)}`);
   }
-  const hasOtherHolder = record.holders.some((nodeId) => nodeId !== own.nodeId);
-  if (!hasReachedHolder && hasOtherHolder && graceLeftMs > 0) {
+  // A holder whose data was emptied or copied is back under its name with a new id, so it will not boot.
+  const isReplaced = (holderId: string): boolean =>
+    away.some(({ nodeId, name }) => nodeId === holderId && peers.some((peer) => peer.name === name));
+  const mayHolderBoot = record.holders.some((nodeId) => nodeId !== own.nodeId && !isReplaced(nodeId));
+  if (!hasReachedHolder && mayHolderBoot && graceLeftMs > 0) {
     return pending(`it waits ${graceLeft} for another holder, which may have more of the log`);
   }
   if (archive.kind !== 'passed' && graceLeftMs > 0) {
