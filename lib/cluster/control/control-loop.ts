@@ -91,8 +91,10 @@ export class ControlLoop {
     this.#dueMs.set(duty, Number.POSITIVE_INFINITY);
     const running = this.#attempt(duty).then((restMs) => {
       this.#running.delete(duty);
+      // A tiny fraction of a millisecond would vanish in the sum, and the duty would be due without a rest.
+      const dueMs = this.#parts.clock.monotonicMs() + Math.ceil(restMs);
       // If news have removed the entry meanwhile, the duty is due again at once.
-      if (this.#dueMs.has(duty)) this.#dueMs.set(duty, this.#parts.clock.monotonicMs() + restMs);
+      if (this.#dueMs.has(duty)) this.#dueMs.set(duty, dueMs);
       this.#wake();
     });
     this.#running.set(duty, running);
