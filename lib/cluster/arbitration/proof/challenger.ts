@@ -32,6 +32,8 @@ export class Challenger {
   readonly #parts: ChallengerParts;
   #posted: { readonly challenge: Challenge; readonly passesMs: number } | undefined;
   #finding: Finding = { kind: 'pending' };
+  /** The nonce of the other process's challenge for which this one has last waited. */
+  #yieldedNonce: string | undefined;
   #readMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: ChallengerParts) {
@@ -66,6 +68,12 @@ export class Challenger {
       return REST_INTERVAL_MS;
     }
     const entry = await probe.read();
+    const { message } = entry;
+    const hasYielded = this.#yieldedNonce !== undefined;
+    if (hasYielded && message?.kind === 'challenge' && message.nonce !== this.#yieldedNonce) {
+      return this.#yieldTo(message);
+    }
+    this.#yieldedNonce = undefined;
     const own = facts.peerState();
     const challenge: Challenge = {
       kind: 'challenge',
@@ -88,8 +96,7 @@ export class Challenger {
     const askedMs = this.#nowMs();
     const { message } = await probe.read();
     if (message?.nonce !== challenge.nonce) {
-      // Two challengers would overwrite each other for ever, so the other one gets the time to finish.
-      return this.#retryAfter(message?.kind === 'challenge' ? OBJECTION_WINDOW_MS + REST_INTERVAL_MS : 0);
+      return message?.kind === 'challenge' ? this.#yieldTo(message) : this.#retryAfter(0);
     }
     // If this log has grown since, a holder with more than the challenge states proves nothing.
     if (challenge.endLsn !== null && challenge.endLsn !== facts.peerState().end.lsn)
@@ -98,6 +105,12 @@ export class Challenger {
     if (message.kind === 'objection') this.#finding = { kind: 'refuted', reason: message.reason };
     else if (askedMs >= passesMs) this.#finding = { kind: 'passed' };
     return askedMs < passesMs ? Math.min(READ_INTERVAL_MS, passesMs - this.#nowMs()) : READ_INTERVAL_MS;
+  }
+
+  /** Challengers would overwrite each other for ever, so one that has lost its turn lets the others finish. */
+  #yieldTo({ nonce }: Challenge): number {
+    this.#yieldedNonce = nonce;
+    return this.#retryAfter(OBJECTION_WINDOW_MS + REST_INTERVAL_MS);
   }
 
   #retryAfter(delayMs: number): number {

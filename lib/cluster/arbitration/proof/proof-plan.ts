@@ -49,14 +49,15 @@ export function planProof(facts: ProofFacts): ProofPlan {
     ({ nodeId, state }) =>
       nodeId !== own.nodeId && record.holders.includes(nodeId) && state !== 'bootstrapping',
   );
-  const further = holders.find((peer) => !['same-epoch', 'behind'].includes(judgePeer(own, peer).kind));
+  const further = holders.find((peer) => hasMore(peer, own));
   if (further !== undefined) return { kind: 'wait', reason: `${further.name} has more of the log` };
   const engaged = holders.find(({ nodeId, isFollowing }) => isFollowing && !followerIds.includes(nodeId));
   if (engaged !== undefined) return { kind: 'wait', reason: `${engaged.name} hears another primary` };
   // A proven holder has every acknowledged write, so a node whose log reaches as far has lost none.
   if (holders.some(({ failover }) => failover?.isProven === true)) return { kind: 'proven' };
 
-  const isOwnRecord = record.primary === own.nodeId && record.epoch.id === own.history.current?.id;
+  const isOwnRecord =
+    record.primary === own.nodeId && (record.epoch.id === own.history.current?.id || isFurthestOfAll(facts));
   if (holders.length === 0 && !isOwnRecord && own.state !== 'proving' && !isPrimary(own)) {
     const reason =
       `${own.name} has not been in step since it started, and no other holder confirms its position: ` +
@@ -64,6 +65,23 @@ export function planProof(facts: ProofFacts): ProofPlan {
     return { kind: 'wait', reason };
   }
   return planChallenge(facts, holders.length > 0);
+}
+
+function hasMore(peer: PeerState, own: PeerState): boolean {
+  return !['same-epoch', 'behind'].includes(judgePeer(own, peer).kind);
+}
+
+/**
+ * The record may name this node for an epoch that its log lacks. Either the node never opened that epoch, or
+ * its disk was rolled back. If all members answer and none has more, there is no better node to wait for.
+ */
+function isFurthestOfAll({ own, peers, record }: ProofFacts): boolean {
+  const otherIds = [...record.holders, ...own.members.map(({ nodeId }) => nodeId)].filter(
+    (id) => id !== own.nodeId,
+  );
+  return otherIds.every((id) =>
+    peers.some((peer) => peer.nodeId === id && peer.state !== 'bootstrapping' && !hasMore(peer, own)),
+  );
 }
 
 function planChallenge(facts: ProofFacts, hasReachedHolder: boolean): ProofPlan {
