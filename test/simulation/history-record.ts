@@ -253,5 +253,7 @@ export type ViolationCode =
   // 9 locks
   | 'lock-held-twice'
   // 10 protected writes
+  | 'wrong-undo'
+  | 'position-in-step-lost'
   | 'protected-write-lost'
   | 'stale-in-step';

@@ -47,17 +47,28 @@ export type ArbiterFaultName =
   | 'crash-at-swap'
   | 'freeze-at-swap'
   | 'cut-off-at-swap'
-  | 'holder-set-back';
+  | 'holder-set-back'
+  | 'arbiter-full'
+  | 'arbiter-url-edited'
+  | 'machine-rolled-back'
+  | 'cloned'
+  | 'stalls'
+  | 'slow-syncs'
+  | 'no-block-left'
+  | 'distant-sites';
 
 /** Only worlds with an arbiter have `pause` and `restore-arbiter`. */
 export type ActionName = (typeof ACTIONS)[number] | 'pause' | 'restore-arbiter';
 
 export interface ArbiterPlan {
   readonly failoverAfterMs?: number;
+  readonly restartGraceMs?: number;
   /** The number of clients whose reads without a `Shiplog-Step` header are judged. */
   readonly readers?: number;
   /** The number of clients that compete for a lock. */
   readonly lockClients?: number;
+  /** If true, a further client makes mistakes and undoes them. */
+  readonly undoes?: boolean;
   /** These drills follow when the cluster has come to rest. */
   readonly drills?: readonly DrillName[];
 }

@@ -15,6 +15,7 @@ import { Node } from '../../lib/node/node.ts';
 import type { NodeOptions } from '../../lib/node/node-options.ts';
 import { type DiskCall, type DiskFault, MemoryDisk, type MemoryDiskOptions } from '../support/memory-disk.ts';
 import { MemoryStores } from '../support/memory-stores.ts';
+import type { MemoryNetwork } from '../support/memory-transport.ts';
 import { noMetrics } from '../support/no-metrics.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { DiscardedLogs } from './discarded-logs.ts';
@@ -60,8 +61,8 @@ interface ArmedFault {
   readonly fault: DiskFault;
 }
 
-/** A disk as it was at the end of an earlier incarnation. */
-interface DiskImage {
+/** A disk as it was at an earlier moment. */
+export interface DiskImage {
   readonly disk: MemoryDisk;
   readonly stores: MemoryStores;
 }
@@ -77,11 +78,20 @@ export interface MachineConfig {
   readonly peers: readonly string[];
 }
 
+/** A clone has the name and the address of its original, in a network of its own. */
+interface Cloning {
+  readonly original: SimulatedMachine;
+  readonly island: MemoryNetwork;
+}
+
 /** A node writes down within this time that its clock was set. */
 const CLOCK_NOTICED_MS = 3_000;
 
 export class SimulatedMachine {
   readonly name: string;
+  readonly network: MemoryNetwork;
+  /** The machine of which this one is a clone. */
+  readonly original: SimulatedMachine | undefined;
   url: string;
   /** Where it was before, oldest first. */
   readonly formerUrls: string[] = [];
@@ -93,6 +103,11 @@ export class SimulatedMachine {
   stores: MemoryStores;
   /** Slower than usual by this factor. */
   diskSlowness = 1;
+  /** Each sync takes this much longer. */
+  syncDelayMs = 0;
+  /** From the next start on, the configuration spells the arbiter's URL in another way. */
+  isArbiterUrlEdited = false;
+  failoverPriority: number | undefined;
   wallOffsetMs = 0;
   #clockSetMs = Number.NEGATIVE_INFINITY;
   #endedMs = 0;
@@ -112,6 +127,7 @@ export class SimulatedMachine {
   #armed: ArmedFault[] = [];
   /** While the disk hangs, its writes wait for this promise. */
   #diskHang: PromiseWithResolvers<void> | undefined;
+  #isDiskFull = false;
   #haltAs: CrashKind = 'kill';
   /** What it last called durable, on this disk. */
   #durable: Position | undefined;
@@ -123,10 +139,12 @@ export class SimulatedMachine {
   #released = Promise.withResolvers<void>();
   #restartNow = new AbortController();
 
-  constructor(world: World, name: string, config: MachineConfig) {
+  constructor(world: World, name: string, config: MachineConfig, cloning?: Cloning) {
     this.#world = world;
     this.name = name;
-    this.url = `http://${name}`;
+    this.network = cloning?.island ?? world.network;
+    this.original = cloning?.original;
+    this.url = this.original?.url ?? `http://${name}`;
     this.config = config;
     this.#random = world.random.fork();
     this.#diskRandom = world.random.fork();
@@ -201,7 +219,7 @@ export class SimulatedMachine {
   async supervise(): Promise<never> {
     for (;;) {
       while (this.isHeldDown) await this.#released.promise;
-      this.#world.network.lighten(this.url);
+      this.network.lighten(this.url);
       await this.#runOnce();
       this.#restartNow = new AbortController();
       await sleep(
@@ -221,7 +239,7 @@ export class SimulatedMachine {
   }
 
   async #runOnce(): Promise<void> {
-    const { clock, network, trace } = this.#world;
+    const { clock, trace } = this.#world;
     this.#putClockRight();
     const process = new Incarnation(
       new ProcessClock(
@@ -230,7 +248,7 @@ export class SimulatedMachine {
         () => this.wallOffsetMs,
         this.#clockRate,
       ),
-      network.transportOf(this.url),
+      this.network.transportOf(this.url),
     );
     this.#incarnation = process;
     trace.event(this.name, 'starts');
@@ -256,7 +274,7 @@ export class SimulatedMachine {
         lsn: Math.min(this.#durable.lsn, this.#setAsideAfterLsn),
       });
     }
-    this.#world.network.listen(this.url, nodeHandler(node));
+    this.network.listen(this.url, nodeHandler(node));
     this.node = node;
     await node.takeUpRole();
     this.startErrors.splice(0);
@@ -285,7 +303,7 @@ export class SimulatedMachine {
       metrics: noMetrics(),
       stores: this.stores,
       version: '0.0.0-simulated',
-      name: this.name,
+      name: (this.original ?? this).name,
       dataDirectory: DATA_DIRECTORY,
       advertiseUrl: this.url,
       follow: this.config.follow,
@@ -308,6 +326,8 @@ export class SimulatedMachine {
       arbiter: arbiter?.connect(this, process.clock),
       archive: archive?.connect(this, process.clock),
       failoverAfterMs: plan.arbiter?.failoverAfterMs,
+      restartGraceMs: plan.arbiter?.restartGraceMs,
+      failoverPriority: this.failoverPriority,
     };
     return mutation.nodeOptions?.(options) ?? options;
   }
@@ -348,10 +368,10 @@ export class SimulatedMachine {
     this.#world.counters.crashes += 1;
     this.#end(process);
     if (kind === 'kill') {
-      this.#world.network.unlisten(this.url);
+      this.network.unlisten(this.url);
       this.disk = this.disk.kill(this.#diskOptions());
     } else {
-      this.#world.network.darken(this.url);
+      this.network.darken(this.url);
       this.disk = this.disk.crash({ garble }, this.#diskOptions());
       this.stores.crash((atRisk) => this.#random.below(atRisk + 1));
     }
@@ -372,7 +392,7 @@ export class SimulatedMachine {
     node.beginStop();
     await Promise.race([sleep(this.#world.clock, 20), process.ended]);
     if (process.isOver) return;
-    this.#world.network.unlisten(this.url);
+    this.network.unlisten(this.url);
     this.node = undefined;
     const isClean = await Promise.race([
       node.stop().then(
@@ -427,6 +447,13 @@ export class SimulatedMachine {
     return this.#takeImage();
   }
 
+  /** Returns a snapshot of a volume for this machine to start on. Nothing in it shows that it is a copy. */
+  snapshot(of: DiskImage = this): DiskImage {
+    const stores = this.#newStores();
+    stores.copyFrom(of.stores);
+    return { disk: of.disk.snapshot({ ...this.#diskOptions(), capacityBytes: Infinity }), stores };
+  }
+
   #takeImage(): DiskImage {
     const disk = this.disk.kill(this.#diskOptions());
     this.disk = this.disk.kill(this.#diskOptions());
@@ -468,7 +495,7 @@ export class SimulatedMachine {
     this.isFrozen = true;
     this.#world.trace.event(this.name, 'freezes');
     this.#incarnation.clock.freeze();
-    this.#world.network.freeze(this.url);
+    this.network.freeze(this.url);
   }
 
   thaw(): void {
@@ -476,7 +503,7 @@ export class SimulatedMachine {
     this.isFrozen = false;
     this.#world.trace.event(this.name, 'thaws');
     this.#incarnation?.clock.thaw();
-    this.#world.network.thaw(this.url);
+    this.network.thaw(this.url);
   }
 
   // ——— disk ———
@@ -498,6 +525,18 @@ export class SimulatedMachine {
     return () => this.#endDiskHang();
   }
 
+  /** Refuses every write, also into blocks that a file has, until the returned function is called. */
+  fillDisk(): () => void {
+    this.#isDiskFull = true;
+    this.disk.setCapacity(0);
+    return () => this.#freeDisk();
+  }
+
+  #freeDisk(): void {
+    this.#isDiskFull = false;
+    this.disk.setCapacity(Number.POSITIVE_INFINITY);
+  }
+
   #endDiskHang(): void {
     this.#diskHang?.resolve();
     this.#diskHang = undefined;
@@ -508,7 +547,8 @@ export class SimulatedMachine {
     this.#endDiskHang();
     this.#armed = [];
     this.diskSlowness = 1;
-    this.disk.setCapacity(Number.POSITIVE_INFINITY);
+    this.syncDelayMs = 0;
+    this.#freeDisk();
   }
 
   /** Directories with segments, of all generations. */
@@ -531,6 +571,7 @@ export class SimulatedMachine {
     if (call.to?.endsWith('/splice.json') === true) this.discarded.noteLogs(this.disk);
     const mutated = this.#world.mutation.diskFault?.(call, this.name);
     if (mutated !== undefined) return mutated;
+    if (this.#isDiskFull && call.name === 'writeAt') return { kind: 'error', code: 'ENOSPC' };
     for (const armed of this.#armed) {
       if (armed.names.length > 0 && !armed.names.includes(call.name)) continue;
       if (armed.path !== undefined && !armed.path.test(call.path)) continue;
@@ -548,7 +589,9 @@ export class SimulatedMachine {
     if (!isWrite && this.diskSlowness === 1) return DONE;
     const clock = this.#incarnation?.clock;
     if (clock === undefined) return DONE;
-    const delayMs = this.#world.plan.diskMs * this.diskSlowness * (0.5 + this.#random.uniform());
+    const delayMs =
+      this.#world.plan.diskMs * this.diskSlowness * (0.5 + this.#random.uniform()) +
+      (call.name.startsWith('sync') ? this.syncDelayMs : 0);
     if (this.#diskHang !== undefined) return this.#diskHang.promise.then(() => sleep(clock, delayMs));
     return sleep(clock, delayMs);
   }

@@ -21,7 +21,8 @@ import { Lineages } from './checkers/lineages.ts';
 import { confirmations } from './checkers/mutation.ts';
 import { CountingClient } from './counting-client.ts';
 import type { Counters } from './counters.ts';
-import { Drills, isHealthy } from './failover/drills.ts';
+import { Drills } from './failover/drills.ts';
+import { isHealthy } from './failover/health.ts';
 import { FailoverClients } from './failover/failover-clients.ts';
 import type { SimulatedArbiter } from './failover/simulated-arbiter.ts';
 import { ListingClient } from './listing-client.ts';
@@ -230,7 +231,7 @@ class Run {
   async #drill(arbiter: SimulatedArbiter): Promise<boolean> {
     let isOver = false;
     const working = Promise.all(this.#clients.map((client) => client.run(() => !isOver)));
-    const isHealed = await new Drills(this.#world, arbiter).run();
+    const isHealed = await new Drills(this.#world, arbiter, this.#operators).run();
     isOver = true;
     await working;
     return isHealed;

@@ -1,10 +1,11 @@
 /** Runs the seeds that its parent sends, one after the other. */
 import { flushCompileCache } from 'node:module';
 import { SimulationLoader } from './mutants/simulation-loader.ts';
-import { MUTANTS } from './mutants/mutants.ts';
 import type { SeedOrder, SeedReport } from './seed-worker.ts';
 
 const loader = await SimulationLoader.open();
+// The mutants' plans import the product, which the loader has to see first.
+const { MUTANTS } = await import('./mutants/mutants.ts');
 // This process will be killed, and Node writes its compile cache only when a process ends by itself.
 flushCompileCache();
 

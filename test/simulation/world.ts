@@ -59,6 +59,7 @@ const CALM_AFTER_MS = 12_000;
 /** The key that `World.probe` writes. */
 export const PROBE_KEY = 'rest';
 
+const POLL_MS = 50;
 const RESYNC_MS = 2_000;
 const RESYNCS_MAX = 10;
 
@@ -148,10 +149,23 @@ export class World {
   get addresses(): readonly string[] {
     return [
       ...this.machines.map((machine) => machine.url),
-      ...Array.from({ length: this.plan.clientCount }, (_, index) => `http://c${index + 1}`),
+      ...this.clientUrls,
       'http://operator',
       ...(this.arbiter === undefined ? [] : [ARBITER_URL]),
     ];
+  }
+
+  get clientUrls(): readonly string[] {
+    return Array.from({ length: this.plan.clientCount }, (_, index) => `http://c${index + 1}`);
+  }
+
+  /** Returns true if the condition comes to hold within the given time. */
+  async within(limitMs: number, condition: () => boolean | Promise<boolean>): Promise<boolean> {
+    for (const endMs = this.clock.monotonicMs() + limitMs; this.clock.monotonicMs() <= endMs;) {
+      if (await condition()) return true;
+      await this.sleep(POLL_MS);
+    }
+    return false;
   }
 
   sleep(ms: number): Promise<void> {
@@ -415,6 +429,8 @@ export class World {
       this.forgottenSince.delete(machine.nodeId ?? '');
     } else if (message === 'the primary is gone: this node takes over') {
       counters.takeovers += 1;
+    } else if (message === 'handing over to a fitter node') {
+      counters.handovers += 1;
     } else if (message.startsWith('dropping a torn tail')) {
       counters.tornTails += 1;
     } else if (/^operations that .* were set aside/.test(message)) {

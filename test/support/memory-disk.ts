@@ -139,6 +139,11 @@ export class MemoryDisk implements Disk {
   /** Ends the process: nothing is lost but what only the process knew. */
   kill(next: Partial<MemoryDiskOptions> = {}): MemoryDisk {
     this.#halt();
+    return this.snapshot(next);
+  }
+
+  /** Returns a copy of the volume as it is now. The process goes on. */
+  snapshot(next: Partial<MemoryDiskOptions> = {}): MemoryDisk {
     return new MemoryDisk(this.#nextOptions(this.#random.below(0x1_0000_0000), next), this.#root.copy());
   }
 

@@ -16,6 +16,7 @@ import {
   type TransportRequest,
   type TransportResponse,
 } from '../../lib/env/network/transport.ts';
+import { LongWire } from './long-wire.ts';
 
 /** What happens to the bytes of one direction of one exchange. Offsets count bytes of the body. */
 export interface FlowFault {
@@ -72,6 +73,8 @@ export class MemoryNetwork {
   #count = 0;
   /** How long a piece is on its way, asked for each. */
   latencyMs: (from: string, to: string) => number = () => 0;
+  /** A further delay in each direction. Unlike `latencyMs`, it does not hold up the pieces that follow. */
+  distanceMs: (from: string, to: string) => number = () => 0;
   /** Asked once for every exchange, before it begins. */
   faultOf: (exchange: ExchangeInfo) => Fault | undefined = () => undefined;
 
@@ -208,6 +211,7 @@ export class MemoryNetwork {
     const exchange = new Exchange(info, fault, {
       passage: (isRequest) => (isRequest ? this.#passage(from, to) : this.#passage(to, from)),
       open: (isRequest) => (isRequest ? this.open(from, to) : this.open(to, from)),
+      wire: (chunks) => new LongWire(this.#clock, chunks, () => this.distanceMs(from, to)),
     });
     this.#live.add(exchange);
     void exchange.ended.then(() => this.#live.delete(exchange));
@@ -247,6 +251,7 @@ export class MemoryNetwork {
     // Both have to hear each other before a byte of the request leaves.
     await this.#passage(from, to);
     await this.#passage(to, from);
+    if (this.distanceMs(from, to) > 0) await sleep(this.#clock, this.distanceMs(from, to));
     if (fault.delayMs !== undefined) await sleep(this.#clock, fault.delayMs);
     while (this.#dark.has(to)) await this.#changed.promise;
     if (fault.refuse === true || !this.#handlers.has(to)) {
@@ -262,9 +267,12 @@ export class MemoryNetwork {
 
   /** Resolves when a byte of `from` would reach `to`. */
   async open(from: string, to: string): Promise<void> {
-    while (this.#blocked.has(linkOf(from, to)) || this.#frozen.has(from) || this.#frozen.has(to)) {
-      await this.#changed.promise;
-    }
+    while (!this.isOpen(from, to)) await this.#changed.promise;
+  }
+
+  isOpen(from: string, to: string): boolean {
+    const isBlocked = this.#blocked.size > 0 && this.#blocked.has(linkOf(from, to));
+    return !isBlocked && !this.#frozen.has(from) && !this.#frozen.has(to);
   }
 }
 
@@ -290,6 +298,7 @@ interface Link {
   passage(isRequest: boolean): Promise<void>;
   /** Resolves when something could be carried over. */
   open(isRequest: boolean): Promise<void>;
+  wire(chunks: AsyncIterator<Uint8Array>): LongWire;
 }
 
 class Exchange {
@@ -421,6 +430,7 @@ class Exchange {
     onEnd: () => void = () => {},
   ): AsyncIterable<Uint8Array> {
     const chunks = source[Symbol.asyncIterator]();
+    const wire = this.#link.wire(chunks);
     const endByte = Math.min(fault.cutAfterBytes ?? Infinity, fault.stallAfterBytes ?? Infinity);
     let rest: Buffer = Buffer.alloc(0);
     let offset = 0;
@@ -433,7 +443,7 @@ class Exchange {
       while (rest.length === 0) {
         await this.#link.open(isRequest);
         if (offset >= endByte) return await this.#stopHere(fault);
-        const { done, value } = await chunks.next();
+        const { done, value } = await wire.next();
         if (done === true) {
           onEnd();
           return { done: true, value: undefined };

@@ -68,6 +68,9 @@ export class SimulatedArchive {
   #noteChange(request: ObjectRequest): void {
     const { caller, method, name } = request;
     this.#world.trace.event('store', `${method} by ${caller}: ${name}`);
+    if (!this.#world.machines.some((machine) => machine.name === caller)) {
+      return this.#world.violate('clone-acts', `${caller} changes the archive: ${method} ${name}`);
+    }
     if (method === 'delete') this.#world.counters.archiveDeletes += 1;
     if (this.random.chance(COPY_SHARE)) this.#takeCopy();
     this.faults.noteChange(request);

@@ -35,7 +35,11 @@ describe('check of protected writes', () => {
 
   it('finds a value that was read in step, and that a failover has taken back', () => {
     const reads = [read('a', 'v2', [5, 6], '1.aaaa-3'), read('a', 'v1', [7, 8], '2.bbbb-3')];
-    expect(judge(FAILOVER, V1, LOCAL_V2, ...reads)).to.deep.equal(['stale-in-step']);
+    expect(judge(FAILOVER, V1, LOCAL_V2, ...reads)).to.deep.equal(['position-in-step-lost', 'stale-in-step']);
+  });
+
+  it('finds a position that was given out in step, and that a failover has taken back', () => {
+    expect(judge(FAILOVER, V1, read('a', 'v1', [5, 6], '1.aaaa-3'))).to.deep.equal(['position-in-step-lost']);
   });
 
   it('judges reads only until a promotion is forced', () => {

@@ -4,8 +4,9 @@
  * - Every protected write is in the surviving log, even if no replica had confirmed it.
  * - Protected writes and the reads without a `Shiplog-Step` header are linearizable, on whichever nodes and
  *   in whichever epochs they ran. Any other write may take effect at any time after it began, or never.
+ * - The position that such a read gives out is in the surviving log.
  *
- * A forced promotion gives up both promises, so the check ends where the first forced epoch begins.
+ * A forced promotion gives up these promises, so the check ends where the first forced epoch begins.
  */
 import type { HistoryRecord, MutationRecord, ReadRecord, Violation } from '../history-record.ts';
 import { describeRecord, violation } from './describe-record.ts';
@@ -23,7 +24,7 @@ export function checkProtectedWrites(
   const reads = readsInStep.filter(({ endedAt }) => endedAt! < forcedAt);
   const mutations = records.filter(isMutation).filter(mayBeStored);
   return [
-    ...(forced.length === 0 ? lostWrites(mutations, lineages) : []),
+    ...(forced.length === 0 ? [...lostWrites(mutations, lineages), ...lostPositions(reads, lineages)] : []),
     ...anomalies([...mutations.map(operationOfMutation), ...reads.map(operationOfRead)]),
   ];
 }
@@ -41,6 +42,14 @@ function lostWrites(mutations: readonly MutationRecord[], lineages: Lineages): r
         `it was acknowledged at ack=${record.ackAsked}, and is not in the log: ${describeRecord(record)}`,
         record,
       ),
+    );
+}
+
+function lostPositions(reads: readonly ReadRecord[], lineages: Lineages): readonly Violation[] {
+  return reads
+    .filter(({ position }) => position !== null && !lineages.survives(position))
+    .map((read) =>
+      violation('position-in-step-lost', `its position is not in the log: ${describeRecord(read)}`, read),
     );
 }
 

@@ -30,6 +30,7 @@ import { describeRecord, violation } from './describe-record.ts';
 import type { Lineages } from './lineages.ts';
 import { isLock } from './locks.ts';
 import { confirmations, isAnsweredRead, isMutation, isStored, mayBeStored } from './mutation.ts';
+import { isUndone } from './undos.ts';
 
 export function checkSet(records: readonly HistoryRecord[], lineages: Lineages): CheckReport {
   const mutations = records.filter(isMutation);
@@ -352,7 +353,7 @@ function judgeDeletes(mutations: readonly MutationRecord[], lineages: Lineages):
 }
 
 function hasOwnCheck(key: string): boolean {
-  return isCounter(key) || isLock(key);
+  return isCounter(key) || isLock(key) || isUndone(key);
 }
 
 function phantomReason(key: string, write: MutationRecord | undefined): string | undefined {

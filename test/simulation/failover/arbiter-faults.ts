@@ -4,6 +4,19 @@ import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { ArbiterFaultName } from '../plan.ts';
 import type { SimulatedMachine } from '../simulated-machine.ts';
 import type { World } from '../world.ts';
+import { isHealthy } from './health.ts';
+import { cloneOntoIsland } from './island.ts';
+import {
+  cutLinks,
+  cutOff,
+  editArbiterUrl,
+  holdDown,
+  moveSitesApart,
+  setBack,
+  slowSyncs,
+  stall,
+} from './machine-faults.ts';
+import { restartGraceMsOf } from './timing.ts';
 import { ARBITER_URL, type ArbiterTrouble, type SimulatedArbiter } from './simulated-arbiter.ts';
 
 /** Some faults end before a replica takes over, some during the takeover, and some long after it. */
@@ -12,6 +25,9 @@ const DURATIONS_MS = [1_500, 4_000, 10_000] as const;
 const HELD_SWAP_MS = [0, 1_500, 5_000] as const;
 /** A replica that was killed is usually a holder again after this long. */
 const REJOIN_MS = 2_500;
+const CLONE_MS = 15_000;
+/** All other faults have ended after this many graces. */
+const GRACE_RESTARTS_MAX = 6;
 
 export class ArbiterFaults {
   readonly #world: World;
@@ -62,6 +78,22 @@ export class ArbiterFaults {
         });
       case 'holder-set-back':
         return await this.#setBack(machine);
+      case 'arbiter-full':
+        return await this.#trouble('full');
+      case 'arbiter-url-edited':
+        return await this.#during(editArbiterUrl(machine));
+      case 'machine-rolled-back':
+        return await this.#rollBack(machine);
+      case 'cloned':
+        return await this.#clone();
+      case 'stalls':
+        return await stall(this.#world, machine, this.#durationMs());
+      case 'slow-syncs':
+        return await this.#during(slowSyncs(machine));
+      case 'no-block-left':
+        return await this.#during(machine.fillDisk());
+      case 'distant-sites':
+        return await this.#during(moveSitesApart(this.#world));
       default:
         return unreachable(fault);
     }
@@ -83,12 +115,52 @@ export class ArbiterFaults {
     if (primary === undefined || primary === replica || primary.isHeldDown || replica.isHeldDown) return;
     const releasePrimary = holdDown([primary], 'power-cut');
     const releaseReplica = holdDown([replica], 'power-cut');
-    await world.sleep(100);
-    world.loseDisk(replica);
-    replica.replaceDisk(older);
-    world.trace.event('nemesis', `${replica.name} starts on an ${older ? 'older' : 'empty'} disk`);
+    await setBack(world, replica, older);
     releaseReplica();
     await this.#during(releasePrimary);
+  }
+
+  /** Puts a machine back to a snapshot, whatever its role was and is. It may boot before the others. */
+  async #rollBack(machine: SimulatedMachine): Promise<void> {
+    const world = this.#world;
+    if (machine.node === undefined) return;
+    const snapshot = machine.snapshot();
+    await world.sleep(this.#durationMs());
+    // Nothing can save the writes that only this machine has.
+    if (!(await world.within(REJOIN_MS, () => isHealthy(world))) || !world.claimDisk(machine)) return;
+    const others = world.machines.filter((each) => each !== machine && !each.isHeldDown);
+    const release = holdDown([machine], 'power-cut');
+    const releaseOthers = holdDown(this.#random.chance(0.5) ? others : [], 'power-cut');
+    await setBack(world, machine, snapshot);
+    release();
+    await Promise.all([this.#during(releaseOthers), this.#keepWithinGrace(machine)]);
+  }
+
+  /**
+   * A rollback may go unnoticed if other faults keep the holders away beyond the grace. So the machine
+   * restarts before its grace ends, until it has met them.
+   */
+  async #keepWithinGrace(machine: SimulatedMachine): Promise<void> {
+    const world = this.#world;
+    const hasMetOthers = (): boolean =>
+      !['starting', 'proving', undefined].includes(machine.node?.report.status().state);
+    for (let restarts = 0; restarts < GRACE_RESTARTS_MAX; restarts += 1) {
+      if (await world.within(0.9 * restartGraceMsOf(world), hasMetOthers)) return;
+      machine.crash('kill');
+    }
+  }
+
+  /**
+   * Clones the primary, or all machines. Nothing can tell a clone from its original once that is silent. So
+   * the clones run only while the primary can object.
+   */
+  async #clone(): Promise<void> {
+    const world = this.#world;
+    const { primary } = this.#arbiter;
+    if (primary === undefined || !isHealthy(world)) return;
+    const turnOff = cloneOntoIsland(world, this.#random.pick([[primary], world.machines]));
+    await world.within(CLONE_MS, () => primary.node?.role !== 'primary' || !this.#arbiter.serves(primary));
+    turnOff();
   }
 
   #trouble(trouble: ArbiterTrouble): Promise<void> {
@@ -97,40 +169,15 @@ export class ArbiterFaults {
 
   /** Lets a fault last for a while, then calls `end`. */
   async #during(end: () => void): Promise<void> {
-    await this.#world.sleep(this.#random.pick(DURATIONS_MS) * (0.3 + this.#random.uniform()));
+    await this.#world.sleep(this.#durationMs());
     end();
+  }
+
+  #durationMs(): number {
+    return this.#random.pick(DURATIONS_MS) * (0.3 + this.#random.uniform());
   }
 
   #heldSwapMs(): number {
     return this.#random.pick(HELD_SWAP_MS) * this.#random.uniform();
   }
-}
-
-/** Cuts a machine off from the other nodes and the arbiter, but not from clients. Returns the cure. */
-export function cutOff(world: World, machine: SimulatedMachine): () => void {
-  const others = world.machines.filter((each) => each !== machine).map(({ url }) => url);
-  return cutLinks(world, machine, [...others, ARBITER_URL]);
-}
-
-/** Lets nothing pass between a machine and the given addresses. Returns the function that joins them. */
-export function cutLinks(
-  { network }: World,
-  { url }: SimulatedMachine,
-  others: readonly string[],
-): () => void {
-  for (const other of others) network.partition(url, other);
-  return () => {
-    for (const other of others) network.join(url, other);
-  };
-}
-
-/** Crashes the machines, and returns the function that lets them start again. */
-export function holdDown(machines: readonly SimulatedMachine[], kind: 'kill' | 'power-cut'): () => void {
-  for (const machine of machines) {
-    machine.isHeldDown = true;
-    machine.crash(kind);
-  }
-  return () => {
-    for (const machine of machines) machine.release();
-  };
 }

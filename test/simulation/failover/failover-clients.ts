@@ -2,30 +2,34 @@
 import { Lineages } from '../checkers/lineages.ts';
 import { checkLocks } from '../checkers/locks.ts';
 import { checkProtectedWrites } from '../checkers/protected-writes.ts';
+import { checkUndos } from '../checkers/undos.ts';
 import type { HistoryTruth, Violation } from '../history-record.ts';
 import type { World } from '../world.ts';
 import { LockClient } from './lock-client.ts';
 import { StampedReader } from './stamped-reader.ts';
+import { UndoClient } from './undo-client.ts';
 
 export class FailoverClients {
   readonly #world: World;
   readonly #readers: readonly StampedReader[];
   readonly #lockClients: readonly LockClient[];
+  readonly #undoClients: readonly UndoClient[];
   #isStopping = false;
   #running: Promise<unknown> | undefined;
 
   constructor(world: World) {
     this.#world = world;
-    const { readers = 0, lockClients = 0 } = world.plan.arbiter ?? {};
+    const { readers = 0, lockClients = 0, undoes = false } = world.plan.arbiter ?? {};
     this.#readers = Array.from({ length: readers }, (_, index) => new StampedReader(world, `c${index + 1}`));
     this.#lockClients = Array.from(
       { length: lockClients },
       (_, index) => new LockClient(world, `c${index + 1}`),
     );
+    this.#undoClients = undoes ? [new UndoClient(world)] : [];
   }
 
   start(): void {
-    const clients = [...this.#readers, ...this.#lockClients];
+    const clients = [...this.#readers, ...this.#lockClients, ...this.#undoClients];
     this.#running = Promise.all(clients.map((client) => client.run(() => !this.#isStopping)));
   }
 
@@ -39,7 +43,9 @@ export class FailoverClients {
   judge(truth: HistoryTruth): readonly Violation[] {
     const { records, hasForced } = this.#world;
     const reads = this.#readers.flatMap(({ readsInStep }) => readsInStep);
+    const undone = this.#undoClients.flatMap(({ undos }) => undos);
     return [
+      ...(hasForced ? [] : checkUndos(undone, truth.log)),
       ...checkProtectedWrites(records, reads, new Lineages(truth)),
       ...(hasForced ? [] : checkLocks(this.#lockClients.flatMap(({ tenures }) => tenures))),
     ];

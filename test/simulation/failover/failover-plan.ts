@@ -1,7 +1,7 @@
 /** Draws the plan of a world with an arbiter: the profile `failover`. */
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { ActionName, ArbiterFaultName, SimulationPlan } from '../plan.ts';
-import { DRILLS } from './drills.ts';
+import { DRILLS, DRILL_NEEDS } from './drills.ts';
 
 const ARBITER_FAULT_WEIGHTS: Readonly<Record<ArbiterFaultName, number>> = {
   'arbiter-away': 5,
@@ -15,6 +15,14 @@ const ARBITER_FAULT_WEIGHTS: Readonly<Record<ArbiterFaultName, number>> = {
   'freeze-at-swap': 4,
   'cut-off-at-swap': 4,
   'holder-set-back': 1,
+  'arbiter-full': 3,
+  'arbiter-url-edited': 2,
+  'machine-rolled-back': 6,
+  cloned: 4,
+  stalls: 4,
+  'slow-syncs': 3,
+  'no-block-left': 3,
+  'distant-sites': 2,
 };
 
 const ACTION_WEIGHTS: readonly (readonly [ActionName, number])[] = [
@@ -45,17 +53,22 @@ export function withArbiter(plan: SimulationPlan, random: SeededRandom): Simulat
     .map(([name, weight]) => [name, weight * random.pick([0.3, 1, 3])] as const);
   const upheavals = (): number => (random.chance(UPHEAVAL_SHARE) ? 1 : 0);
   const isStepping = random.chance(0.15);
+  const drill = random.pick(DRILLS);
+  const needs = DRILL_NEEDS[drill] ?? {};
   return {
     ...plan,
+    ...(needs.archive && { archive: needs.archive }),
     ...(isStepping && { only: 'stepping', networkMs: 10 }),
     arbiter: {
       // With a short wait, replicas often try to take over from a primary that is alive.
-      failoverAfterMs: random.pick([2_000, 2_000, 1_000]),
+      failoverAfterMs: needs.failoverAfterMs ?? random.pick([2_000, 2_000, 1_000]),
+      restartGraceMs: random.pick([15_000, 15_000, 30_000]),
+      undoes: !isStepping && random.chance(0.3),
       readers: isStepping ? 0 : 2,
       lockClients: isStepping ? 0 : random.pick([0, 2, 3]),
-      drills: [random.pick(DRILLS)],
+      drills: [drill],
     },
-    nodeCount: random.pick([2, 3]),
+    nodeCount: needs.nodeCount ?? random.pick([2, 3]),
     hasCascade: false,
     clientCount: 3,
     calmOperations: 6,

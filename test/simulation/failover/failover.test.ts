@@ -1,11 +1,14 @@
 import { expect } from 'chai';
 import { WITH_ARBITER } from '../mutants/plans.ts';
 import { runSimulation } from '../simulation.ts';
-import { DRILLS } from './drills.ts';
+import type { DrillName } from './drills.ts';
+import { OUTAGES } from './strikes/outages.ts';
+
+const DRILLS = [...(Object.keys(OUTAGES) as DrillName[]), 'primary-disk-hangs'] as const;
 
 describe('automatic failover, in the simulation', () => {
   for (const nodeCount of [2, 3]) {
-    it(`brings writes back after each kind of fault, and heals ${nodeCount} nodes without an operator`, async () => {
+    it(`brings writes back after each kind of outage, and heals ${nodeCount} nodes without an operator`, async () => {
       const { violations, counters } = await runSimulation({
         seed: nodeCount,
         plan: {

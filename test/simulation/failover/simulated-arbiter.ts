@@ -1,6 +1,6 @@
 /**
- * The arbiter of a simulated cluster: one register with compare-and-swap, at an address of the network.
- * The register itself is always correct. Its faults are those of a real store and of the way to it.
+ * The arbiter of a simulated cluster: the record and the probe entry, each with compare-and-swap, at an
+ * address of the network. The entries are always correct. The faults are those of a real store and of the way to it.
  *
  * A request that has left a node travels on the world's clock. So it may arrive after its caller has given
  * up, crashed or restarted.
@@ -21,11 +21,14 @@ export const ARBITER_URL = 'http://arbiter';
  *   silent    each call is swallowed
  *   slow      requests and answers take up to seconds
  *   flaky     some answers get lost, and some swaps are applied long after their caller got an error
+ *   full      reads work, and each write is refused
  */
-export type ArbiterTrouble = 'refusing' | 'silent' | 'slow' | 'flaky';
+export type ArbiterTrouble = 'refusing' | 'silent' | 'slow' | 'flaky' | 'full';
 
 /** Lets a fault strike at the next swap. Returns for how many milliseconds the swap is held up. */
 export type SwapTrap = (caller: SimulatedMachine) => number;
+
+type CallName = 'read' | 'swap' | 'verify' | 'read probe' | 'swap probe';
 
 const SLOW_MS = [200, 800, 3_000] as const;
 const LATE_SWAP_MS = [300, 2_000, 8_000] as const;
@@ -41,6 +44,8 @@ export class SimulatedArbiter {
   #troubles: ArbiterTrouble[] = [];
   #traps: SwapTrap[] = [];
   #stored: StoredText | null = null;
+  #probe: StoredText | null = null;
+  #probeCount = 0;
   #record: StoredRecord | undefined;
   /** True from a restore until the next swap. The record may be outdated then, through no fault of a node. */
   #isRestored = false;
@@ -66,13 +71,33 @@ export class SimulatedArbiter {
   connect(machine: SimulatedMachine, clock: Clock): Arbiter {
     const caller = { machine, clock };
     return {
-      url: 'simulated://arbiter',
+      url: machine.isArbiterUrlEdited ? 'simulated://arbiter,spare' : 'simulated://arbiter',
       read: (signal) => this.#call(caller, signal, 'read', () => this.#stored),
       compareAndSwap: (expectedVersion, text, signal) =>
         this.#call(caller, signal, 'swap', () => this.#swap(machine, expectedVersion, text)),
-      verify: (signal) => this.#call(caller, signal, 'verify', () => {}),
+      probe: {
+        read: (signal) => this.#call(caller, signal, 'read probe', () => this.#probe),
+        compareAndSwap: (expectedVersion, text, signal) =>
+          this.#call(caller, signal, 'swap probe', (): SwapResult =>
+            (this.#probe?.version ?? null) === expectedVersion
+              ? this.#storeProbe(machine, text)
+              : { kind: 'conflict' },
+          ),
+      },
+      verify: async (signal) => {
+        await this.#call(caller, signal, 'verify', () =>
+          this.#storeProbe(machine, `check ${this.#probeCount}`),
+        );
+      },
       close: () => Promise.resolve(),
     };
+  }
+
+  /** Returns true if a call of this machine would succeed now, without delay. */
+  serves({ network, url }: SimulatedMachine): boolean {
+    return (
+      this.#troubles.length === 0 && network.isOpen(url, ARBITER_URL) && network.isOpen(ARBITER_URL, url)
+    );
   }
 
   /** Starts a trouble, and returns the function that ends it. */
@@ -92,6 +117,7 @@ export class SimulatedArbiter {
   restore(backup: StoredText | null): void {
     this.#isRestored = true;
     this.#stored = backup;
+    this.#probe = null;
     this.#record = backup === null ? undefined : parseStoredRecord(backup.text);
     this.#world.trace.event('arbiter', backup === null ? 'is wiped' : `is restored to ${backup.text}`);
   }
@@ -104,7 +130,7 @@ export class SimulatedArbiter {
   async #call<Value>(
     { machine, clock }: { readonly machine: SimulatedMachine; readonly clock: Clock },
     signal: AbortSignal,
-    name: 'read' | 'swap' | 'verify',
+    name: CallName,
     execute: () => Value,
   ): Promise<Value> {
     // A process that is frozen or gone sends nothing.
@@ -119,38 +145,46 @@ export class SimulatedArbiter {
           signal.removeEventListener('abort', onAbort);
           settle();
         });
-      this.#exchange(machine, name === 'swap', execute).then(
+      this.#exchange(machine, name, execute).then(
         (value) => deliver(() => resolve(value)),
         (error: unknown) => deliver(() => reject(new Error(messageOf(error)))),
       );
     });
   }
 
-  async #exchange<Value>(machine: SimulatedMachine, isSwap: boolean, execute: () => Value): Promise<Value> {
+  async #exchange<Value>(machine: SimulatedMachine, name: CallName, execute: () => Value): Promise<Value> {
     const { url } = machine;
-    await this.#travel(url, ARBITER_URL);
+    const isWrite = !name.startsWith('read');
+    await this.#travel(machine, url, ARBITER_URL);
     if (this.#troubles.includes('refusing')) throw new Error('the arbiter refuses connections');
     if (this.#troubles.includes('silent')) return await new Promise<never>(() => {});
-    const trap = isSwap ? this.#traps.shift() : undefined;
+    if (isWrite && this.#troubles.includes('full')) throw new Error('the arbiter has no space left');
+    const trap = name === 'swap' ? this.#traps.shift() : undefined;
     if (trap !== undefined) await this.#world.sleep(trap(machine));
 
     const isMishandled = this.#troubles.includes('flaky') && this.#random.chance(FLAKY_SHARE);
-    if (isMishandled && isSwap && this.#random.chance(0.5)) {
-      this.#world.counters.lateSwaps += 1;
+    if (isMishandled && isWrite && this.#random.chance(0.5)) {
+      if (name === 'swap') this.#world.counters.lateSwaps += 1;
       this.#world.clock.setTimer(this.#random.below(this.#random.pick(LATE_SWAP_MS)), execute);
       throw new Error('the arbiter has timed out');
     }
     const value = execute();
-    await this.#travel(ARBITER_URL, url);
+    await this.#travel(machine, ARBITER_URL, url);
     if (isMishandled) throw new Error('the answer of the arbiter was lost');
     return value;
   }
 
-  async #travel(from: string, to: string): Promise<void> {
-    const { network } = this.#world;
+  async #travel({ network }: SimulatedMachine, from: string, to: string): Promise<void> {
     await network.open(from, to);
     const delayMs = this.#troubles.includes('slow') ? this.#random.below(this.#random.pick(SLOW_MS)) : 0;
     await this.#world.sleep(network.latencyMs(from, to) + delayMs);
+  }
+
+  #storeProbe(caller: SimulatedMachine, text: string): SwapResult {
+    this.#probeCount += 1;
+    this.#probe = { text, version: `p${this.#probeCount}` };
+    this.#world.trace.event('arbiter', `stores a probe for ${caller.name}: ${text.trim()}`);
+    return { kind: 'swapped', version: this.#probe.version };
   }
 
   #swap(caller: SimulatedMachine, expectedVersion: string | null, text: string): SwapResult {
@@ -166,6 +200,7 @@ export class SimulatedArbiter {
     this.history.push(this.#stored);
     trace.event('arbiter', `stores version ${version} for ${caller.name}: ${this.#describe(this.#record)}`);
     this.#world.counters.swaps += 1;
+    if (caller.original !== undefined) this.#world.violate('clone-acts', `${caller.name} changes the record`);
     this.holderJudge.judge();
     return { kind: 'swapped', version };
   }

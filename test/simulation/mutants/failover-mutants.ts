@@ -1,6 +1,6 @@
 /** Takes each safeguard of automatic failover away once: see mutant.ts. */
 import type { Mutant } from './mutant.ts';
-import { WITH_ARBITER } from './plans.ts';
+import { WITH_ARBITER, drillPlan } from './plans.ts';
 
 const HOLDER_PLAN = 'cluster/arbitration/holder-plan.ts';
 const RECORD_KEEPER = 'cluster/arbitration/record-keeper.ts';
@@ -35,7 +35,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: HOLDER_PLAN,
-        from: 'replica.hasCaughtUp && mayJoin(replica)',
+        from: 'replica.hasCaughtUp && mayJoin(replica) && replica.outwaitsLeases',
         to: 'replica.isAwaited && mayJoin(replica)',
       },
       {
@@ -96,8 +96,8 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
         to: 'new Set(known.holders)',
       },
     ],
-    plan: { ...DRILLS_ONLY, arbiter: { drills: ['primary-restarts-as-it-adds-a-holder'] } },
-    caughtAt: 1,
+    plan: { ...DRILLS_ONLY, arbiter: { drills: ['primary-restarts-as-it-adds-a-holder'] }, nodeCount: 3 },
+    caughtAt: 7,
   },
   {
     name: 'any-one-holder-is-enough',
@@ -147,7 +147,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: RACE_FOR_THE_RECORD,
-    caughtAt: 5,
+    caughtAt: 18,
   },
   {
     name: 'conflict-retried-blindly',
@@ -186,7 +186,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
         ['arbiter-wiped', 1],
       ],
     },
-    caughtAt: 1,
+    caughtAt: 2,
   },
   {
     name: 'rolled-back-holder-takes-over',
@@ -276,5 +276,13 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
       faults: [['cut-off', 1]],
     },
     caughtAt: 3,
+  },
+  {
+    name: 'undo-overwrites-later-writes',
+    bug: 'B31',
+    story: 'an undo takes back what a client wrote after the mistake',
+    edits: [{ file: 'data/undo/undo-run.ts', from: 'changed.isWrittenLater = true;', to: ';' }],
+    plan: drillPlan('primary-killed', { undoes: true }),
+    caughtAt: 1,
   },
 ];

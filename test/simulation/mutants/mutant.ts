@@ -39,6 +39,8 @@ export const BUGS = {
   B39: 'an archive offers a moment that it does not restore as it was',
   B40: 'retention deletes what a restore needs',
   B41: 'an archive gets a gap without a cause',
+  B42: 'a clone, or a machine that was rolled back, acts as the primary',
+  B43: 'the role of the primary goes to a node that should not get it',
 } as const;
 
 export type Bug = keyof typeof BUGS;

@@ -38,6 +38,8 @@ const ALL_BUGS: readonly Bug[] = [
   'B39',
   'B40',
   'B41',
+  'B42',
+  'B43',
 ];
 
 describe('the mutants', () => {

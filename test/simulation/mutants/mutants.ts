@@ -4,6 +4,7 @@
 import type { Store } from '../../../lib/storage/table/store.ts';
 import type { MemoryStore } from '../../support/memory-store.ts';
 import { ARCHIVE_MUTANTS } from './archive-mutants.ts';
+import { DRILL_MUTANTS } from './drill-mutants.ts';
 import { FAILOVER_MUTANTS } from './failover-mutants.ts';
 import type { Mutant } from './mutant.ts';
 import {
@@ -191,7 +192,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: POWER_CUTS,
-    caughtAt: 1,
+    caughtAt: 2,
   },
   {
     name: 'torn-tails-take-more-with-them',
@@ -286,7 +287,7 @@ export const MUTANTS: readonly Mutant[] = [
       faultsMin: 4,
       actions: [['promote-when-dead', 1]],
     },
-    caughtAt: 1,
+    caughtAt: 2,
   },
   {
     name: 'lagging-replica-promoted',
@@ -475,7 +476,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: '  if (!continues && !isAtEnd && firstLsn < 0) {\n',
       },
     ],
-    caughtAt: 49,
+    caughtAt: 59,
   },
   {
     name: 'nothing-set-aside',
@@ -535,7 +536,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: '      ...(own === null && { min:',
       },
     ],
-    caughtAt: 35,
+    caughtAt: 36,
   },
   {
     name: 'empty-node-founds-a-cluster',
@@ -632,7 +633,7 @@ export const MUTANTS: readonly Mutant[] = [
       { file: 'storage/wal/wal.ts', from: '  if (chain !== header.chain) {', to: '  if (chain < 0) {' },
     ],
     plan: FLIPPED_BITS,
-    caughtAt: 1,
+    caughtAt: 5,
   },
   {
     name: 'late-confirmation-counts',
@@ -670,7 +671,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: '    await Promise.resolve().finally(deadline.cancel);',
       },
     ],
-    caughtAt: 3,
+    caughtAt: 5,
   },
   {
     name: 'reads-show-what-is-not-durable',
@@ -967,7 +968,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: { ...IN_STEP, operations: FEW, networkMs: 40, actions: [['rejoin', 1]] },
-    caughtAt: 9,
+    caughtAt: 10,
   },
   {
     name: 'lease-not-waited-for',
@@ -1074,9 +1075,10 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: { ...WATCHED_KEYS, operations: 200 },
-    caughtAt: 22,
+    caughtAt: 48,
   },
   ...FAILOVER_MUTANTS,
+  ...DRILL_MUTANTS,
   ...ARCHIVE_MUTANTS,
 ];
 

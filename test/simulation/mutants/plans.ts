@@ -1,5 +1,6 @@
 /** Worlds that reach what a seed's own plan would rarely bring about; no mutation in any of them. */
-import type { SimulationPlan } from '../plan.ts';
+import { DRILL_NEEDS, type DrillName } from '../failover/drills.ts';
+import type { ArbiterPlan, SimulationPlan } from '../plan.ts';
 
 /** Machines lose what they had not synced, again and again, in the middle of much work. */
 export const POWER_CUTS = {
@@ -163,6 +164,19 @@ export const WITH_ARBITER = {
   faultsMin: 0,
   actions: [],
 } as const satisfies Partial<SimulationPlan>;
+
+/** Returns the plan of a world in which nothing happens but one drill. */
+export function drillPlan(drill: DrillName, more: ArbiterPlan = {}): Partial<SimulationPlan> {
+  const { failoverAfterMs = 2_000, ...needs } = DRILL_NEEDS[drill] ?? {};
+  return {
+    ...WITH_ARBITER,
+    ...needs,
+    arbiter: { readers: 1, failoverAfterMs, restartGraceMs: 15_000, drills: [drill], ...more },
+    thinkMs: 400,
+    troubleMs: 0,
+    faults: [],
+  };
+}
 
 /** A pair that archives often to a store without faults, and keeps all history. Each mutant adds its trouble. */
 export const ARCHIVED = {

@@ -1,0 +1,210 @@
+/** Takes away the safeguards against sick, cloned and rolled-back machines. One drill catches each mutant. */
+import type { Mutant } from './mutant.ts';
+import { drillPlan } from './plans.ts';
+
+const PROOF_PLAN = 'cluster/arbitration/proof/proof-plan.ts';
+const DISK_WATCH = 'cluster/arbitration/disk-watch.ts';
+const TAKEOVER_PLAN = 'cluster/arbitration/takeover-plan.ts';
+
+export const DRILL_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'no-grace-for-the-holders',
+    bug: 'B42',
+    story: 'a restarted primary goes on alone without waiting for its holders to boot',
+    edits: [
+      {
+        file: PROOF_PLAN,
+        from: 'if (!hasReachedHolder && mayHolderBoot && graceLeftMs > 0)',
+        to: 'if (false)',
+      },
+    ],
+    plan: drillPlan('primary-rolled-back-boots-first'),
+    caughtAt: 2,
+  },
+  {
+    name: 'longer-archive-ignored',
+    bug: 'B42',
+    story: 'a restarted primary goes on though the archive has more than its log',
+    edits: [{ file: PROOF_PLAN, from: "if (archive.kind === 'refuted') return archive;", to: '' }],
+    plan: drillPlan('primary-rolled-back-behind-the-archive'),
+    caughtAt: 1,
+  },
+  {
+    name: 'challenge-not-awaited',
+    bug: 'B42',
+    story: 'a restarted primary goes on before any node could object',
+    edits: [{ file: PROOF_PLAN, from: "if (challenge.kind !== 'passed')", to: 'if (false)' }],
+    plan: drillPlan('all-cloned'),
+    caughtAt: 1,
+  },
+  {
+    name: 'no-node-objects',
+    bug: 'B42',
+    story: 'the running nodes let the challenge of a clone pass',
+    edits: [
+      {
+        file: 'cluster/arbitration/proof/objector.ts',
+        from: 'if (reason === undefined) return;',
+        to: 'return;',
+      },
+    ],
+    plan: drillPlan('primary-cloned'),
+    caughtAt: 1,
+  },
+  {
+    name: 'unproven-holder-vouches',
+    bug: 'B42',
+    story: 'a holder that has just started vouches for its primary, though both are clones',
+    edits: [{ file: PROOF_PLAN, from: 'failover?.isProven === true', to: 'true' }],
+    plan: drillPlan('all-cloned'),
+    caughtAt: 1,
+  },
+  {
+    name: 'edited-url-releases-the-primary',
+    bug: 'B37',
+    story: "a primary forgets its record when the arbiter's URL is spelled in another way",
+    edits: [{ file: 'cluster/record/failover-file.ts', from: '|| isStillBound ?', to: '?' }],
+    plan: drillPlan('old-primary-names-another-arbiter'),
+    caughtAt: 1,
+  },
+  {
+    name: 'full-disk-keeps-the-role',
+    bug: 'B38',
+    story: 'a primary refuses writes for want of space, beside a healthy holder',
+    edits: [{ file: DISK_WATCH, from: '>= FULL_AFTER_MS)', to: '< 0)' }],
+    plan: drillPlan('primary-disk-full'),
+    caughtAt: 1,
+  },
+  {
+    name: 'slow-disk-keeps-the-role',
+    bug: 'B38',
+    story: 'a primary with a slow disk goes on beside a healthy holder',
+    edits: [{ file: DISK_WATCH, from: 'this.slowShare >= SLOW_SHARE_MIN', to: 'false' }],
+    plan: drillPlan('primary-disk-slow', { failoverAfterMs: 5_000 }),
+    caughtAt: 1,
+  },
+  {
+    name: 'only-appends-can-hang',
+    bug: 'B38',
+    story: 'a disk that hangs before the append of a commit goes unnoticed',
+    edits: [
+      {
+        file: DISK_WATCH,
+        from: 'Math.max(this.#sinceMs(this.#commit.writingMs), probedMs)',
+        to: 'this.#sinceMs(this.#commit.writingMs)',
+      },
+    ],
+    plan: drillPlan('primary-disk-hangs-before-a-local-write'),
+    caughtAt: 1,
+  },
+  {
+    name: 'stuck-primary-keeps-the-role',
+    bug: 'B38',
+    story: 'a primary whose writes wait for the arbiter does not hand over to a holder that reaches it',
+    edits: [
+      {
+        file: 'cluster/arbitration/arbitration.ts',
+        from: "lacksArbiter ? 'no-arbiter' : undefined",
+        to: 'undefined',
+      },
+    ],
+    plan: drillPlan('primary-loses-the-arbiter-and-a-replica'),
+    caughtAt: 1,
+  },
+  {
+    name: 'handover-beside-a-full-arbiter',
+    bug: 'B38',
+    story: 'a primary ends its epoch for a successor that the arbiter can not record',
+    edits: [
+      {
+        file: 'cluster/failover/epoch-claims.ts',
+        from: 'if (register.known === null) return;',
+        to: 'return;',
+      },
+    ],
+    plan: drillPlan('primary-restarts-beside-a-full-arbiter'),
+    caughtAt: 1,
+  },
+  {
+    name: 'own-stalls-blamed-on-the-holder',
+    bug: 'B38',
+    story: 'a primary that stalls drops its healthy holder',
+    edits: [{ file: 'cluster/step/own-stalls.ts', from: 'if (fromMs >= untilMs) return;', to: 'return;' }],
+    plan: drillPlan('primary-stalls-and-dies'),
+    caughtAt: 9,
+  },
+  {
+    name: 'idle-primary-drops-its-holder',
+    bug: 'B38',
+    story: 'a primary drops a restarting holder though nothing waits for it',
+    edits: [{ file: 'cluster/step/holder-grace.ts', from: '|| isWaitedFor(nodeId)', to: '|| true' }],
+    plan: drillPlan('replica-restarts-as-the-primary-dies'),
+    caughtAt: 1,
+  },
+  {
+    name: 'lease-ignores-the-round-trip',
+    bug: 'B38',
+    story: 'leases stay short on a slow link, so a distant replica is no holder',
+    edits: [
+      { file: 'cluster/step/lease-granter.ts', from: 'this.#leaseMs = this.#chooseLeaseMs();', to: '' },
+    ],
+    plan: drillPlan('primary-dies-at-a-distant-site'),
+    caughtAt: 3,
+  },
+  {
+    name: 'replica-gives-out-its-own-position',
+    bug: 'B34',
+    story: 'a replica in step gives out a position that another holder lacks',
+    edits: [
+      { file: 'cluster/step/step-reads.ts', from: '? lsn : upstream.replicatedLsn', to: '? lsn : lsn' },
+    ],
+    plan: drillPlan('last-write-reaches-one-replica', { readers: 3 }),
+    caughtAt: 1,
+  },
+  {
+    name: 'successor-need-not-be-fitter',
+    bug: 'B43',
+    story: 'a sick primary hands over to a holder that is nearly as sick',
+    edits: [
+      {
+        file: 'cluster/record/fitness.ts',
+        from: '>= 2 * LOW_SPACE_BYTES',
+        to: '>= 0',
+      },
+    ],
+    plan: drillPlan('primary-disk-full-and-the-others-nearly'),
+    caughtAt: 1,
+  },
+  {
+    name: 'no-rest-between-handovers',
+    bug: 'B43',
+    story: 'a sickness that comes with the role makes the nodes swap back and forth',
+    edits: [
+      {
+        file: 'cluster/arbitration/handover-plan.ts',
+        from: "cause === 'sickness' && isCoolingDown",
+        to: 'false',
+      },
+    ],
+    plan: drillPlan('each-primary-gets-a-slow-disk'),
+    caughtAt: 1,
+  },
+  {
+    name: 'priority-ignored',
+    bug: 'B43',
+    story: 'a holder takes over ahead of an equal one with a higher priority',
+    edits: [
+      { file: TAKEOVER_PLAN, from: 'isEqual && report.priority > own.failover!.priority', to: 'false' },
+    ],
+    plan: drillPlan('preferred-replica-takes-over'),
+    caughtAt: 4,
+  },
+  {
+    name: 'priority-zero-takes-over',
+    bug: 'B43',
+    story: 'a holder takes over though its priority is 0',
+    edits: [{ file: TAKEOVER_PLAN, from: 'own.failover?.priority === 0', to: 'false' }],
+    plan: drillPlan('replicas-have-priority-zero'),
+    caughtAt: 1,
+  },
+];
