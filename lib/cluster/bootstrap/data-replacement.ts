@@ -224,8 +224,9 @@ export class DataReplacement {
     // the disk is full, leave the votes for later: waiting for space would delay reads.
     await fullDisk.trySave('note what became of a promise', async () => {
       await fulfilVotes(book, generation.engine);
-      if (book.hasVotedForPeer)
+      if (book.hasVotedForPeer) {
         await directory.changeIdentity({ kind: 'note', facts: { installedUnder: book.latest!.epoch.id } });
+      }
     });
     // If this node voted to promote another node during the download, the snapshot may hold operations that
     // the new primary lacks. Allow this node to move such operations to a file and rejoin, without asking an

@@ -116,8 +116,9 @@ export class FailoverRequests {
       refuse(`is the primary of epoch ${own.history.current?.number}`);
     }
     if (state === 'starting' || state === 'stopping' || state === 'failed') refuse(`is ${state}`);
-    if (state === 'proving')
+    if (state === 'proving') {
       refuse('has restarted as the primary: try again in a few seconds', 'promotion-under-way');
+    }
     const highest = highestEpochNumber(this.#facts, this.#book);
     // Refuse the vote unless the proposed epoch number is higher than every one that this node knows. The
     // requesting node can retry with a higher number.

@@ -99,8 +99,9 @@ export class Challenger {
       return message?.kind === 'challenge' ? this.#yieldTo(message) : this.#retryAfter(0);
     }
     // If this log has grown since, a holder with more than the challenge states proves nothing.
-    if (challenge.endLsn !== null && challenge.endLsn !== facts.peerState().end.lsn)
+    if (challenge.endLsn !== null && challenge.endLsn !== facts.peerState().end.lsn) {
       return this.#retryAfter(0);
+    }
     this.#readMs = askedMs;
     if (message.kind === 'objection') this.#finding = { kind: 'refuted', reason: message.reason };
     else if (askedMs >= passesMs) this.#finding = { kind: 'passed' };
