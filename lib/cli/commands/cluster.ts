@@ -284,11 +284,14 @@ class LocalCluster {
     const { clock } = this.#environment;
     const nodes = this.#plans.map((plan) => this.#nodeOf(plan));
     const beganMs = clock.monotonicMs();
+    let proofMs = 0;
     for (;;) {
       const statuses = await Promise.all(nodes.map(async (node) => node?.status()));
       const hasPrimary = statuses.some((status) => status !== undefined && takesWrites(status));
       if (hasPrimary && !isFallingIntoStep(statuses) && !isPreparingFailover(statuses)) return statuses;
-      const timeoutMs = hasPrimary ? STEP_TIMEOUT_MS : PRIMARY_TIMEOUT_MS;
+      // With an arbiter, a restarted primary first has to prove itself.
+      if (statuses.some((status) => status?.state === 'proving')) proofMs = LIMITS.restartGraceMs;
+      const timeoutMs = proofMs + (hasPrimary ? STEP_TIMEOUT_MS : PRIMARY_TIMEOUT_MS);
       if (clock.monotonicMs() - beganMs >= timeoutMs) return statuses;
       if (this.#isStopping() || this.#nodes.some((node) => node.hasExited)) return statuses;
       await sleep(clock, PRIMARY_INTERVAL_MS);

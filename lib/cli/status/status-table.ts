@@ -196,6 +196,10 @@ function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): s
   const isKnown =
     isWhole && statuses.some((status) => status.state !== 'bootstrapping' && !waitsForCluster(status));
   if (!isKnown || answers.some(lacksAccess) || primaries.length > 0) return [];
+  const proving = statuses.find(({ state }) => state === 'proving');
+  if (proving !== undefined) {
+    return [`${proving.name} has restarted, and takes writes once it is sure that it is still the primary`];
+  }
   if (expectsFailover(answers)) {
     return [
       'none of these nodes is the primary; if the primary is gone, a replica takes over within seconds',

@@ -382,6 +382,22 @@ describe('status', () => {
       .and.to.include('bin/promote');
   });
 
+  it('says that a restarted primary proves itself, and does not suggest a promotion', async () => {
+    const status = { role: 'replica', state: 'proving' };
+    context = createTestContext({ SHIPLOG_URL: await start(tableRoute({ name: 'p', status })) });
+    await run();
+    expect(context.said.stderr).to.include('p has restarted').and.to.not.include('bin/promote');
+  });
+
+  it('names a sick node and its sickness', async () => {
+    const failover = { ...failoverStatus(), sickness: { kind: 'disk-full', reason: 'its disk is full' } };
+    context = createTestContext({
+      SHIPLOG_URL: await start(tableRoute({ name: 'p', status: { failover } })),
+    });
+    await run();
+    expect(context.said.stderr).to.include('p is sick: its disk is full');
+  });
+
   it('says that a node without data waits for its cluster, and does not suggest to promote it', async () => {
     const status = {
       role: 'replica',
