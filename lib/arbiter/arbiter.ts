@@ -32,7 +32,10 @@ export interface ArbiterEntry {
 export interface Arbiter extends ArbiterEntry {
   /** The arbiter's URL in a normal form, without secrets. All nodes of a cluster must name the same arbiter. */
   readonly url: string;
-  /** A second entry, which `verify` overwrites. Nodes may pass messages through it that can get lost. */
+  /**
+   * A second entry, through which nodes pass messages. `verify` rewrites it, and keeps the fields of a JSON
+   * object. Releases up to 0.19 drop them, so a message can get lost.
+   */
   readonly probe: ArbiterEntry;
   /**
    * Checks that the store enforces the condition of a swap. The check leaves the stored text alone.

@@ -8,6 +8,8 @@
  * That read also covers MinIO, which lets `If-Match` pass if the object does not exist.
  */
 import { hash } from 'node:crypto';
+import * as v from 'valibot';
+import { validated } from '../base/schema.ts';
 import { unlessAborted } from '../base/async/unless-aborted.ts';
 import { type Random, randomId } from '../env/random.ts';
 import {
@@ -97,7 +99,7 @@ export class StoreArbiter<Tag> implements Arbiter {
           'the store refused a write whose condition held, so no swap can succeed: choose another arbiter',
         );
       }
-      const isStored = await this.#putProbe(entry?.tag ?? null, signal);
+      const isStored = await this.#putProbe(entry?.tag ?? null, signal, fieldsOf(entry));
       if (entry === null) continue;
       if (isStored) return entry.tag;
       refused = entry;
@@ -105,10 +107,10 @@ export class StoreArbiter<Tag> implements Arbiter {
     throw new Error(`${this.#probeKey} could not be written in ${PROBE_ROUNDS_MAX} attempts`);
   }
 
-  #putProbe(expected: Tag | null, signal: AbortSignal): Promise<boolean> {
+  #putProbe(expected: Tag | null, signal: AbortSignal, kept: object = {}): Promise<boolean> {
     const { store, random } = this.#options;
     // The text is random, because equal texts may get equal tags.
-    return store.put(this.#probeKey, JSON.stringify({ probe: randomId(random) }), expected, signal);
+    return store.put(this.#probeKey, JSON.stringify({ ...kept, probe: randomId(random) }), expected, signal);
   }
 
   get #probeKey(): string {
@@ -118,6 +120,11 @@ export class StoreArbiter<Tag> implements Arbiter {
 
 function storedTextOf(entry: Entry<unknown> | null): StoredText | null {
   return entry === null || entry.text === null ? null : { text: entry.text, version: versionOf(entry.text) };
+}
+
+/** Returns the fields of another node's message, which a node in a loop of restarts would erase for ever. */
+function fieldsOf(entry: Entry<unknown> | null): object {
+  return validated(v.pipe(v.string(), v.parseJson(), v.looseObject({})), entry?.text) ?? {};
 }
 
 function versionOf(text: string): string {

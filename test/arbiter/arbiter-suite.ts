@@ -64,6 +64,12 @@ export function arbiterSuite(subject: ArbiterSubject): void {
       arbiter = await open();
     });
 
+    it('keeps the fields of a message in the probe when another node verifies the store', async () => {
+      await arbiter.probe.compareAndSwap(null, '{"kind":"challenge"}', NO_ABORT);
+      await (await open()).verify(NO_ABORT);
+      expect(JSON.parse((await arbiter.probe.read(NO_ABORT))!.text)).to.include({ kind: 'challenge' });
+    });
+
     it('passes a message to another node through the probe, and leaves the text alone', async () => {
       await arbiter.verify(NO_ABORT);
       const { version } = (await arbiter.probe.read(NO_ABORT))!;

@@ -75,7 +75,7 @@ export class MemoryArbiter {
       },
       verify: async (signal) => {
         await reachToWrite(signal);
-        this.#setProbe('{}');
+        this.#setProbe(this.probe?.text ?? '{}');
         if (this.isUnfit) throw new UnfitArbiterError('the arbiter ignores the condition of a swap');
       },
       close: async () => {},

@@ -10,6 +10,9 @@ import { REST_INTERVAL_MS, type RecordRegister } from '../../record/record-regis
 import type { UpstreamLink } from '../../replication/upstream-link.ts';
 import type { Proof } from './proof.ts';
 
+/** An objection that has lost to another write is repeated soon, because the challenge may still stand. */
+const RETRY_MS = 100;
+
 export interface ObjectorParts {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -41,7 +44,7 @@ export class Objector {
   /** Returns the time until the next poll is due. */
   async poll(): Promise<number> {
     try {
-      await this.#answer();
+      if ((await this.#answer()) === 'conflict') return RETRY_MS;
     } catch (error) {
       // The reads of the record report an arbiter that is down.
       this.#parts.logger.debug('the poll for a challenge has failed', { reason: messageOf(error) });
@@ -49,11 +52,11 @@ export class Objector {
     return REST_INTERVAL_MS;
   }
 
-  async #answer(): Promise<void> {
+  async #answer(): Promise<'done' | 'conflict'> {
     const { clock, logger, facts, upstream, register, probe, proof } = this.#parts;
     const entry = await probe.read();
     const challenge = entry.message;
-    if (challenge?.kind !== 'challenge') return;
+    if (challenge?.kind !== 'challenge') return 'done';
     const { nonce } = challenge;
     if (this.#seen?.nonce !== nonce) this.#seen = { nonce, seenMs: clock.monotonicMs() };
     const own = facts.peerState();
@@ -65,13 +68,10 @@ export class Objector {
       // An earlier sign of life may have come from the challenger's previous process.
       hearsPrimary: own.isFollowing && proof.isPrimaryProven && upstream.primaryContactMs > this.#seen.seenMs,
     });
-    if (reason === undefined) return;
-    if (await probe.replace(entry, { kind: 'objection', nonce, reason })) {
-      logger.info('this node has answered a challenge in the arbiter', {
-        challenger: challenge.name,
-        reason,
-      });
-    }
+    if (reason === undefined) return 'done';
+    if (!(await probe.replace(entry, { kind: 'objection', nonce, reason }))) return 'conflict';
+    logger.info('this node has answered a challenge in the arbiter', { challenger: challenge.name, reason });
+    return 'done';
   }
 }
 
