@@ -3,7 +3,7 @@ import type { ArchiveOptions } from '../archive/archive-options.ts';
 import { loadCatalog } from '../archive/load-catalog.ts';
 import type { ArchiveSource } from '../archive/upload/archive-source.ts';
 import { Archiver } from '../archive/upload/archiver.ts';
-import { hasForeignWrites } from '../archive/upload/find-resume-point.ts';
+import { furthestPointOf } from '../archive/upload/find-resume-point.ts';
 import { unreachable } from '../base/errors.ts';
 import type { LogHolder } from '../cluster/replication/log-holder.ts';
 import type { RoleState } from '../cluster/role-machine.ts';
@@ -49,7 +49,10 @@ export class Archiving implements LogHolder {
     return this.#archiver?.status() ?? null;
   }
 
-  /** Lists the archive, and returns true if it has a later epoch than this node, or writes that it lacks. */
+  /**
+   * Lists the archive, and returns true if it reaches beyond this node's log. Other writes at an LSN that the
+   * log has reached are no sign of a rollback: they come from a clone.
+   */
   async isAhead(signal: AbortSignal): Promise<boolean> {
     const { archive, source } = this.#options;
     const { store } = archive;
@@ -61,7 +64,7 @@ export class Archiving implements LogHolder {
       clock: source.environment.clock,
     });
     if (catalog.objects.some((object) => object.epoch.number > epoch.number)) return true;
-    return hasForeignWrites({ source, store, epoch, catalog, signal });
+    return (furthestPointOf(catalog, epoch)?.lsn ?? 0) > source.wal.end.lsn;
   }
 
   /** Starts or ends the archiver. Nothing here delays the change of role. */

@@ -40,12 +40,17 @@ export async function findResumePoint(options: ResumeOptions): Promise<LogRun | 
  * data, or runs on a copy of another primary's data directory.
  */
 export async function hasForeignWrites({ source, epoch, catalog }: ResumeOptions): Promise<boolean> {
+  const furthest = furthestPointOf(catalog, epoch);
+  return furthest !== undefined && (await contradicts(source, furthest));
+}
+
+/** Returns the last point of an epoch that the archive has, in its log or as a snapshot. */
+export function furthestPointOf(catalog: Catalog, epoch: Epoch): LogPoint | undefined {
   const points = [
     ...catalog.log.map(({ lastLsn, chain, epoch }) => ({ lsn: lastLsn, chain, epoch })),
     ...catalog.snapshots.map(({ lsn, manifest, epoch }) => ({ lsn, chain: manifest.chain, epoch })),
   ].filter((point) => point.epoch.id === epoch.id);
-  const furthest = points.toSorted((one, other) => one.lsn - other.lsn).at(-1);
-  return furthest !== undefined && (await contradicts(source, furthest));
+  return points.toSorted((one, other) => one.lsn - other.lsn).at(-1);
 }
 
 /** Returns the chain at the span's end, or undefined if the object that has it is unusable. */

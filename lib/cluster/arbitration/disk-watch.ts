@@ -19,8 +19,7 @@ const SLOW_WINDOW_SAMPLES = 10_000 / TICK_MS;
 const FREE_SPACE_INTERVAL_MS = 2_000;
 /** A refusal makes the node remove old log, so the disk counts as full only after this time. */
 const FULL_AFTER_MS = 2_500;
-/** A refusal counts for this long, and for the longer time while the disk still has little room. */
-const REFUSAL_MS = 1_000;
+/** While the disk has little room, a refusal counts for this long although smaller writes succeed. */
 const REFUSAL_WITH_LOW_SPACE_MS = 30_000;
 
 export interface DiskWatchParts {
@@ -42,7 +41,8 @@ export class DiskWatch {
   /** Says for each recent sample whether a probe was overdue. */
   readonly #overdue: boolean[] = [];
   #refusalCount = 0;
-  #refusals: { readonly firstMs: number; readonly lastMs: number } | undefined;
+  /** The recent writes that were refused for want of space, with the end of the log at the last one. */
+  #refusals: { readonly firstMs: number; readonly lastMs: number; readonly endLsn: number } | undefined;
   #freeBytes: number | null = null;
   #freeSpaceDueMs = 0;
 
@@ -53,7 +53,7 @@ export class DiskWatch {
 
   get ailment(): Ailment | undefined {
     if (this.isHung) return 'disk-hung';
-    if (this.#sinceMs(this.#refusals?.firstMs) >= FULL_AFTER_MS) return 'disk-full';
+    if (this.#isFull) return 'disk-full';
     return this.slowShare >= SLOW_SHARE_MIN ? 'disk-slow' : undefined;
   }
 
@@ -99,15 +99,30 @@ export class DiskWatch {
   }
 
   #sampleRefusals(): void {
-    const count = this.#parts.generation.engine?.diskFullCount ?? 0;
-    const isLow = (this.#freeBytes ?? 0) < LOW_SPACE_BYTES;
+    const { engine } = this.#parts.generation;
+    const count = engine?.diskFullCount ?? 0;
+    const endLsn = engine?.wal.end.lsn ?? 0;
+    const refusals = this.#refusals;
     if (count > this.#refusalCount) {
-      if (this.#refusals === undefined) this.#freeBytes = null;
-      this.#refusals = { firstMs: this.#refusals?.firstMs ?? this.#nowMs, lastMs: this.#nowMs };
-    } else if (this.#sinceMs(this.#refusals?.lastMs) > (isLow ? REFUSAL_WITH_LOW_SPACE_MS : REFUSAL_MS)) {
-      this.#refusals = undefined;
+      if (refusals === undefined) this.#freeBytes = null;
+      this.#refusals = { firstMs: refusals?.firstMs ?? this.#nowMs, lastMs: this.#nowMs, endLsn };
+    } else if (refusals !== undefined && endLsn !== refusals.endLsn) {
+      const isOver = !this.#isSpaceLow || this.#sinceMs(refusals.lastMs) > REFUSAL_WITH_LOW_SPACE_MS;
+      if (isOver) this.#refusals = undefined;
     }
     this.#refusalCount = count;
+  }
+
+  get #isFull(): boolean {
+    if (this.#refusals === undefined) return false;
+    const { firstMs, lastMs } = this.#refusals;
+    if (this.#isSpaceLow) return this.#sinceMs(firstMs) >= FULL_AFTER_MS;
+    // A quota leaves the free space high, so only a fresh refusal shows that the trouble lasts.
+    return lastMs - firstMs >= FULL_AFTER_MS && this.#sinceMs(lastMs) < FULL_AFTER_MS;
+  }
+
+  get #isSpaceLow(): boolean {
+    return (this.#freeBytes ?? 0) < LOW_SPACE_BYTES;
   }
 
   async #probe(): Promise<void> {

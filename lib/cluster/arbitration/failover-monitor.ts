@@ -5,6 +5,7 @@ import type { FailoverStatus } from '../../protocol/failover-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
+import { isSuccessor } from '../record/failover-report.ts';
 import { AILMENTS, type Ailment } from '../record/fitness.ts';
 import type { RecordRegister } from '../record/record-register.ts';
 import { commitsWrites } from '../role-machine.ts';
@@ -120,6 +121,10 @@ export class FailoverMonitor {
       isRecordIgnored: known !== null && reports.differs(known.primary),
       isProven: proof.isProven,
       priority: node.failoverPriority ?? LIMITS.failoverPriority,
+      unableIds: (known?.holders ?? []).filter((nodeId) => {
+        const report = reports.recent(nodeId);
+        return report !== undefined && !isSuccessor(report);
+      }),
       barrier: takeover.barrier,
     };
   }

@@ -39,6 +39,8 @@ export interface ReplicaView {
   readonly isRecordIgnored: boolean;
   readonly isProven: boolean;
   readonly priority: number;
+  /** The ids of the members that have lately said that they would not take over. */
+  readonly unableIds: readonly string[];
   /** Says why this node does not take over although the primary is silent. */
   readonly barrier: string | undefined;
 }
@@ -123,8 +125,11 @@ function obstacleOnReplica(view: ReplicaView, record: FailoverRecord, pause: Pau
   if (successors.length === 0) {
     return { kind: 'no-successor', reason: 'only the primary has every acknowledged write' };
   }
-  const isOnlySuccessor = successors.every((nodeId) => nodeId === view.nodeId);
+  const isOnlySuccessor = successors.every(
+    (nodeId) => nodeId === view.nodeId || view.unableIds.includes(nodeId),
+  );
   if (!isOnlySuccessor || forbidsTakeover(pause, record.pause)) return undefined;
+  if (!successors.includes(view.nodeId)) return { kind: 'no-successor', reason: 'no holder can take over' };
   if (view.barrier !== undefined) return { kind: 'no-successor', reason: view.barrier };
   if (view.priority === 0) return { kind: 'no-successor', reason: 'this node has a failoverPriority of 0' };
   return view.isProven

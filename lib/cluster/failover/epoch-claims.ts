@@ -23,6 +23,7 @@ export interface EpochClaimsParts {
   readonly upstream: Pick<UpstreamLink, 'stop' | 'promisedUntilMs'>;
   readonly register: RecordRegister;
   readonly probe: Pick<ProbeEntry, 'testWrite'>;
+  readonly proof: { readonly refutation: string | undefined };
   /** Tries to show that this node's disk is neither rolled back nor a clone. Returns why that has failed. */
   readonly doubtOf: (peers: readonly PeerState[]) => string | undefined;
   /** Is told which record binds this node in its new epoch. Null means that none does. */
@@ -53,6 +54,11 @@ export class EpochClaims {
   async read(): Promise<Pick<ClaimFacts, 'reading' | 'known'>> {
     const { register } = this.#parts;
     return { reading: await register.read(), known: register.known };
+  }
+
+  /** Says what has shown that this node's disk is a clone or was rolled back, if anything has. */
+  get refutation(): string | undefined {
+    return this.#parts.proof.refutation;
   }
 
   /** The number of the latest epoch that a record has named. A new epoch needs a higher one. */

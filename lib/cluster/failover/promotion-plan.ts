@@ -37,6 +37,8 @@ export interface PromotionFacts {
    * proves that some other node has a conflicting log, even if that node cannot be reached now.
    */
   readonly fenceReason: string | null;
+  /** Says what has shown that this node's disk is a clone or was rolled back, if anything has. */
+  readonly refutation?: string | undefined;
   /** A description of the damage in this node's table, if there is any. */
   readonly tableDamage?: string | null;
   /** True if the node is configured for `ack=step`: writes wait for the replicas that hold a read lease. */
@@ -141,6 +143,9 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       warnings.push(...forcedWarnings(facts, refusal));
     }
     refusal = verdict;
+  }
+  if (kind === 'failover' && facts.refutation !== undefined) {
+    warnings.push(`the disk of ${own.name} may be a clone, or rolled back: ${facts.refutation}`);
   }
   if (kind !== 'none' && facts.tableDamage != null) {
     warnings.push(
@@ -315,7 +320,7 @@ function judgeFailover(
     );
   }
   if (primaryNodeId !== null && !answers.has(primaryNodeId) && primaryNodeId !== own.nodeId) {
-    if (facts.keepsStep) {
+    if (facts.keepsStep && facts.refutation === undefined) {
       warnings.push(
         'this loses nothing that was answered at ack=step without "Shiplog-Step: alone": ' +
           `a replica in step has each such write, and no replica has more than ${own.name}`,

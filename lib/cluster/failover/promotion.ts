@@ -237,6 +237,7 @@ export class Promotion {
       ...asked,
       primaryNodeId: this.#primaryNodeId(own, asked.answers),
       fenceReason: this.#facts.fenceReason,
+      refutation: this.#parts.claims?.refutation,
       tableDamage: this.#facts.tableDamage,
       keepsStep: this.#facts.keepsStep,
       isArchiveContested: this.#facts.isArchiveContested,

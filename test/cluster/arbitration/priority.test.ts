@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { promote } from '../failover/three-nodes.ts';
-import { ArbitratedCluster, reasonsOf } from './arbitrated-cluster.ts';
+import { ArbitratedCluster, reasonsOf, writing } from './arbitrated-cluster.ts';
 
 async function clusterOf(priorities: Readonly<Record<string, number>>) {
   const cluster = new ArbitratedCluster();
@@ -27,6 +27,17 @@ describe('failoverPriority', () => {
       expect(cluster.primaries).to.deep.equal([favourite]);
     });
   }
+
+  it('of 0 on the only proven holder shows as an obstacle once the primary is gone', async () => {
+    const { cluster, a, b } = await clusterOf({ b: 1, c: 0 });
+    b.kill();
+    void writing(a, 'only on c');
+    await cluster.clock.advance(100);
+    a.kill();
+    await b.start();
+    await cluster.expectPrimariesToStay();
+    expect(reasonsOf(b)).to.include('c has more of the log');
+  });
 
   it('of 0 keeps a holder from taking over, which the status says, but not from a plain promotion', async () => {
     const { cluster, a, b } = await clusterOf({ b: 0 });

@@ -107,6 +107,22 @@ describe('a primary that restarts', () => {
     await cluster.until(() => a.node.report.status().archive?.ageMs === 0);
   });
 
+  it('goes on although a clone without an arbiter has written other data to the archive', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(2);
+    const clone = cluster.machine('clone');
+    clone.archive = {};
+    clone.mount(await snapshot(cluster, a));
+    cluster.isolate(clone);
+    await clone.start();
+    await cluster.expectWritten(clone, 'test');
+    await cluster.until(() => clone.node.report.status().archive?.ageMs === 0);
+    await a.fill(5);
+    for (const machine of [a, b, clone]) machine.kill();
+    a.archive = {};
+    for (const machine of [a, b]) await machine.start();
+    await cluster.expectPrimariesToStay('a');
+  });
+
   it('can be forced to go on without its holder and the arbiter', async () => {
     const { cluster, a, b } = await ArbitratedCluster.of(2);
     for (const machine of [a, b]) machine.kill();
@@ -182,6 +198,26 @@ describe('a primary whose disk was rolled back', () => {
     await cluster.untilWritesAreBack(a);
     await cluster.untilHealed(a, b);
     expect(b.get('late')).to.equal('late');
+  });
+});
+
+describe('a pair whose disks were both rolled back', () => {
+  it('waits for an operator, and warns that operator of the archive', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(2);
+    const images = new Map<Machine, DiskImage>();
+    for (const machine of [a, b]) {
+      machine.archive = {};
+      images.set(machine, await snapshot(cluster, machine));
+    }
+    await cluster.expectWritten(a, 'late');
+    await cluster.until(() => a.node.report.status().archive?.ageMs === 0);
+    for (const machine of [a, b]) machine.kill();
+    for (const [machine, image] of images) {
+      machine.mount(image);
+      await machine.start();
+    }
+    await cluster.expectPrimariesToStay();
+    expect(JSON.stringify(await promote(cluster, b))).to.include('the archive has writes');
   });
 });
 

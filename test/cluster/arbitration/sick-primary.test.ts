@@ -63,6 +63,15 @@ describe('a sick primary', () => {
     expect(b.get('before')).to.equal('before');
   });
 
+  it('is replaced if a quota refuses its rare writes, although the disk has room', async () => {
+    const { cluster, a, b, diskA } = await pairWithSickDisks();
+    diskA.isFull = true;
+    expect(await cluster.write(a, 'first')).to.equal('disk-full');
+    await cluster.clock.advance(40_000);
+    expect(await cluster.write(a, 'second')).to.equal('disk-full');
+    await cluster.untilWritesAreBack(b);
+  });
+
   it('is replaced if its disk hangs before a write reaches the log', async () => {
     const { cluster, a, b, diskA } = await pairWithSickDisks();
     await writeFor(cluster, 3_000);

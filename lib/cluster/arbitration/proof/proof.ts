@@ -76,6 +76,11 @@ export class Proof {
     return this.#plan?.kind === 'proven' ? undefined : this.#plan?.reason;
   }
 
+  /** Says what has shown that this process must not lead, if anything has. */
+  get refutation(): string | undefined {
+    return this.#plan?.kind === 'refuted' ? this.#plan.reason : undefined;
+  }
+
   get isOnTrial(): boolean {
     return this.#trial !== undefined;
   }
