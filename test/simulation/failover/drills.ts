@@ -16,7 +16,7 @@ import { OUTAGES } from './strikes/outages.ts';
 import { RESTARTS } from './strikes/restarts.ts';
 import { type Expectation, Scene, type Strike } from './strikes/scene.ts';
 import { HANDOVERS, SICKNESSES } from './strikes/sicknesses.ts';
-import { HEALING_MS } from './timing.ts';
+import { HEALING_MS, RECOVERY_MS } from './timing.ts';
 
 const STRIKES = { ...OUTAGES, ...RESTARTS, ...SICKNESSES, ...HANDOVERS };
 
@@ -61,6 +61,8 @@ export class Drills {
   /** Runs the plan's drills. Returns false, with a violation noted, if the cluster does not heal. */
   async run(): Promise<boolean> {
     if (!(await this.#heals('the faults'))) return false;
+    // One successor makes a failover possible. A second may learn only a report later that the primary is proven.
+    if (this.#world.counters.faults > 0) await this.#world.sleep(RECOVERY_MS);
     for (const name of this.#world.plan.arbiter?.drills ?? []) {
       if (this.#world.machines.some((machine) => isChained(this.#world, machine))) break;
       const endDisturbance = this.#world.disturb();
