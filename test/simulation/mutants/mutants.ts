@@ -147,7 +147,7 @@ export const MUTANTS: readonly Mutant[] = [
         ['promote-when-dead', 3],
       ],
     },
-    caughtAt: 29,
+    caughtAt: 89,
   },
   {
     name: 'segment-names-not-synced',
@@ -232,7 +232,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: FLIPPED_BITS,
-    caughtAt: 106,
+    caughtAt: 175,
   },
   {
     name: 'rows-do-not-come-with-their-position',
@@ -438,7 +438,7 @@ export const MUTANTS: readonly Mutant[] = [
       ],
       actions: [['promote', 1]],
     },
-    caughtAt: 192,
+    caughtAt: 293,
   },
   {
     name: 'histories-not-compared',
