@@ -53,7 +53,9 @@ export class Operators {
         await this.#promoteOrBetter(machine, PLAIN);
         return;
       case 'promote-two':
-        await Promise.all([this.promote(machine, PLAIN), this.promote(this.#random.pick(machines), PLAIN)]);
+        await Promise.all(
+          [machine, this.#random.pick(machines)].map((each) => this.#promoteIfSound(each, PLAIN)),
+        );
         return;
       case 'promote-when-dead':
         // Somebody looks at the cluster, and sees no primary.
@@ -90,10 +92,19 @@ export class Operators {
   }
 
   async #promoteOrBetter(machine: SimulatedMachine, options: PromoteOptions): Promise<void> {
-    const end = await this.promote(machine, options);
+    const end = await this.#promoteIfSound(machine, options);
     if (end?.type !== 'refused' || end.betterUrl === null) return;
     const better = this.#world.machines.find((each) => each.url === end.betterUrl);
-    if (better !== undefined && this.#random.chance(0.7)) await this.promote(better, options);
+    if (better !== undefined && this.#random.chance(0.7)) await this.#promoteIfSound(better, options);
+  }
+
+  /** With an arbiter, a promotion is the operator's word that the node's disk was not rolled back. */
+  #promoteIfSound(machine: SimulatedMachine, options: PromoteOptions): Promise<PromotionEnd | undefined> {
+    const { arbiter, ruins } = this.#world;
+    const mayLackWrites = ruins.has(machine.nodeId ?? '') && machine.node?.step.isSure !== true;
+    return arbiter !== undefined && mayLackWrites
+      ? Promise.resolve(undefined)
+      : this.promote(machine, options);
   }
 
   /**
