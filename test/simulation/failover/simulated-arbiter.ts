@@ -85,9 +85,7 @@ export class SimulatedArbiter {
           ),
       },
       verify: async (signal) => {
-        await this.#call(caller, signal, 'verify', () =>
-          this.#storeProbe(machine, `check ${this.#probeCount}`),
-        );
+        await this.#call(caller, signal, 'verify', () => this.#rewriteProbe(machine));
       },
       close: () => Promise.resolve(),
     };
@@ -178,6 +176,12 @@ export class SimulatedArbiter {
     await network.open(from, to);
     const delayMs = this.#troubles.includes('slow') ? this.#random.below(this.#random.pick(SLOW_MS)) : 0;
     await this.#world.sleep(network.latencyMs(from, to) + delayMs);
+  }
+
+  /** Gives the probe entry a new version and keeps its message, as the verification of a real store does. */
+  #rewriteProbe(caller: SimulatedMachine): void {
+    const fields = JSON.parse(this.#probe?.text ?? '{}') as object;
+    this.#storeProbe(caller, JSON.stringify({ ...fields, probe: String(this.#probeCount) }));
   }
 
   #storeProbe(caller: SimulatedMachine, text: string): SwapResult {

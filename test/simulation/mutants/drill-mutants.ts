@@ -44,8 +44,8 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/arbitration/proof/objector.ts',
-        from: 'if (reason === undefined) return;',
-        to: 'return;',
+        from: 'if (reason === undefined)',
+        to: 'if (true)',
       },
     ],
     plan: drillPlan('primary-cloned'),
@@ -71,7 +71,9 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     name: 'full-disk-keeps-the-role',
     bug: 'B38',
     story: 'a primary refuses writes for want of space, beside a healthy holder',
-    edits: [{ file: DISK_WATCH, from: '>= FULL_AFTER_MS)', to: '< 0)' }],
+    edits: [
+      { file: DISK_WATCH, from: 'const FULL_AFTER_MS = 2_500;', to: 'const FULL_AFTER_MS = Infinity;' },
+    ],
     plan: drillPlan('primary-disk-full'),
     caughtAt: 1,
   },

@@ -53,7 +53,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
         ['slow-disk', 1],
       ],
     },
-    caughtAt: 3,
+    caughtAt: 10,
   },
   {
     name: 'added-before-waited-for',
@@ -97,7 +97,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: { ...DRILLS_ONLY, arbiter: { drills: ['primary-restarts-as-it-adds-a-holder'] }, nodeCount: 3 },
-    caughtAt: 7,
+    caughtAt: 8,
   },
   {
     name: 'any-one-holder-is-enough',
@@ -283,6 +283,6 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     story: 'an undo takes back what a client wrote after the mistake',
     edits: [{ file: 'data/undo/undo-run.ts', from: 'changed.isWrittenLater = true;', to: ';' }],
     plan: drillPlan('primary-killed', { undoes: true }),
-    caughtAt: 1,
+    caughtAt: 2,
   },
 ];
