@@ -320,7 +320,11 @@ function judgeFailover(
     );
   }
   if (primaryNodeId !== null && !answers.has(primaryNodeId) && primaryNodeId !== own.nodeId) {
-    if (facts.keepsStep && facts.refutation === undefined) {
+    if (own.failover?.isProven === false) {
+      warnings.push(
+        `${own.name} has not been in step since it started: if its disk was rolled back, it may lack acknowledged writes`,
+      );
+    } else if (facts.keepsStep) {
       warnings.push(
         'this loses nothing that was answered at ack=step without "Shiplog-Step: alone": ' +
           `a replica in step has each such write, and no replica has more than ${own.name}`,

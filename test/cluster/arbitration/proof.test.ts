@@ -255,6 +255,17 @@ describe('a clone of the primary that reaches only the arbiter', () => {
   });
 });
 
+describe('a holder that restarts alone', () => {
+  it('can be promoted, but does not promise that nothing is lost', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(2);
+    for (const machine of [a, b]) machine.kill();
+    await b.start();
+    const outcome = await promote(cluster, b);
+    expect(outcome).to.include({ type: 'promoted' });
+    expect(JSON.stringify(outcome)).to.include('rolled back').and.to.not.include('loses nothing');
+  });
+});
+
 describe('two holders that restart without their primary', () => {
   it('choose one of them after a challenge', async () => {
     const { cluster, a, b, c } = await ArbitratedCluster.of(3);
