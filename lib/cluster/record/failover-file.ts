@@ -55,8 +55,8 @@ export class FailoverFile {
   }
 
   /**
-   * Reads the file. If it refers to another arbiter, record and binding go, except on a primary that no pause
-   * has released: a holder may still take over through that arbiter.
+   * Reads the file. If it refers to another arbiter, only the pause is kept, except on a bound primary: a
+   * holder may still take over through that arbiter. `planHolders` decides when the binding moves.
    */
   static async load(
     disk: Disk,
@@ -65,7 +65,7 @@ export class FailoverFile {
   ): Promise<FailoverFile> {
     const stored = await readValidatedJson(disk, path, FILE_NAME, CONTENT);
     const blank = { arbiter, record: null, pause: stored?.pause ?? NEVER_PAUSED, binding: null };
-    const isStillBound = identity.role === 'primary' && stored?.binding != null && !stored.pause.isPaused;
+    const isStillBound = identity.role === 'primary' && stored?.binding != null;
     const content =
       stored?.arbiter === arbiter || isStillBound
         ? stored

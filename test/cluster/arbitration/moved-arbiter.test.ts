@@ -40,6 +40,17 @@ describe("a primary whose arbiter's URL was edited", () => {
     });
   }
 
+  it('waits for its holder after a pause too, until the new arbiter has its record', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(2);
+    cluster.isolate(a);
+    await cluster.clock.until(a.node.admin.setFailoverPaused(true));
+    await cluster.untilWritesAreBack(b);
+    a.kill();
+    cluster.arbiter.url = 'memory://another-spelling';
+    await a.start();
+    expect(await cluster.write(a, 'key')).to.be.a('string');
+  });
+
   it('is released by a pause', async () => {
     const { cluster, a, b } = await ArbitratedCluster.of(2);
     await moveTo(new MemoryArbiter(), cluster, a);
