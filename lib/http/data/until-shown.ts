@@ -78,7 +78,11 @@ export function untilEverywhere(
   key: string | ByteRange,
 ): Promise<void> | undefined {
   const waiting = node.step.untilEverywhere(lsn, key);
-  if (waiting !== undefined) return waiting.then(() => verifyStep(request, node));
+  if (waiting !== undefined) {
+    // The data is already read. It stays doubtful, even if the node gets into step during the wait.
+    request.earlierDoubt ??= node.step.doubt;
+    return waiting.then(() => verifyStep(request, node));
+  }
   verifyStep(request, node);
   return undefined;
 }

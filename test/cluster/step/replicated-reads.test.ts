@@ -41,6 +41,16 @@ describe('a primary with an arbiter and a write that its replica lacks', () => {
     expect(await calls.get('new')).to.include({ stamp: 'alone' });
   });
 
+  it('keeps the warning of a read that began while it was cut off, and ends when it is in step', async () => {
+    await cluster.until(() => !a.node.report.status().inStep);
+    const reading = calls.get('new');
+    await cluster.clock.advance(10);
+    b.kill();
+    cluster.heal();
+    expect(await cluster.clock.until(reading)).to.include({ stamp: 'alone' });
+    expect(a.node.report.status().inStep).to.equal(true);
+  });
+
   it('shows that write to no watcher', async () => {
     const leaving = new AbortController();
     const request = { prefixes: [], keys: [], start: b.node.reads.visiblePosition(), hasValues: true };
