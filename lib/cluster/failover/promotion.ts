@@ -304,7 +304,8 @@ export class Promotion {
     const { members, answers } = asked;
     const { force, acceptLoss } = this.#options;
     if (!force || !isAccepted('unknown', acceptLoss)) await this.#parts.claims?.requireWritable();
-    const vote = this.#newVote('switchover', answers);
+    // The primary refuses a number that it has used for a promotion, even for one that it has given up.
+    const vote = this.#newVote('switchover', answers, primary.promisedMax);
     await this.#failover.book.cast(vote);
     this.#step('stopping-writes', `${primary.name} finishes the writes it has taken and ends its epoch`);
     try {
@@ -492,10 +493,10 @@ export class Promotion {
     }
   }
 
-  #newVote(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>): Vote {
+  #newVote(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>, usedNumber = 0): Vote {
     const own = this.#facts.peerState();
     const numbers = epochNumbersOf([own, ...answers.values()]);
-    const number = nextEpochNumber(this.#facts, this.#failover.book, numbers);
+    const number = nextEpochNumber(this.#facts, this.#failover.book, [...numbers, usedNumber]);
     return {
       kind,
       epoch: { number, id: randomId(this.#parts.environment.random) },

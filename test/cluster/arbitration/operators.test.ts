@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { VoteBook } from '../../../lib/cluster/failover/vote-book.ts';
 import { LEASE_MS } from '../../../lib/cluster/step/step-lease.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 import { promote, promotionEvents, stateOf } from '../failover/three-nodes.ts';
@@ -17,6 +18,18 @@ describe('a promotion with an arbiter', () => {
     expect(cluster.record).to.deep.include({ primary: b.node.nodeId, epoch: b.node.report.status().epoch });
     await cluster.expectWritten(b, 'key');
     await cluster.untilHealed(a, b, c);
+  });
+
+  it('skips the epoch numbers of promotions that the primary has given up', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(2);
+    a.kill();
+    const book = await VoteBook.load(a.disk, '/data/node', cluster.record.primary);
+    const epoch = { number: 4, id: 'e'.repeat(32) };
+    await book.cast({ kind: 'failover', epoch, targetNodeId: cluster.record.primary, targetUrl: a.url });
+    await book.withdraw(epoch.id);
+    await a.start();
+    await cluster.untilHealed(a, b);
+    expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
   });
 
   it('is cancelled if its swap fails, and the old primary takes writes again', async () => {
