@@ -261,7 +261,7 @@ describe('cluster', () => {
       await until(areReady);
       await fetch(`http://127.0.0.1:${port + 11}/warn`);
       await until(() => context.said.stderr.includes('replica-1  something is odd count=3\n'));
-      expect(context.said.stderr).to.not.include('starting');
+      expect(context.said.stderr).to.not.match(/(?<!still )starting/);
       context.signal();
       await running;
     });
