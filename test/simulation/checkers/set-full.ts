@@ -15,8 +15,9 @@
  *
  * Deletes have no value: one is known by its position. Those without one are counted by key.
  */
-import { formatPosition } from '../../../lib/protocol/position.ts';
+import { epochTagOf, formatPosition } from '../../../lib/protocol/position.ts';
 import type {
+  SalvageFile,
   CheckReport,
   HistoryRecord,
   MutationRecord,
@@ -176,9 +177,18 @@ function lossesBeyondAccepted(lineages: Lineages): readonly Violation[] {
 }
 
 function wrongSalvage(lineages: Lineages): readonly Violation[] {
+  // A node can't foresee that the epoch for which it sets its tail aside will itself be lost, and that the next
+  // primary will have that tail.
+  const isForLostEpoch = ({ forkLsn, throughPosition }: SalvageFile): boolean =>
+    lineages.truth.epochs.some(
+      ({ epoch, firstLsn }) =>
+        firstLsn === forkLsn + 1 &&
+        epoch.number > throughPosition.epochNumber &&
+        !lineages.survives({ epochNumber: epoch.number, epochTag: epochTagOf(epoch.id), lsn: firstLsn }),
+    );
   return lineages.truth.salvage.flatMap((file) =>
     file.operations
-      .filter(({ position }) => lineages.survives(position))
+      .filter(({ position }) => lineages.survives(position) && !isForLostEpoch(file))
       .map(({ position, operation }) =>
         violation(
           'wrong-salvage',
