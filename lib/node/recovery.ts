@@ -277,7 +277,7 @@ export class Recovery {
   }
 
   async #openAsPrimary(): Promise<RoleEvent> {
-    const { node, directory, members, generation } = this.#options;
+    const { node, directory, members, book, generation, epochs } = this.#options;
     const { nodeId } = directory.identity;
     if (directory.identity.role === null) await directory.changeIdentity({ kind: 'founded' });
     await generation.open();
@@ -297,7 +297,9 @@ export class Recovery {
       );
     }
     if (opened !== currentEpochId) {
-      await directory.changeIdentity({ kind: 'term-extended', epochId: currentEpochId });
+      // A vote for this epoch shows that a crash interrupted a promotion, which also lifts an earlier fence.
+      if (book.own?.epoch.id === currentEpochId) await epochs.becomePrimary(book.own.epoch);
+      else await directory.changeIdentity({ kind: 'term-extended', epochId: currentEpochId });
     }
     const { formerUrl } = this.#options;
     await members.add({ nodeId, name: node.name, url: node.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { encodeRecord } from '../../../lib/cluster/record/failover-record.ts';
+import { FaultyFile, stateOf } from '../failover/three-nodes.ts';
 import { ArbitratedCluster } from './arbitrated-cluster.ts';
 
 /** Leaves the record as a primary does that claims a further epoch, and crashes before it opens that. */
@@ -28,6 +29,33 @@ describe('nodes that restart while the record names an epoch that never began', 
     claimNextEpoch(cluster);
     await a.start();
     await cluster.expectPrimariesToStay();
+    await b.start();
+    await cluster.untilHealed(a, b);
+    expect(b.get('key')).to.equal('key');
+  });
+});
+
+describe('a fenced primary that takes over again', () => {
+  it('finishes its promotion after a crash between the new epoch and the end of its fence', async () => {
+    const faulty = new FaultyFile();
+    const { cluster, a, b } = await ArbitratedCluster.of(2, faulty.disk);
+    await cluster.expectWritten(a, 'key');
+    cluster.isolate(a);
+    cluster.arbiter.faults.set('b', 'swaps-delayed');
+    await cluster.clock.advance(3_000);
+    b.kill();
+    cluster.arbiter.deliverDelayedSwaps();
+    cluster.heal();
+    cluster.arbiter.faults.set('a', 'read-only');
+    await cluster.until(() => stateOf(a) === 'fenced');
+    await cluster.clock.advance(100);
+
+    faulty.failing = 'node.json';
+    cluster.heal();
+    await cluster.until(() => a.node.report.status().epoch!.number > 2);
+    a.losePower();
+    faulty.failing = undefined;
+    await a.start();
     await b.start();
     await cluster.untilHealed(a, b);
     expect(b.get('key')).to.equal('key');
