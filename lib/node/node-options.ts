@@ -1,5 +1,6 @@
 import type { ArchiveOptions } from '../archive/archive-options.ts';
 import type { AckLevel } from '../protocol/ack-level.ts';
+import type { CheckSource } from '../protocol/check-document.ts';
 import type { ClusterOptions } from '../cluster/cluster-options.ts';
 
 export interface NodeOptions extends ClusterOptions {
@@ -33,6 +34,8 @@ export interface NodeOptions extends ClusterOptions {
    * peers require no token.
    */
   readonly peerTokens?: () => readonly string[];
+  /** The checks of the parts around the node, such as its certificates. */
+  readonly checkSources?: readonly CheckSource[];
   /** Holds the initial values of the options that can be reloaded while the node runs. */
   readonly live: LiveNodeOptions;
 }

@@ -15,6 +15,7 @@ import type { StepReads } from '../cluster/step/step-reads.ts';
 import { KeyCensus } from '../data/keys/key-census.ts';
 import type { FollowerGauges, NodeGauges } from '../env/observe/metrics.ts';
 import { sleep } from '../env/time/clock.ts';
+import type { CheckSource } from '../protocol/check-document.ts';
 import type { TableFinding } from '../protocol/digest-point.ts';
 import { EpochHistory } from '../protocol/epoch-history.ts';
 import { POSITION_ZERO, epochTagOf, formatPosition } from '../protocol/position.ts';
@@ -52,6 +53,8 @@ export interface NodeReportOptions {
   readonly failover: Pick<Failover, 'failureReason'>;
   readonly arbitration: Pick<Arbitration, 'status'> | undefined;
   readonly snapshots: Pick<SnapshotService, 'tasks'>;
+  /** Returns the parts that contribute checks. A part that this node lacks at the moment is undefined. */
+  readonly checkSources: () => readonly (CheckSource | undefined)[];
 }
 
 export class NodeReport {
@@ -169,6 +172,7 @@ export class NodeReport {
       fence: directory.identity.fence,
       failover: this.#options.arbitration?.status() ?? null,
       archive: this.role === 'primary' ? (archiving?.status() ?? null) : null,
+      checks: this.#options.checkSources().flatMap((source) => source?.checks() ?? []),
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
       salvage: this.#options.salvage.pending,
       tasks: [...snapshots.tasks, ...replacement.tasks, ...(archiving?.tasks ?? [])],

@@ -207,6 +207,10 @@ export class Node implements NodeApi {
       failover,
       arbitration,
       snapshots: this.#snapshots,
+      checkSources: () => [
+        // The status lists the checks in this order.
+        ...(options.checkSources ?? []),
+      ],
     });
     this.#directoryMonitor = new DirectoryMonitor({
       clock: environment.clock,

@@ -1,5 +1,6 @@
 /** The body of `GET /status`. */
 import type { ArchiveStatus } from './archive-document.ts';
+import type { Check } from './check-document.ts';
 import type { EpochHistory, EpochRef } from './epoch-history.ts';
 import type { FailoverStatus } from './failover-document.ts';
 
@@ -60,6 +61,8 @@ export interface NodeStatus {
   readonly failover: FailoverStatus | null;
   /** The state of the archive, or null if this node has no archive or is not the primary. */
   readonly archive: ArchiveStatus | null;
+  /** This node's own checks. A check that does not apply to the node is left out. */
+  readonly checks: readonly Check[];
   /** Whether the table is damaged, meaning that its rows differ from what was written to the log. */
   readonly table: TableStatus & { readonly reason: string | null };
   /** The names of the salvage files. They hold writes that a failover set aside for an operator to review. */
@@ -79,7 +82,10 @@ export interface NodeStatus {
  * The status that a token with prefixes gets. It lacks the figures that cover the keys of other tokens, and
  * its `tasks` and `salvage` are empty.
  */
-export interface LimitedStatus extends Omit<NodeStatus, 'archive' | 'counts' | 'disk' | 'keyCount' | 'log'> {
+export interface LimitedStatus extends Omit<
+  NodeStatus,
+  'archive' | 'checks' | 'counts' | 'disk' | 'keyCount' | 'log'
+> {
   readonly token: { readonly name: string | null; readonly prefixes: readonly string[] };
 }
 

@@ -475,6 +475,7 @@ export class FakeNode implements NodeApi {
       table: { verdict: 'unchecked', position: null, reason: null },
       failover: this.failover,
       archive: null,
+      checks: [],
       salvage: [],
       log: { segments: 1, bytes: 0, firstLsn: 1 },
       disk: { usedBytes: 0, freeBytes: null },

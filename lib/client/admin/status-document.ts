@@ -1,4 +1,5 @@
 import type { ArchiveStatus } from '../../protocol/archive-document.ts';
+import type { Check } from '../../protocol/check-document.ts';
 import type { FailoverStatus } from '../../protocol/failover-document.ts';
 
 /**
@@ -72,6 +73,8 @@ export interface StatusDocument {
   readonly failover?: FailoverStatus | null;
   /** The state of the archive. Only a primary that archives reports it. */
   readonly archive?: ArchiveStatus | null;
+  /** The node's own checks. Earlier releases omit them, and a token with prefixes does not get them. */
+  readonly checks?: readonly Check[];
   readonly table: {
     readonly verdict: string;
     readonly position: string | null;

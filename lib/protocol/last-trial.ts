@@ -1,0 +1,36 @@
+import { type Check, type CheckFailure, triedCheck, untriedCheck } from './check-document.ts';
+
+export interface LastTrialOptions {
+  readonly name: string;
+  readonly clock: { monotonicMs(): number };
+  /** How long a passed trial counts as proof. A failure stands until the next trial. */
+  readonly validMs: number;
+}
+
+/** Keeps the outcome of a check that is tried now and then. */
+export class LastTrial {
+  readonly #options: LastTrialOptions;
+  #last: { readonly atMs: number; readonly failure: CheckFailure | undefined } | undefined;
+
+  constructor(options: LastTrialOptions) {
+    this.#options = options;
+  }
+
+  pass(): void {
+    this.#last = { atMs: this.#options.clock.monotonicMs(), failure: undefined };
+  }
+
+  fail(failure: CheckFailure): void {
+    this.#last = { atMs: this.#options.clock.monotonicMs(), failure };
+  }
+
+  get check(): Check {
+    const { name, clock, validMs } = this.#options;
+    if (this.#last === undefined) return untriedCheck(name);
+    const ageMs = clock.monotonicMs() - this.#last.atMs;
+    const check = triedCheck(name, this.#last.failure, ageMs);
+    return check.verdict === 'ok' && ageMs > validMs
+      ? { ...check, verdict: 'unknown', cause: 'its last trial is too old' }
+      : check;
+  }
+}
