@@ -103,6 +103,8 @@ export const RESTARTS = {
   'replicas-have-priority-zero': async (scene) => {
     const { world, primary, replicas } = scene;
     for (const replica of replicas) await restartWithPriority(scene, replica, 0);
+    // A silent address in `peers` would be a second fault: a primary waits 1.5 s for it at each start.
+    world.correctAddresses();
     const release = holdDown([primary], 'kill');
     await world.sleep(scene.takeover().boundMs);
     release();
