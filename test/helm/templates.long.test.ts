@@ -78,6 +78,31 @@ describe("the chart's templates", () => {
     expect(podOf(render({ config: { cacheBytes: 1 << 28 } }))).not.to.deep.equal(pod);
   });
 
+  it('annotate the service account, and restart the pods so that they get its role', () => {
+    const annotations = { 'eks.amazonaws.com/role-arn': 'arn:aws:iam::111122223333:role/shop' };
+    const manifests = render({ serviceAccount: { annotations } });
+    expect(find(manifests, 'ServiceAccount')!.metadata).to.deep.include({ annotations });
+    expect(podOf(manifests)).not.to.deep.equal(podOf(render()));
+  });
+
+  it('render the values of a release that had no value serviceAccount', () => {
+    expect(podOf(render({ serviceAccount: null }))).to.deep.equal(podOf(render()));
+  });
+
+  it('delay readiness only where Kubernetes makes no pause between pods', () => {
+    const containerOn = (version: string): Container =>
+      containerOf(render({ minReadySeconds: 40 }, 'shop', version));
+    expect(containerOn('1.33.5-eks-1')).to.have.nested.property('readinessProbe.initialDelaySeconds', 40);
+    expect(containerOn('1.34.0-gke.1')).not.to.have.nested.property('readinessProbe.initialDelaySeconds');
+  });
+
+  it("name no user or group with the manual's values for OpenShift", () => {
+    const manual = readFileSync(join(PROJECT, 'docs/kubernetes.md'), 'utf8');
+    const pod = podOf(render(load(/^podSecurityContext:.+/m.exec(manual)![0]) as object));
+    expect(JSON.stringify(pod)).not.to.match(/"(?:runAsUser|runAsGroup|fsGroup)"/);
+    expect(pod).to.have.nested.property('spec.securityContext.runAsNonRoot', true);
+  });
+
   it('run neither a node nor a probe during maintenance', () => {
     const container = containerOf(render({ maintenance: true }));
     expect(container).to.deep.include({ command: ['sleep', 'infinity'] });
@@ -112,8 +137,9 @@ describe("the chart's templates", () => {
   });
 });
 
-function render(values: object = {}, release = 'shop'): readonly Manifest[] {
-  const yaml = execFileSync('helm', ['template', release, CHART, '--namespace=prod', '--values=-'], {
+function render(values: object = {}, release = 'shop', kubeVersion = '1.34.0'): readonly Manifest[] {
+  const flags = ['--namespace=prod', `--kube-version=${kubeVersion}`, '--values=-'];
+  const yaml = execFileSync('helm', ['template', release, CHART, ...flags], {
     input: JSON.stringify(values),
     encoding: 'utf8',
     stdio: 'pipe',

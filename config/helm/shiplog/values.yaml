@@ -45,6 +45,10 @@ archive:
   # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   existingSecret: ''
 
+serviceAccount:
+  # For example eks.amazonaws.com/role-arn. A change restarts the pods one at a time.
+  annotations: {}
+
 # A ServiceMonitor needs the Prometheus Operator.
 serviceMonitor:
   enabled: false
@@ -63,6 +67,7 @@ clusterDomain: cluster.local
 # A pod that is told to stop goes on serving for this long, until the Service has stopped sending it clients.
 shutdownDelaySeconds: 5
 # A rolling upgrade waits this long after each pod. Cluster DNS may cache a pod's old address for 30 s.
+# Before Kubernetes 1.34 the readiness probe makes the pause, so every start of a pod takes this long.
 minReadySeconds: 30
 
 # "required" gives each pod a machine of its own, and leaves a pod pending if there is none.
@@ -77,7 +82,7 @@ priorityClassName: ''
 podLabels: {}
 podAnnotations: {}
 
-# These two meet the Pod Security level "restricted".
+# These two meet the Pod Security level "restricted". On OpenShift, set the three ids to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001

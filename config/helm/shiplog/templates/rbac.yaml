@@ -6,6 +6,11 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "shiplog.labels" . | nindent 4 }}
+  {{- /* An upgrade with --reuse-values may lack the value serviceAccount. */}}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 ---
 # The nodes create their Leases themselves, so that no upgrade, rollback or uninstall touches the record.
 apiVersion: rbac.authorization.k8s.io/v1

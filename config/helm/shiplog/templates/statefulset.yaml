@@ -28,6 +28,10 @@ spec:
         {{- end }}
       annotations:
         checksum/options: {{ include "shiplog.options" . | sha256sum | quote }}
+        {{- with (.Values.serviceAccount).annotations }}
+        # A pod gets the role of its service account only when it is created.
+        checksum/service-account: {{ toJson . | sha256sum | quote }}
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -67,6 +71,10 @@ spec:
           # The threshold outlasts a failover, so that the Service keeps the replicas meanwhile.
           readinessProbe:
             httpGet: { path: '/readyz?step', port: http, scheme: {{ $probeScheme }} }
+            {{- if semverCompare "<1.34.0-0" .Capabilities.KubeVersion.Version }}
+            # This Kubernetes ignores minReadySeconds when it replaces Parallel pods, so the probe makes the pause.
+            initialDelaySeconds: {{ .Values.minReadySeconds }}
+            {{- end }}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
