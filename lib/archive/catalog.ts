@@ -7,6 +7,7 @@
  *
  * Only objects on the line of history count. That line is the ancestry of the latest epoch.
  */
+import { type ClockCorrections, withCorrection } from '../protocol/clock-correction.ts';
 import type { EpochHistory, EpochRef } from '../protocol/epoch-history.ts';
 import { type Manifest, partsOf } from './format/manifest.ts';
 import { damagedObject, missingObject } from './format/object-errors.ts';
@@ -38,6 +39,8 @@ export interface Catalog extends CatalogSource {
   readonly log: readonly LineLogObject[];
   /** The marks that hold on the line. */
   readonly marks: readonly MarkObject[];
+  /** These translate the catalog's times, which are cluster time, to the time of day. */
+  readonly corrections: ClockCorrections;
   /** What can be restored, ordered by LSN. */
   readonly spans: readonly Span[];
   /** What can't be restored, from the first span to the last write that the archive knows of. */
@@ -100,6 +103,7 @@ export function buildCatalog({ clusterId, objects, history, manifests }: Catalog
     snapshots,
     log,
     marks,
+    corrections: findCorrections(source),
     spans,
     gaps: findGaps(spans, lastKnownLsn(source, log)),
     problems,
@@ -119,6 +123,14 @@ export function isOnLine({ epoch, lsn }: SnapshotRef, history: EpochHistory): bo
  */
 function holds(mark: MarkObject, history: EpochHistory): boolean {
   return isOnLine(mark, history) && history.epochAt(mark.lsn)!.lastLsn !== mark.lsn;
+}
+
+function findCorrections({ objects, history }: CatalogSource): ClockCorrections {
+  return objects
+    .filter((object) => object.kind === 'correction')
+    .filter(({ epoch }) => history.find(epoch.id) !== undefined)
+    .sort((one, other) => one.correction.number - other.correction.number)
+    .reduce<ClockCorrections>((earlier, { correction }) => withCorrection(earlier, correction), []);
 }
 
 function findSnapshots(

@@ -189,7 +189,7 @@ async function loadHistory(
  * object can't bring an older line back. Of two epochs with one number, the one that wrote last wins.
  */
 function latestEpoch(objects: readonly ArchiveObject[]): EpochRef | undefined {
-  const timeOf = (object: ArchiveObject): number => (object.kind === 'epoch' ? 0 : object.wallMs);
+  const timeOf = (object: ArchiveObject): number => ('wallMs' in object ? object.wallMs : 0);
   let latest = objects[0];
   for (const object of objects) {
     const lead = object.epoch.number - latest!.epoch.number || timeOf(object) - timeOf(latest!);

@@ -1,5 +1,6 @@
 /** Decides from a catalog which snapshot and which log lead to a moment. */
 import { ShiplogError } from '../base/errors.ts';
+import { type ClockCorrections, toTimeOfDay } from '../protocol/clock-correction.ts';
 import type { Moment } from '../protocol/moment.ts';
 import { formatPosition } from '../protocol/position.ts';
 import type { Catalog, Snapshot, Span } from './catalog.ts';
@@ -58,13 +59,16 @@ export function spanOf({ spans, gaps, history }: Catalog, moment?: Moment): Span
  * Says that a time is ambiguous, if it is. A restore stops at the first frame that is later than its time. But
  * after a clock was set back, earlier times follow that frame again.
  */
-export function ambiguityOf({ log, history }: Catalog, { throughMs }: RestorePlan): string | undefined {
+export function ambiguityOf(
+  { log, history, corrections }: Catalog,
+  { throughMs }: RestorePlan,
+): string | undefined {
   if (throughMs === undefined) return undefined;
   const stop = log.find((object) => object.wallMs > throughMs && isUncut(object));
   const last = log.findLast(({ wallMs }) => wallMs <= throughMs);
   if (stop === undefined || last === undefined || last.firstLsn <= stop.lastLsn) return undefined;
   return (
-    `a clock was set back, so some later writes are dated before ${isoTime(throughMs)} too, and are left ` +
+    `a clock was set back, so some later writes are dated before ${isoTime(corrections, throughMs)} too, and are left ` +
     `out; to include them, use --at ${formatPosition(history.positionOf(last.throughLsn))}`
   );
 }
@@ -79,12 +83,14 @@ export function serves(snapshot: Snapshot, moment: Moment | undefined): boolean 
 const NAMED_SPANS_MAX = 3;
 
 /** Says in words what a catalog can restore. */
-export function describeSpans({ spans, history }: Catalog): string {
+export function describeSpans({ spans, history, corrections }: Catalog): string {
   if (spans.length === 0) return 'nothing';
   const named = spans.slice(-NAMED_SPANS_MAX).map(({ fromLsn, throughLsn, fromMs, throughMs }) => {
     const [from, through] = [fromLsn, throughLsn].map((lsn) => formatPosition(history.positionOf(lsn)));
     const positions = `positions ${from} to ${through}`;
-    return throughMs < fromMs ? positions : `${isoTime(fromMs)} to ${isoTime(throughMs)} (${positions})`;
+    return throughMs < fromMs
+      ? positions
+      : `${isoTime(corrections, fromMs)} to ${isoTime(corrections, throughMs)} (${positions})`;
   });
   return [...(spans.length > named.length ? ['earlier ranges'] : []), ...named].join(', and ');
 }
@@ -97,7 +103,7 @@ function notArchived(catalog: Catalog, moment: Moment | undefined): ShiplogError
 }
 
 function whyNotArchived(catalog: Catalog, moment: Moment | undefined): string {
-  const { clusterId, spans, gaps, history } = catalog;
+  const { clusterId, spans, gaps, history, corrections } = catalog;
   if (spans.length === 0) return `the archive has no complete snapshot of cluster ${clusterId}`;
   if (moment === undefined) {
     const position = formatPosition(history.positionOf(gaps.at(-1)!.afterLsn));
@@ -107,12 +113,12 @@ function whyNotArchived(catalog: Catalog, moment: Moment | undefined): string {
     const position = formatPosition(moment.position);
     return `${position} is not in the archive's history: a failover lost it, or it is of another cluster`;
   }
-  const text = moment.kind === 'time' ? isoTime(moment.wallMs) : formatPosition(moment.position);
+  const text = moment.kind === 'time' ? isoTime(corrections, moment.wallMs) : formatPosition(moment.position);
   if (!serves(spans[0]!.snapshots[0]!, moment)) return `the archive does not reach back to ${text}`;
   const isAfterEnd = serves(spans.at(-1)!.snapshots[0]!, moment) && gaps.at(-1)?.beforeLsn !== null;
   return isAfterEnd ? `the archive ends before ${text}` : `the archive has a gap at ${text}`;
 }
 
-function isoTime(wallMs: number): string {
-  return new Date(wallMs).toISOString();
+function isoTime(corrections: ClockCorrections, clusterMs: number): string {
+  return new Date(toTimeOfDay(corrections, clusterMs)).toISOString();
 }

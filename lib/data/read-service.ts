@@ -4,6 +4,7 @@
  */
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { type ClockCorrections, withShownDeadline } from '../protocol/clock-correction.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
 import { POSITION_ZERO, type Position, formatPosition } from '../protocol/position.ts';
 import type { KeyedRow, RowContent, StoredRow } from '../protocol/row.ts';
@@ -42,7 +43,11 @@ export class ReadService implements Reads {
     engine.noteRead();
     return row === undefined
       ? undefined
-      : { value: row.value, position: engine.history.positionOf(row.lsn), expiresAtMs: row.expiresAtMs };
+      : {
+          value: row.value,
+          position: engine.history.positionOf(row.lsn),
+          expiresAtMs: engine.timeOfDay.shownDeadline(row.expiresAtMs),
+        };
   }
 
   /** Reads one row. If SQLite fails, this method stops the node, so that clients move to another node. */
@@ -72,7 +77,11 @@ export class ReadService implements Reads {
   }
 
   async listKeys(request: KeyListRequest): Promise<KeyList> {
-    return listKeys(listedOf(await this.appliedEngine()), request);
+    const engine = await this.appliedEngine();
+    const list = await listKeys(listedOf(engine), request);
+    const { corrections } = engine.timeOfDay;
+    if (corrections.length === 0) return list;
+    return { ...list, entries: list.entries.map((entry) => withShownDeadline(corrections, entry)) };
   }
 
   async countKeys(range: KeyRange): Promise<KeyCount> {
@@ -102,7 +111,7 @@ export class ReadService implements Reads {
     const rows = (prefix: string): AsyncIterable<RowContent> =>
       engine.table.writeLevel < WRITE_KINDS.expiry.level
         ? opened.rows(prefix)
-        : unexpired(opened.rows(prefix), nowMs);
+        : unexpired(opened.rows(prefix), nowMs, engine.timeOfDay.corrections);
     return {
       clusterId,
       rowCount,
@@ -153,6 +162,12 @@ export class ReadService implements Reads {
   }
 }
 
-async function* unexpired(rows: AsyncIterable<KeyedRow>, nowMs: number): AsyncGenerator<KeyedRow> {
-  for await (const row of rows) if (row.expiresAtMs === null || row.expiresAtMs > nowMs) yield row;
+async function* unexpired(
+  rows: AsyncIterable<KeyedRow>,
+  nowMs: number,
+  corrections: ClockCorrections,
+): AsyncGenerator<KeyedRow> {
+  for await (const row of rows) {
+    if (row.expiresAtMs === null || row.expiresAtMs > nowMs) yield withShownDeadline(corrections, row);
+  }
 }

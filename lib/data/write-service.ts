@@ -206,8 +206,9 @@ export class WriteService implements Writes {
       request,
     );
     const level = awaitsSync ? this.#admitSynced(durability) : this.#admit(durability.ack);
+    const inClusterTime = operationTranslator(engine);
     const operations = writes.map(({ operation, condition }) => ({
-      operation,
+      operation: inClusterTime(operation),
       condition: commitCondition(condition, engine),
     }));
     const result = await new Promise<BatchOutcome>((onResult, onFailed) => {
@@ -372,6 +373,17 @@ function singleWriteOf({ key, value, ttlMs, request, durability, listener }: Pla
     request,
     onResult: (result) => listener.onResult(result),
     onFailed: (error) => listener.onFailed(error),
+  };
+}
+
+/** Returns a function that turns a put's deadline into cluster time. Only batches and imports bring one. */
+function operationTranslator({ timeOfDay }: Engine): (operation: RequestedOperation) => RequestedOperation {
+  let translate: ((wallMs: number) => number) | undefined;
+  return (operation) => {
+    if (operation.kind !== 'put' || operation.expiresAtMs === undefined) return operation;
+    translate ??= timeOfDay.deadlineTranslator();
+    const expiresAtMs = translate(operation.expiresAtMs);
+    return expiresAtMs === operation.expiresAtMs ? operation : { ...operation, expiresAtMs };
   };
 }
 

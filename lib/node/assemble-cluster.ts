@@ -67,6 +67,7 @@ export interface ClusterParts {
   readonly step: StepReads;
   readonly readGate: ReadGate;
   readonly replacement: DataReplacement;
+  readonly time: ClusterTime;
   readonly salvage: SalvageKeeper;
   readonly idChange: NodeIdChange;
   readonly facts: NodeFacts;
@@ -108,6 +109,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     clock,
     leads: () => commitsWrites(role.state),
     clockAheadMs: directory.identity.clockAheadMs,
+    corrections: directory.identity.clockCorrections,
   });
 
   // ——— the upstream and the generation ———
@@ -241,7 +243,9 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     // Keys expire by the cluster time, a clock that all nodes share. If this node does not know that time
     // yet, take it from a peer. This machine's own clock may have been changed while the node was down.
     onPeerTime: (timeMs) => {
-      if (!time.isKnown) time.syncTo(timeMs);
+      if (time.isKnown) return;
+      time.syncTo(timeMs);
+      time.ofDay.follow();
     },
   });
   const upstreamEvents: UpstreamEvents = new UpstreamEvents({
@@ -312,6 +316,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     step,
     readGate,
     replacement,
+    time,
     salvage,
     idChange,
     facts,

@@ -8,13 +8,22 @@ import type { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
 import type { Downstream } from '../cluster/replication/downstream.ts';
 import { commitsWrites, isEnding, isResuming } from '../cluster/role-machine.ts';
 import type { Role } from '../cluster/role.ts';
+import { WRITE_KINDS } from '../protocol/write-level.ts';
+import { isSameCorrection } from '../protocol/clock-correction.ts';
 import { POSITION_ZERO, formatPosition } from '../protocol/position.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
 import { OpenGeneration, type OpenGenerationOptions } from './open-generation.ts';
 
 /** Callers do not pass these options. `GenerationSlot` supplies them when it opens a generation. */
-type DerivedOption = 'onSecond' | 'mayCommit' | 'keepsLog' | 'isEnding' | 'onFailed' | 'onTableMoved';
+type DerivedOption =
+  | 'onSecond'
+  | 'onClocksCompared'
+  | 'mayCommit'
+  | 'keepsLog'
+  | 'isEnding'
+  | 'onFailed'
+  | 'onTableMoved';
 
 export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, DerivedOption> {
   readonly role: Pick<Role, 'state' | 'failure' | 'fail'>;
@@ -64,6 +73,7 @@ export class GenerationSlot implements CurrentGeneration {
     this.#open = await OpenGeneration.open({
       ...this.#options,
       onSecond: () => this.#saveClockOffset(),
+      onClocksCompared: () => this.#saveClockCorrections(),
       mayCommit: () => this.#mayCommit(),
       // Keep the whole log while the node is starting, or is shut out of the cluster ("fenced"). It may be a
       // former primary whose log holds the only copy of some writes.
@@ -88,6 +98,18 @@ export class GenerationSlot implements CurrentGeneration {
     if (Math.abs(clockAheadMs - (directory.identity.clockAheadMs ?? 0)) < CLOCK_SAVE_THRESHOLD_MS) return;
     fullDisk.trySaveInBackground('note how far the clock of this machine is off', () =>
       directory.changeIdentity({ kind: 'note', facts: { clockAheadMs } }),
+    );
+  }
+
+  #saveClockCorrections(): void {
+    const { directory, time, fullDisk } = this.#options;
+    // A restored cluster may have inherited an offset, which must not go stale even if no key expires.
+    const hasDeadlines = (this.engine?.table.writeLevel ?? 0) >= WRITE_KINDS.expiry.level;
+    if (!hasDeadlines && directory.identity.clockAheadMs !== undefined) this.#saveClockOffset();
+    const clockCorrections = time.ofDay.corrections;
+    if (isSameCorrection(clockCorrections.at(-1), directory.identity.clockCorrections?.at(-1))) return;
+    fullDisk.trySaveInBackground("note how far the cluster's time is off", () =>
+      directory.changeIdentity({ kind: 'note', facts: { clockCorrections } }),
     );
   }
 

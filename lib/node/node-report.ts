@@ -27,6 +27,7 @@ import type {
   TableStatus,
   UpstreamStatus,
 } from '../protocol/status-document.ts';
+import type { ClusterTime } from '../storage/table/cluster-time.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import type { SnapshotService } from '../storage/snapshot/snapshot-service.ts';
 import { keepsStep } from '../write/acknowledgements.ts';
@@ -41,6 +42,7 @@ export interface NodeReportOptions {
   readonly live: () => LiveNodeOptions;
   readonly directory: Pick<DataDirectory, 'identity' | 'path'>;
   readonly members: Pick<MemberList, 'all'>;
+  readonly time: Pick<ClusterTime, 'isKnown' | 'clockAheadMs'>;
   readonly book: VoteBook;
   readonly role: Pick<Role, 'state' | 'failure'>;
   readonly generation: Pick<GenerationSlot, 'engine' | 'downstream' | 'groupCommit' | 'current'>;
@@ -289,7 +291,7 @@ export class NodeReport {
   }
 
   #gauges(): NodeGauges {
-    const { node, generation, salvage, live, step } = this.#options;
+    const { node, generation, salvage, live, step, time } = this.#options;
     const { engine } = generation;
     const upstream = this.#upstreamStatus();
     const disk = this.#diskStatus();
@@ -311,6 +313,7 @@ export class NodeReport {
       tableBytes: engine?.store.sizeBytes() ?? 0,
       salvageFileCount: salvage.pending.length,
       diskUsedBytes: disk.usedBytes,
+      clockOffsetMs: time.isKnown ? -time.clockAheadMs : null,
       diskFreeBytes: disk.freeBytes,
       segmentCount: engine?.wal.segments.length ?? 0,
       isTableSound: engine?.tableHealth.finding?.isSound ?? null,

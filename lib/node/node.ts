@@ -38,6 +38,7 @@ import { NodeReport } from './node-report.ts';
 import { PeerService } from './peer-service.ts';
 import { Recovery } from './recovery.ts';
 import { RestoredPrimary } from './restored-primary.ts';
+import { clockCheck } from './checks/clock-check.ts';
 
 /**
  * The pause between checks for a clone, which is another process with this node's id.
@@ -207,8 +208,10 @@ export class Node implements NodeApi {
       failover,
       arbitration,
       snapshots: this.#snapshots,
+      time: this.#cluster.time,
       checkSources: () => [
         // The status lists the checks in this order.
+        clockCheck(this.#cluster.time),
         ...(options.checkSources ?? []),
       ],
     });

@@ -29,6 +29,8 @@ export interface OpenGenerationOptions {
   readonly time: ClusterTime;
   /** Is called once a second while any key has a TTL. */
   readonly onSecond: () => void;
+  /** Is called once a second, after the clock corrections were brought up to date. */
+  readonly onClocksCompared: () => void;
   readonly members: MemberList;
   /** Holds the writes that wait for confirmations from replicas. */
   readonly acknowledgements: Acknowledgements;
@@ -179,6 +181,7 @@ export class OpenGeneration {
       // Without an arbiter, the bound is of no use to followers. The primary may break it for a write that
       // they have long received, by answering it as `alone`, and a failover need not keep such a write.
       ackBound: () => (node.arbiter === undefined ? undefined : this.engine.ackBound.current),
+      onSweep: () => this.#compareClocks(),
       visibleWriteLevel: () => this.engine.table.writeLevel,
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
       // Read the role from node.json, not from the in-memory role state. A promotion updates node.json first,
@@ -200,6 +203,18 @@ export class OpenGeneration {
     });
   }
 
+  #compareClocks(): void {
+    const { time, onClocksCompared } = this.#options;
+    const { sender, followers } = this.#downstream!;
+    for (const stream of sender.streams.values()) {
+      const follower = followers.ofStream(stream);
+      if (follower === undefined || stream.clockAheadMs === undefined) continue;
+      time.ofDay.noteFollower(follower.nodeId, follower.name, stream.clockAheadMs);
+    }
+    time.ofDay.review();
+    onClocksCompared();
+  }
+
   #newArchiving(archive: ArchiveOptions): Archiving {
     const { node, directory, time, mayArchive } = this.#options;
     const { clusterId, wal, store, table } = this.engine;
@@ -215,6 +230,7 @@ export class OpenGeneration {
         copyDirectory: directory.snapshotDirectory,
         untilApplied: (lsn, signal) => table.appliedThrough(lsn, signal),
         nowMs: () => time.nowMs(),
+        corrections: () => time.ofDay.corrections,
         heldLsn: () => (mayArchive() ? (this.#downstream?.leases.holdersLsn ?? -1) : -1),
         isQuiet: () => this.groupCommit.isIdle && this.#downstream?.leases.mayBeReplaced === false,
         copiedMs: () => this.#copiedMs,
@@ -255,6 +271,7 @@ export class OpenGeneration {
       return {
         ...own,
         wallMs: time.nowMs(),
+        ...(time.ofDay.corrections.length > 0 && { corrections: time.ofDay.corrections }),
         path: [nodeId],
         digests: tableHealth.digests,
         isAwaited: acknowledgements.isInUse,

@@ -36,6 +36,7 @@ import type { StoreProvider } from './store-provider.ts';
 import type { Environment } from '../env/environment.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import type { Metrics } from '../env/observe/metrics.ts';
+import type { TimeOfDay } from './table/time-of-day.ts';
 
 /** The part of a node's options that the engine needs. */
 export interface EngineSettings {
@@ -92,6 +93,7 @@ export class Engine implements HotReads {
   readonly ackBound: AckBoundFile;
   readonly store: Store;
   readonly table: VisibleTable;
+  readonly timeOfDay: TimeOfDay;
   readonly committer: Committer;
   readonly throttle: WriteThrottle;
   readonly diskReserve: DiskReserve;
@@ -116,6 +118,7 @@ export class Engine implements HotReads {
     this.clusterId = options.current.clusterId;
     this.store = store;
     this.wal = wal;
+    this.timeOfDay = options.time.ofDay;
     this.ackBound = ackBound;
     this.table = new VisibleTable({
       store,

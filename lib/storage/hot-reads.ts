@@ -1,5 +1,6 @@
 /** Gives the GET path access to cached rows without allocating a string or an object. */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
+import type { TimeOfDay } from './table/time-of-day.ts';
 
 /**
  * Read access to the row cache. `find` returns a row's offset in the cache (its "place"), which the other
@@ -35,6 +36,7 @@ export interface CachedRows {
 export interface HotReads {
   readonly rows: CachedRows;
   readonly history: EpochHistory;
+  readonly timeOfDay: Pick<TimeOfDay, 'shownDeadline'>;
   readonly visibleLsn: number;
   /**
    * Loads the keys' rows into memory if reading them would probably wait for the disk. Returns undefined if

@@ -16,6 +16,7 @@ class NodeWithColdRow extends FakeNode {
       rows: new RowCache(0, () => 0),
       history: EpochHistory.EMPTY,
       visibleLsn: this.lsn,
+      timeOfDay: { shownDeadline: (ms) => ms },
       noteRead: () => {},
       prefetchFromDisk: (keys) => {
         if (!keys.includes('cold')) return undefined;

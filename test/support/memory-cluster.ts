@@ -95,6 +95,8 @@ export class Machine {
   usesArbiter = false;
   /** If set, the node archives to the cluster's object store: by default every second, and for a week. */
   archive: Partial<ArchiveOptions> | undefined;
+  /** How far this machine's wall clock is ahead of the true time. */
+  clockErrorMs = 0;
   #node: Node | undefined;
   #incarnation: { readonly clock: { end(): void }; readonly transport: { end(): void } } | undefined;
 
@@ -129,7 +131,10 @@ export class Machine {
   async starting(more: Partial<NodeOptions> = {}): Promise<Node> {
     const { network } = this.#cluster;
     network.lighten(this.url);
-    const clock = this.#cluster.clock.incarnation();
+    const clock = {
+      ...this.#cluster.clock.incarnation(),
+      wallMs: () => this.#cluster.clock.wallMs() + this.clockErrorMs,
+    };
     const transport = network.transportOf(this.url);
     this.#incarnation = { clock, transport };
     this.metrics = noMetrics();

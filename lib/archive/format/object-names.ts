@@ -4,6 +4,7 @@
  * the order of names.
  */
 import { hex32 } from '../../base/integers.ts';
+import type { ClockCorrection } from '../../protocol/clock-correction.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { ListedObject } from '../object-store.ts';
 
@@ -44,7 +45,18 @@ export type LogObject = ClusterObject & LogRef & { readonly kind: 'log' };
 export type MarkObject = ClusterObject & MarkRef & { readonly kind: 'mark' };
 export type ManifestObject = ClusterObject & SnapshotRef & { readonly kind: 'manifest' };
 export type PartObject = ClusterObject & SnapshotRef & { readonly kind: 'part'; readonly index: number };
-export type ArchiveObject = EpochObject | LogObject | MarkObject | ManifestObject | PartObject;
+export type CorrectionObject = ClusterObject & {
+  readonly kind: 'correction';
+  readonly epoch: EpochRef;
+  readonly correction: ClockCorrection;
+};
+export type ArchiveObject =
+  | CorrectionObject
+  | EpochObject
+  | LogObject
+  | MarkObject
+  | ManifestObject
+  | PartObject;
 
 /** An object that is ready for `ObjectStore.put`. */
 export interface EncodedObject {
@@ -81,6 +93,14 @@ export function markName(clusterId: string, { epoch, lsn, wallMs }: MarkRef): st
   return `${clusterId}/marks/${epochText(epoch)}-${padded(lsn)}-${wallMs}`;
 }
 
+export function correctionName(
+  clusterId: string,
+  epoch: EpochRef,
+  { number, fromMs, aheadMs }: ClockCorrection,
+): string {
+  return `${clusterId}/clock/${epochText(epoch)}-${padded(number, 6)}-${fromMs}-${fromMs - aheadMs}`;
+}
+
 export function manifestName(clusterId: string, snapshot: SnapshotRef): string {
   return `${snapshotFolder(clusterId, snapshot)}manifest`;
 }
@@ -101,6 +121,7 @@ const PATTERNS = (
     ['part', `snapshots/${POINT}/part-(?<index>\\d{6,9})`],
     ['manifest', `snapshots/${POINT}/manifest`],
     ['mark', `marks/${POINT}`],
+    ['correction', `clock/${EPOCH}-(?<number>\\d{6,14})-${TIME}-(?<timeOfDayMs>\\d{1,14})`],
     ['epoch', `epochs/${EPOCH}`],
   ] as const
 ).map(([kind, path]) => ({ kind, pattern: new RegExp(`^(?<clusterId>${ID})/${path}$`) }));
@@ -114,6 +135,11 @@ export function parseObject({ name, sizeBytes }: ListedObject): ArchiveObject | 
     const epoch = { number: Number(fields['epochNumber']), id: fields['epochId']! };
     if (kind === 'epoch') return { kind, name, sizeBytes, clusterId, epoch };
     const wallMs = Number(fields['wallMs']);
+    if (kind === 'correction') {
+      const aheadMs = wallMs - Number(fields['timeOfDayMs']);
+      const correction = { number: Number(fields['number']), fromMs: wallMs, aheadMs };
+      return { kind, name, sizeBytes, clusterId, epoch, correction };
+    }
     if (kind === 'log') {
       const firstLsn = Number(fields['firstLsn']);
       const lastLsn = Number(fields['lastLsn']);

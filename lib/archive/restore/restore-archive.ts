@@ -1,17 +1,21 @@
 /** Restores a moment from an archive as the data directory of a new cluster. */
 import { isShiplogError } from '../../base/errors.ts';
+import { toClusterTime, toTimeOfDay } from '../../protocol/clock-correction.ts';
 import type { Moment } from '../../protocol/moment.ts';
 import type { Position } from '../../protocol/position.ts';
-import { type RestoreEnvironment, restoreInto } from '../../storage/directory/restore.ts';
+import { type RestoreEnvironment, type RestoredState, restoreInto } from '../../storage/directory/restore.ts';
 import { ArchiveReader } from '../archive-reader.ts';
 import { buildCatalog, type Catalog } from '../catalog.ts';
 import { snapshotFolder } from '../format/object-names.ts';
 import type { ObjectStore } from '../object-store.ts';
 import { ambiguityOf, planRestore, type RestorePlan, spanOf } from '../restore-plan.ts';
 import { byteProgress, type ProgressListener } from './byte-progress.ts';
+import { translateMoment } from './resolve-moment.ts';
 import { applyLog, openSnapshotTable } from './restored-table.ts';
+import type { Environment } from '../../env/environment.ts';
 
 export interface RestoreOptions extends RestoreEnvironment {
+  readonly environment: Pick<Environment, 'clock' | 'disk' | 'random'>;
   readonly store: ObjectStore;
   readonly catalog: Catalog;
   /** By default, the archive's last write is restored. */
@@ -42,7 +46,7 @@ export interface RestoredArchive {
  * store's errors; the signal's reason.
  */
 export async function restoreArchive(options: RestoreOptions): Promise<RestoredArchive> {
-  const { moment } = options;
+  const moment = await translateMoment(options);
   const warnings: string[] = [];
   // Each round has one snapshot less than the previous one.
   for (let { catalog } = options; ;) {
@@ -82,11 +86,34 @@ async function restorePlan(
       const lastWallMs = await applyLog(table, reader.replay(plan));
       const counted = await table.countRows();
       signal.throwIfAborted();
-      return { ...table.applied, wallMs: lastWallMs ?? plan.snapshot.wallMs, rowCount: counted };
+      const restoredMs = lastWallMs ?? plan.snapshot.wallMs;
+      const time = inheritedTime(options, restoredMs);
+      return { ...table.applied, wallMs: restoredMs, rowCount: counted, time };
     } finally {
       await table.close();
     }
   });
   onProgress?.(plan.sizeBytes, plan.sizeBytes);
-  return { clusterId, position: history.positionOf(lsn), wallMs, rowCount };
+  return {
+    clusterId,
+    position: history.positionOf(lsn),
+    wallMs: toTimeOfDay(catalog.corrections, wallMs),
+    rowCount,
+  };
+}
+
+/**
+ * Returns the offset of the archived cluster's time, if that offset has not closed by now. A restore of a
+ * moment before a correction leaves that correction behind.
+ */
+function inheritedTime(
+  { catalog, moment, environment }: RestoreOptions,
+  restoredMs: number,
+): RestoredState['time'] {
+  const clockCorrections = catalog.corrections.filter(
+    ({ fromMs }) => moment === undefined || fromMs <= restoredMs,
+  );
+  const wallMs = environment.clock.wallMs();
+  const clockAheadMs = wallMs - toClusterTime(clockCorrections, wallMs);
+  return clockAheadMs === 0 ? undefined : { clockAheadMs, clockCorrections };
 }

@@ -122,6 +122,8 @@ function baseIndexBySize(
 function isBefore(object: ArchiveObject, base: Snapshot, { history }: Catalog): boolean {
   // An epoch's object is tiny, and it tells a former primary that it has been replaced.
   if (object.kind === 'epoch') return false;
+  // A correction's object is empty, and it may hold for longer than the retention.
+  if (object.kind === 'correction') return false;
   const lsn = object.kind === 'log' ? object.lastLsn : object.lsn;
   if (history.epochAt(lsn)?.id !== object.epoch.id) {
     // A dead branch may hold the only copy of writes that a failover lost. So it stays for as long as the

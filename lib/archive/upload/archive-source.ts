@@ -2,6 +2,7 @@ import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Store } from '../../storage/table/store.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
+import type { ClockCorrections } from '../../protocol/clock-correction.ts';
 
 /** What the archiver needs of the primary. */
 export interface ArchiveSource {
@@ -16,6 +17,7 @@ export interface ArchiveSource {
   untilApplied(lsn: number, signal: AbortSignal): Promise<void>;
   /** Returns the cluster time, with which the primary stamps its frames. */
   nowMs(): number;
+  corrections(): ClockCorrections;
   /** Returns the LSN through which no automatic failover can discard the log. It may exceed the log's end. */
   heldLsn(): number;
   /** Returns true if no write is on its way into the log, here or on a node that may have taken over. */

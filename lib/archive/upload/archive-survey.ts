@@ -9,6 +9,7 @@ import { loadCatalog } from '../load-catalog.ts';
 import type { ArchiveTerm } from './archive-term.ts';
 import { findResumePoint, hasForeignWrites } from './find-resume-point.ts';
 import { MARK_PAUSE_MS_MAX } from './mark-writer.ts';
+import { toTimeOfDay } from '../../protocol/clock-correction.ts';
 
 /** While it stores objects, the archiver checks after this many intervals that the base still exists. */
 const CHECK_INTERVAL_COUNT = 6;
@@ -71,14 +72,14 @@ export class ArchiveSurvey {
    * A copy of a primary's data directory has the same cluster id and epoch as its original. So it archives
    * nothing until the original would have stored at least a mark.
    */
-  #watchOriginal({ objects }: Catalog): void {
+  #watchOriginal({ objects, corrections }: Catalog): void {
     const { archive, source, epoch } = this.#term;
     const copiedMs = source.copiedMs();
     if (copiedMs === undefined) return;
     const untilMs = copiedMs + 1.5 * (MARK_PAUSE_MS_MAX + archive.intervalMs);
     const ofEpoch = objects.filter((object) => object.epoch.id === epoch.id);
     if (ofEpoch.length === 0 || this.#startedMs >= untilMs) return;
-    if (ofEpoch.some((object) => object.kind !== 'epoch' && object.wallMs > copiedMs)) {
+    if (ofEpoch.some((object) => 'wallMs' in object && toTimeOfDay(corrections, object.wallMs) > copiedMs)) {
       this.#refuse('is in use by the node whose data directory this node has copied');
     }
     if (source.environment.clock.wallMs() >= untilMs) return;

@@ -11,6 +11,7 @@ import { unlessAborted } from '../../base/async/unless-aborted.ts';
 import { isShiplogError } from '../../base/errors.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Timer } from '../../env/time/clock.ts';
+import { toTimeOfDay } from '../../protocol/clock-correction.ts';
 import type { ArchiveStatus } from '../../protocol/archive-document.ts';
 import type { Epoch } from '../../protocol/epoch-history.ts';
 import { formatPosition } from '../../protocol/position.ts';
@@ -23,6 +24,7 @@ import { ArchiveProgress } from './archive-progress.ts';
 import type { ArchiveSource } from './archive-source.ts';
 import { ArchiveSurvey } from './archive-survey.ts';
 import type { ArchiveTerm } from './archive-term.ts';
+import { CorrectionWriter } from './correction-writer.ts';
 import { LogUploader } from './log-uploader.ts';
 import { MarkWriter } from './mark-writer.ts';
 import { SnapshotScheduler } from './snapshot-scheduler.ts';
@@ -47,6 +49,7 @@ export class Archiver {
   readonly #age = new ArchiveAge();
   readonly #survey: ArchiveSurvey;
   readonly #log: LogUploader;
+  readonly #corrections: CorrectionWriter;
   readonly #marks: MarkWriter;
   readonly #snapshots: SnapshotScheduler;
   readonly #retention: Retention;
@@ -85,6 +88,7 @@ export class Archiver {
     this.#failure = new LogOnce(logger, 'can not archive the log');
     this.#survey = new ArchiveSurvey(term);
     this.#log = new LogUploader(term);
+    this.#corrections = new CorrectionWriter(this.#term);
     this.#marks = new MarkWriter(term);
     this.#snapshots = new SnapshotScheduler({
       term,
@@ -137,8 +141,8 @@ export class Archiver {
       url: archive.store.url,
       ageMs: isComplete ? 0 : this.#age.ageMs(restorableLsn ?? 0, environment.clock.monotonicMs()),
       position: restorableLsn === undefined ? null : formatPosition(wal.history.positionOf(restorableLsn)),
-      restorableSince: formatTime(progress.restorableSinceMs),
-      snapshotAt: formatTime((progress.run?.base ?? progress.catalog?.snapshots.at(-1))?.wallMs),
+      restorableSince: this.#formatTime(progress.restorableSinceMs),
+      snapshotAt: this.#formatTime((progress.run?.base ?? progress.catalog?.snapshots.at(-1))?.wallMs),
       gapCount: progress.gapCount,
       sizeBytes: this.#retention.sizeBytes,
       error: this.#failure.reason ?? this.#snapshots.error ?? this.#retention.error,
@@ -225,8 +229,12 @@ export class Archiver {
     const { clock } = source.environment;
     this.#nextRoundMs = clock.monotonicMs() + archive.intervalMs;
     try {
-      if (this.#survey.isDue) await this.#survey.run();
+      if (this.#survey.isDue) {
+        await this.#survey.run();
+        this.#corrections.reset();
+      }
       this.#startRetention();
+      if (this.#corrections.isDue) await this.#corrections.write();
       const hasUploaded = await this.#log.upload();
       if (isLast) await this.#marks.write();
       else if (hasUploaded || (await this.#marks.writeIfDue())) await this.#survey.checkBaseIfDue();
@@ -251,8 +259,9 @@ export class Archiver {
     if (!this.isRunning || this.#survey.isDue || isStoreDown) return;
     this.#snapshots.startIfDue(this.#retention.needsSnapshot);
   }
-}
 
-function formatTime(wallMs: number | undefined): string | null {
-  return wallMs === undefined ? null : new Date(wallMs).toISOString();
+  #formatTime(clusterMs: number | undefined): string | null {
+    if (clusterMs === undefined) return null;
+    return new Date(toTimeOfDay(this.#term.source.corrections(), clusterMs)).toISOString();
+  }
 }

@@ -2,6 +2,7 @@
 import type { Catalog, Problem } from '../../archive/catalog.ts';
 import { counted } from '../../base/counted.ts';
 import { readableBytes } from '../../base/readable-units.ts';
+import { toTimeOfDay } from '../../protocol/clock-correction.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { localTime } from '../terminal/local-time.ts';
 
@@ -39,7 +40,7 @@ const SHORT_ID_LENGTH = 8;
 export function summarize(catalog: Catalog): CatalogSummary {
   const { clusterId, spans, gaps, problems, rivalEpochs, snapshots, sizeBytes, history } = catalog;
   const pointAt = (lsn: number, wallMs: number | null): Point => ({
-    time: wallMs === null ? null : new Date(wallMs).toISOString(),
+    time: wallMs === null ? null : new Date(toTimeOfDay(catalog.corrections, wallMs)).toISOString(),
     position: formatPosition(history.positionOf(lsn)),
   });
   return {

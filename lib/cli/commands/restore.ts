@@ -3,7 +3,7 @@ import type { Catalog } from '../../archive/catalog.ts';
 import { findCatalog } from '../../archive/load-catalog.ts';
 import type { ObjectStore } from '../../archive/object-store.ts';
 import { type RestorePlan, ambiguityOf, planRestore } from '../../archive/restore-plan.ts';
-import { resolveMoment } from '../../archive/restore/resolve-moment.ts';
+import { resolveMoment, translateMoment } from '../../archive/restore/resolve-moment.ts';
 import { restoreArchive } from '../../archive/restore/restore-archive.ts';
 import { counted } from '../../base/counted.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
@@ -116,8 +116,8 @@ async function showPlan({ terminal, environment: { disk } }: CommandContext, job
 }
 
 async function restore({ terminal, environment }: CommandContext, job: RestoreJob): Promise<void> {
-  const { catalog, moment, path } = job;
-  const plan = planRestore(catalog, moment);
+  const { catalog, path } = job;
+  const plan = planRestore(catalog, await translateMoment(job));
   const bar = terminal.progress('restore');
   const { clusterId, position, wallMs, rowCount, warnings } = await withDirectoryOwner(path, () =>
     restoreArchive({

@@ -104,6 +104,7 @@ export class ConfirmationIntake {
         lsn: confirmation.table.lsn,
       });
     }
+    if (confirmation.isReady) stream.clockAheadMs = confirmation.clockAheadMs ?? 0;
     membership.noteConfirmation();
     leases.noteConfirmation(follower.nodeId, stream, confirmation);
   }

@@ -32,6 +32,7 @@ export interface ConfirmationSenderOptions {
   readonly members?: Pick<MemberList, 'isSaved'>;
   /** Returns the result of the last integrity check of this node's SQLite table. */
   readonly tableFinding?: () => TableFinding | undefined;
+  readonly clockAheadMs?: () => number | undefined;
   /** This is present if the node has an arbiter. */
   readonly longLeases?: LongLeases | undefined;
 }
@@ -167,6 +168,7 @@ export class ConfirmationSender {
         receivedGrant: this.#lease.nextReceipt(),
         leaseMsMax: leaseRequest === undefined ? undefined : this.#options.longLeases?.leaseMsMax,
         echoMs: this.#nextEchoMs(),
+        clockAheadMs: this.#options.clockAheadMs?.(),
         table: this.#options.tableFinding?.(),
       });
       // Confirm again without waiting if this node stored or applied more of the log, or saved a member list,

@@ -18,6 +18,8 @@ export interface Confirmation {
   readonly epochId: string;
   readonly durableLsn: number;
   readonly appliedLsn: number;
+  /** How far the replica's clock is ahead of cluster time. It is absent while they agree. */
+  readonly clockAheadMs?: number | undefined;
   /**
    * False while the replica is still downloading a snapshot. Its confirmations then do not count toward
    * acknowledging a write.
@@ -65,6 +67,7 @@ const WIRE_CONFIRMATION = v.object({
   ask: v.optional(INTEGER),
   granted: v.optional(INTEGER),
   leaseMsMax: v.optional(LEASE_LENGTH),
+  clockAheadMs: v.optional(v.pipe(v.number(), v.safeInteger())),
   echoMs: v.optional(INTEGER),
   table: v.optional(v.object({ isSound: v.boolean(), lsn: INTEGER })),
 });
@@ -82,6 +85,7 @@ export function encodeConfirmation(confirmation: Confirmation): Buffer {
     ask: confirmation.leaseRequest,
     granted: confirmation.receivedGrant,
     leaseMsMax: confirmation.leaseMsMax,
+    clockAheadMs: confirmation.clockAheadMs,
     echoMs: confirmation.echoMs,
     table: confirmation.table,
   } satisfies v.InferInput<typeof WIRE_CONFIRMATION>);
@@ -120,6 +124,7 @@ function parseConfirmation(line: string): Confirmation {
     leaseRequest: wire.ask,
     receivedGrant: wire.granted,
     leaseMsMax: wire.leaseMsMax,
+    clockAheadMs: wire.clockAheadMs,
     echoMs: wire.echoMs,
     table: wire.table,
   };

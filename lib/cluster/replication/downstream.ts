@@ -44,6 +44,8 @@ export interface DownstreamOptions
    * applied. `protocol/write-level` lists the versions.
    */
   readonly visibleWriteLevel: () => number;
+  /** Is called once in each heartbeat interval. */
+  readonly onSweep?: () => void;
 }
 
 export class Downstream {
@@ -59,6 +61,7 @@ export class Downstream {
    */
   readonly logHolders: readonly LogHolder[];
   readonly #clock: Clock;
+  readonly #onSweep: (() => void) | undefined;
   #sweepTimer: Timer | undefined;
 
   constructor(options: DownstreamOptions) {
@@ -89,6 +92,7 @@ export class Downstream {
     });
     this.logHolders = [sender, new FollowerRetention({ ...options, followers, membership })];
     this.#clock = options.clock;
+    this.#onSweep = options.onSweep;
     this.#scheduleSweep();
   }
 
@@ -120,6 +124,7 @@ export class Downstream {
       this.sender.dropSilentStreams();
       this.membership.forgetDepartedFollowers();
       this.membership.warnIfIsolated();
+      this.#onSweep?.();
       if (!this.isClosed) this.#scheduleSweep();
     });
   }

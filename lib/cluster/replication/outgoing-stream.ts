@@ -26,6 +26,8 @@ export class OutgoingStream implements LeaseStream {
   pulledMs: number;
   /** True once the follower has opened its `POST /peer/confirm` request for this stream. */
   hasConfirmationRequest = false;
+  /** How far the follower's clock is ahead of cluster time. It is undefined until the follower reports. */
+  clockAheadMs: number | undefined;
   /** The member list that was last sent on this stream. */
   sentMembers: readonly Member[] = [];
   /** The number of member lists that were sent on this stream. */

@@ -5,6 +5,7 @@
  */
 import { crc32 } from 'node:zlib';
 import * as v from 'valibot';
+import { CLOCK_CORRECTIONS, type ClockCorrections } from '../../protocol/clock-correction.ts';
 import { ACK_BOUND, type AckBound } from '../../protocol/ack-bound.ts';
 import type { DigestPoint } from '../../protocol/digest-point.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
@@ -62,6 +63,8 @@ export interface HeartbeatFrame {
    * up to 0.6 omit this field.
    */
   readonly timeMs?: number;
+  /** The primary's clock corrections, if it has any. */
+  readonly corrections?: ClockCorrections;
   /** The ids of the nodes that the heartbeat has passed through, from the primary to the sender. */
   readonly path: readonly string[];
   /**
@@ -141,6 +144,7 @@ const PAYLOADS: { readonly [Kind in ControlKind]: v.GenericSchema<unknown, Paylo
     wallMs: INTEGER,
     path: v.pipe(v.array(ID), v.maxLength(LIMITS.membersMax)),
     timeMs: v.exactOptional(INTEGER),
+    corrections: v.exactOptional(CLOCK_CORRECTIONS),
     digests: v.exactOptional(DIGESTS),
     isAwaited: v.exactOptional(v.boolean()),
     keepsStep: v.exactOptional(v.boolean()),

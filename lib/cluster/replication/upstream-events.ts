@@ -72,7 +72,10 @@ export class UpstreamEvents implements UpstreamListener {
     upstreamAddress.noteHeartbeat(heartbeat);
     // `path` lists the nodes that the heartbeat has passed through, starting with the primary. An empty path
     // means that the heartbeat does not come from a primary, so its time is ignored.
-    if (path.length > 0) time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
+    if (path.length > 0) {
+      time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
+      time.ofDay.follow(heartbeat.corrections ?? []);
+    }
     this.#removeFulfilledVotes();
     const saved = book.announced;
     const primaryNodeId = path[0];

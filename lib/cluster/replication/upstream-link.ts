@@ -86,6 +86,7 @@ export class UpstreamLink {
         this.#options.onMinAppliedLsn();
       },
       members,
+      clockAheadMs: () => engine.timeOfDay.reportedAheadMs,
       tableFinding: () => findingOf(engine),
       onHeartbeat: (heartbeat) => {
         engine.tableHealth.notePrimary(heartbeat);

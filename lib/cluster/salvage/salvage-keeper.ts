@@ -58,6 +58,7 @@ export class SalvageKeeper {
       ...(openedEpoch !== undefined && { openedEpoch: { number: openedEpoch.number, id: openedEpoch.id } }),
       ...(reason !== undefined && { reason }),
       generation: keepsGeneration ? directory.current!.generation.name : NO_GENERATION,
+      corrections: engine.timeOfDay.corrections,
       writtenAtMs: clock.wallMs(),
       isUnacknowledged,
     });

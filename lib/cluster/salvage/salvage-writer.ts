@@ -9,6 +9,7 @@
  * batch is held in memory at a time.
  */
 import { crc32 } from 'node:zlib';
+import { type ClockCorrections, toTimeOfDay, withShownDeadline } from '../../protocol/clock-correction.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
@@ -49,6 +50,8 @@ export interface SalvageInput {
   /** The name of the directory in which the node's old database and log stay on disk, or `NO_GENERATION`. */
   readonly generation: string;
   readonly writtenAtMs: number;
+  /** The file holds times of day, because its writes return to the cluster through a client. */
+  readonly corrections?: ClockCorrections;
   /** If true, the file goes into the directory of those that need no operator. */
   readonly isUnacknowledged?: boolean;
 }
@@ -100,7 +103,7 @@ async function writeTemporary(
   path: string,
   logAfterLsn: number,
 ): Promise<number | undefined> {
-  const { disk, wal, store, forkLsn } = input;
+  const { disk, store, forkLsn } = input;
   if (logAfterLsn > forkLsn && store.applied.lsn < logAfterLsn) {
     throw new ShiplogError(
       'position-gone',
@@ -114,7 +117,7 @@ async function writeTemporary(
     const lines = new SalvageLines(file);
     await lines.add(headerOf(input, logAfterLsn));
     if (logAfterLsn > forkLsn) await addRows(input, lines, logAfterLsn);
-    const readableAfterLsn = await addLog(wal, lines, logAfterLsn, store.applied.lsn);
+    const readableAfterLsn = await addLog(input, lines, logAfterLsn, store.applied.lsn);
     if (readableAfterLsn !== undefined) return readableAfterLsn;
     await lines.end();
     await file.sync();
@@ -129,7 +132,7 @@ async function writeTemporary(
  * the table has only the latest value of each key, and no deletes.
  */
 async function addRows(
-  { store, wal, forkLsn }: SalvageInput,
+  { store, wal, forkLsn, corrections = [] }: SalvageInput,
   lines: SalvageLines,
   throughLsn: number,
 ): Promise<void> {
@@ -140,7 +143,7 @@ async function addRows(
       position: formatPosition(wal.history.positionOf(row.lsn)),
       wallMs: null,
       kind: 'put',
-      ...documentOf(row),
+      ...documentOf(withShownDeadline(corrections, row)),
     });
   }
 }
@@ -152,7 +155,7 @@ async function addRows(
  * @throws ShiplogError `log-damaged` if the table has not yet applied the whole damaged part.
  */
 async function addLog(
-  wal: Wal,
+  { wal, corrections = [] }: SalvageInput,
   lines: SalvageLines,
   afterLsn: number,
   appliedLsn: number,
@@ -163,8 +166,13 @@ async function addLog(
       for (const [index, operation] of operationsOf(batch).entries()) {
         const lsn = batch.firstLsn + index;
         if (lsn > afterLsn) {
+          const shown = operation.kind === 'put' ? withShownDeadline(corrections, operation) : operation;
           await lines.addOperation(
-            salvagedOperation(operation, formatPosition(wal.history.positionOf(lsn)), batch.wallMs),
+            salvagedOperation(
+              shown,
+              formatPosition(wal.history.positionOf(lsn)),
+              toTimeOfDay(corrections, batch.wallMs),
+            ),
           );
         }
       }

@@ -52,7 +52,7 @@ export class KeyHistory {
     while (lsn !== undefined && this.#count < limit) lsn = await this.#listBackFrom(lsn);
     return {
       count: this.#count,
-      since: sinceMs === undefined ? null : new Date(sinceMs).toISOString(),
+      since: sinceMs === undefined ? null : past.formatTime(sinceMs),
       next: lsn === undefined || this.#lastKnownLsn(lsn) === undefined ? null : this.#positionOf(lsn),
       earliest: past.earliestLsn === undefined ? null : this.#positionOf(past.earliestLsn),
     };
@@ -137,13 +137,15 @@ export class KeyHistory {
   }
 
   #entryOf({ lsn, row, isExpiry, wallMs }: FoundWrite): HistorySet | HistoryRemoval {
-    const time = new Date(wallMs).toISOString();
+    const time = this.#parts.past.formatTime(wallMs);
     if (row !== null) return this.#setOf(row, time);
     return { type: isExpiry ? 'expire' : 'delete', position: this.#positionOf(lsn), time };
   }
 
   #setOf({ lsn, value, expiresAtMs }: StoredRow, time: string | null): HistorySet {
-    const expires = expiresAtMs !== null && { expires: formatDeadline(expiresAtMs) };
+    const expires = expiresAtMs !== null && {
+      expires: formatDeadline(this.#parts.past.timeOfDay(expiresAtMs)),
+    };
     return { type: 'set', position: this.#positionOf(lsn), time, ...valueDocumentOf(value), ...expires };
   }
 

@@ -65,7 +65,9 @@ export class PastService implements NodePast {
     }
     this.#running[kind] += 1;
     try {
-      const arrival = { headLsn: engine.visibleLsn, nowMs: engine.table.nowMs() };
+      const dispute = engine.timeOfDay.review();
+      const { corrections } = engine.timeOfDay;
+      const arrival = { headLsn: engine.visibleLsn, nowMs: engine.table.nowMs(), corrections, dispute };
       const archive = await this.#openArchive(engine, signal);
       return await work(new Past({ engine, clock, archive, signal, ...arrival }), engine);
     } catch (cause) {

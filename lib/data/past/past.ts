@@ -9,9 +9,16 @@
  */
 import { ShiplogError, assert } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
+import {
+  type ClockCorrections,
+  ambiguousTime,
+  readingsOf,
+  toTimeOfDay,
+} from '../../protocol/clock-correction.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import { type Clock, nextTurn } from '../../env/time/clock.ts';
+import { type ClockDispute, disputedTime } from '../../storage/table/time-of-day.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { judgePosition } from '../judge-position.ts';
 import type { ArchivedPast, PastSnapshot } from './archived-past.ts';
@@ -27,6 +34,8 @@ export interface PastOptions {
   readonly headLsn: number;
   /** The cluster's time when the request arrived. */
   readonly nowMs: number;
+  readonly corrections: ClockCorrections;
+  readonly dispute: ClockDispute | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -59,10 +68,19 @@ export class Past {
     return this.#options.engine.history.positionOf(lsn);
   }
 
-  /** Returns the time that a moment was given as, or undefined for a position. */
+  timeOfDay(clusterMs: number): number {
+    return toTimeOfDay(this.#options.corrections, clusterMs);
+  }
+
+  /** Formats a cluster time as the time of day in ISO 8601. */
+  formatTime(clusterMs: number): string {
+    return new Date(this.timeOfDay(clusterMs)).toISOString();
+  }
+
+  /** Returns the time of day that a moment was given as, or undefined for a position. */
   wallMsOf(moment: RequestedMoment): number | undefined {
     if (moment.kind === 'position') return undefined;
-    return moment.kind === 'age' ? Math.max(0, this.nowMs - moment.ageMs) : moment.wallMs;
+    return moment.kind === 'age' ? Math.max(0, this.timeOfDay(this.nowMs) - moment.ageMs) : moment.wallMs;
   }
 
   /**
@@ -71,10 +89,29 @@ export class Past {
    */
   async lsnOf(name: string, moment: RequestedMoment): Promise<number> {
     if (moment.kind === 'position') return this.#checkedLsn(name, moment.position);
+    this.refuseDisputed(name, moment);
     const wallMs = this.wallMsOf(moment)!;
-    const lsn = await this.#lsnAt(wallMs);
+    const lsns = new Set<number | undefined>();
+    for (const clusterMs of readingsOf(this.#options.corrections, wallMs)) {
+      lsns.add(await this.#lsnAt(clusterMs));
+    }
+    if (lsns.size > 1) {
+      const positions = [...lsns].map((each) =>
+        each === undefined ? 'a moment before the known past' : formatPosition(this.positionOf(each)),
+      );
+      throw ambiguousTime(`"${name}"`, positions);
+    }
+    const [lsn] = lsns;
     if (lsn === undefined) throw await this.#tooEarly(new Date(wallMs).toISOString());
     return lsn;
+  }
+
+  /** @throws ShiplogError `bad-request` if the moment depends on which machine's clock is right. */
+  refuseDisputed(name: string, { kind }: RequestedMoment): void {
+    const { dispute } = this.#options;
+    if (dispute === undefined || kind === 'position') return;
+    if (kind === 'age' && !dispute.isPrimarySuspect) return;
+    throw disputedTime(name, dispute, 'a position, which `shiplog history KEY` shows');
   }
 
   #checkedLsn(name: string, position: Position): number {
@@ -175,7 +212,7 @@ export class Past {
       afterLsn === 0
         ? await this.beginningMs()
         : this.snapshots.find(({ lsn }) => lsn === earliestLsn)!.wallMs;
-    const time = new Date(earliestMs ?? this.nowMs).toISOString();
+    const time = this.formatTime(earliestMs ?? this.nowMs);
     const position = formatPosition(this.positionOf(earliestLsn));
     const reason = this.snapshots.some(({ lsn }) => lsn < afterLsn)
       ? 'the archive has a gap, which only `shiplog restore` can go behind'

@@ -68,7 +68,7 @@ async function changesIn(past: Past, range: KeyRange, span: LogSpan): Promise<re
     type: isDelete ? 'delete' : 'set',
     count,
     key,
-    time: new Date(firstMs).toISOString(),
+    time: past.formatTime(firstMs),
     positionBefore: formatPosition(past.positionOf(firstLsn - 1)),
     position: formatPosition(past.positionOf(lastLsn)),
   }));

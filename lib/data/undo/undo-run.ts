@@ -70,9 +70,11 @@ export class UndoRun implements RunningUndo {
   /** Finds the request's moments in the log, and checks that the past is known back to there. */
   static async prepare(parts: UndoParts, request: UndoRequest): Promise<UndoRun> {
     const { past } = parts;
+    past.refuseDisputed('to', request.to);
+    const nowMs = past.timeOfDay(past.nowMs);
     const toWallMs = past.wallMsOf(request.to);
-    if (toWallMs !== undefined && toWallMs > past.nowMs) {
-      const [given, now] = [toWallMs, past.nowMs].map((wallMs) => new Date(wallMs).toISOString());
+    if (toWallMs !== undefined && toWallMs > nowMs) {
+      const [given, now] = [toWallMs, nowMs].map((wallMs) => new Date(wallMs).toISOString());
       throw new ShiplogError(
         'bad-request',
         `"to" is ${given}, expected a time in the past: it is now ${now}`,

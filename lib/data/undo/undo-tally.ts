@@ -1,4 +1,5 @@
 /** Counts the outcomes of an undo, and keeps a few keys of each as samples. */
+import { type ClockCorrections, withShownDeadline } from '../../protocol/clock-correction.ts';
 import { type StoredRow, formatDeadline } from '../../protocol/row.ts';
 import {
   type SampledValue,
@@ -17,7 +18,12 @@ const SAMPLE_BYTES_MAX = 150;
 export class UndoTally {
   readonly #counts = { restored: 0, reverted: 0, deleted: 0, unchanged: 0, expired: 0, kept: 0 };
   readonly #samples: UndoSample[] = [];
+  readonly #corrections: ClockCorrections;
   #locksKept = 0;
+
+  constructor(corrections: ClockCorrections) {
+    this.#corrections = corrections;
+  }
 
   get locksKept(): number {
     return this.#locksKept;
@@ -36,7 +42,8 @@ export class UndoTally {
     const outcome = decided === 'lock' ? 'kept' : decided;
     this.#counts[outcome] += 1;
     if (outcome === 'unchanged' || this.#counts[outcome] > SAMPLES_PER_OUTCOME) return;
-    this.#samples.push({ key, outcome, current: current && sampled(current), old: old && sampled(old) });
+    const shown = (row: StoredRow): SampledValue => sampled(withShownDeadline(this.#corrections, row));
+    this.#samples.push({ key, outcome, current: current && shown(current), old: old && shown(old) });
   }
 }
 

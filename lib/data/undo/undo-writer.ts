@@ -34,7 +34,7 @@ interface PendingWrite extends Required<UndoDecision> {
 export const BATCH_KEYS = 1_024;
 
 export class UndoWriter {
-  readonly tally = new UndoTally();
+  readonly tally: UndoTally;
   readonly #parts: UndoWriterParts;
   readonly #request: UndoRequest;
   readonly #sparesLocks: boolean;
@@ -44,6 +44,7 @@ export class UndoWriter {
   #written: { readonly firstLsn: number; readonly lastLsn: number } | undefined;
 
   constructor(parts: UndoWriterParts, request: UndoRequest) {
+    this.tally = new UndoTally(parts.engine.timeOfDay.corrections);
     this.#parts = parts;
     this.#request = request;
     this.#sparesLocks = sparesLocks(request.range);

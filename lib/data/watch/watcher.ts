@@ -16,6 +16,7 @@ import { OperationCursor } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
 import { Notifier } from '../../env/time/notifier.ts';
 import type { Clock } from '../../env/time/clock.ts';
+import type { TimeOfDay } from '../../storage/table/time-of-day.ts';
 import type { KeyPage } from '../../storage/table/store.ts';
 import type { ChangeFeed, FeedMember } from './change-feed.ts';
 import type { KeySelection } from './key-selection.ts';
@@ -43,6 +44,7 @@ export interface WatcherOptions {
   readonly feed: ChangeFeed;
   readonly clock: Clock;
   readonly history: () => EpochHistory;
+  readonly timeOfDay: Pick<TimeOfDay, 'shownDeadline'>;
   readonly selection: KeySelection;
   readonly hasValues: boolean;
   readonly afterLsn: number;
@@ -151,7 +153,8 @@ export class Watcher implements FeedMember {
   async #list(events: WatchEvent[]): Promise<void> {
     const range = this.#ranges[0]!;
     const { entries, isLast, lsn } = await this.#options.readPage!(range, this.#afterLsn);
-    for (const { key, value, expiresAtMs } of entries) {
+    for (const { key, value, expiresAtMs: storedMs } of entries) {
+      const expiresAtMs = storedMs && this.#options.timeOfDay.shownDeadline(storedMs);
       events.push({ key, value, isBinary: Buffer.isBuffer(value), expiresAtMs });
     }
     if (isLast) this.#ranges.shift();
@@ -185,7 +188,7 @@ export class Watcher implements FeedMember {
     throughLsn: number,
     piece: { readonly events: WatchEvent[]; bytes: number },
   ): boolean {
-    const { hasValues, history } = this.#options;
+    const { hasValues, history, timeOfDay } = this.#options;
     const operation = new OperationCursor(payload);
     let last: WatchEvent | undefined;
     for (let lsn = firstLsn; lsn <= throughLsn && operation.next(); lsn += 1) {
@@ -198,7 +201,7 @@ export class Watcher implements FeedMember {
           key,
           value: hasValues ? payload.subarray(operation.valueStart, operation.end) : undefined,
           isBinary: hasValues && operation.isBinary,
-          expiresAtMs: operation.expiresAtMs,
+          expiresAtMs: timeOfDay.shownDeadline(operation.expiresAtMs),
           position: undefined,
         };
       } else {

@@ -65,6 +65,7 @@ export class Watches implements NodeWatches {
       feed,
       clock,
       history: () => engine.history,
+      timeOfDay: engine.timeOfDay,
       selection: new KeySelection(request),
       hasValues,
       afterLsn,

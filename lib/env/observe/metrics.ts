@@ -89,6 +89,8 @@ export interface NodeGauges {
   readonly diskUsedBytes: number;
   /** The free disk space, or null if it could not be measured. */
   readonly diskFreeBytes: number | null;
+  /** How far cluster time is ahead of this machine's clock, or null while the node does not know it. */
+  readonly clockOffsetMs: number | null;
   readonly requestBodyBytes: number;
   /**
    * The result of the last integrity check of the SQLite table: true if its rows match the write-ahead log,

@@ -215,6 +215,11 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
     'shiplog_disk_free_bytes',
     'Bytes that are free on the disk of the data directory. Absent while unknown.',
   );
+  const clockOffset = gauge(
+    registry,
+    'shiplog_clock_offset_seconds',
+    "Seconds by which the cluster's time is ahead of this machine's clock. Absent while unknown.",
+  );
   const bodyBytes = gauge(registry, 'shiplog_request_body_bytes', 'Bytes reserved for the bodies of writes.');
   const tableSound = gauge(
     registry,
@@ -259,6 +264,7 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
     salvageFiles.set(node.salvageFileCount);
     diskUsedBytes.set(node.diskUsedBytes);
     setOrRemove(diskFreeBytes, node.diskFreeBytes);
+    setOrRemove(clockOffset, node.clockOffsetMs === null ? null : node.clockOffsetMs / 1000);
     bodyBytes.set(node.requestBodyBytes);
     setOrRemove(tableSound, node.isTableSound === null ? null : Number(node.isTableSound));
     setOrRemove(inStep, node.isInStep === null ? null : Number(node.isInStep));

@@ -147,12 +147,13 @@ function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
   const { rows, history } = hot;
   hot.noteRead();
   if (rows.isAbsentAt(place)) return null;
+  const expiresAtMs = rows.expiresAtMsAt(place);
   const range = { bytes: rows.bytes, start: rows.valueStartAt(place), end: rows.valueEndAt(place) };
   return {
     // A range of text keeps the shape of all other ranges, so the code that copies it stays optimized.
     value: rows.isBinaryAt(place) ? { ...range, isBinary: true } : range,
     position: history.positionOf(rows.lsnAt(place)),
-    expiresAtMs: rows.expiresAtMsAt(place),
+    expiresAtMs: expiresAtMs === null ? null : hot.timeOfDay.shownDeadline(expiresAtMs),
   };
 }
 

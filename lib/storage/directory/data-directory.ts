@@ -22,6 +22,7 @@ import { validated } from '../../base/schema.ts';
 import { type Disk, type DiskLock, makeDurableDirectory } from '../../env/disk/disk.ts';
 import { DurableJsonFile, readDurableJson, writeDurableJson } from '../../env/disk/durable-file.ts';
 import type { Logger } from '../../env/observe/logger.ts';
+import { CLOCK_CORRECTIONS } from '../../protocol/clock-correction.ts';
 import { EpochHistory, type Epoch, type LogPoint } from '../../protocol/epoch-history.ts';
 import type { NodeRole } from '../../protocol/status-document.ts';
 import { BLANK, type Fence, type Identity, type IdentityChange, changedFields } from './identity.ts';
@@ -408,6 +409,7 @@ const STORED_IDENTITY = v.object({
   lockMark: OPTIONAL_TEXT,
   copiedMs: v.fallback(v.optional(v.number()), undefined),
   clockAheadMs: v.fallback(v.optional(v.pipe(v.number(), v.safeInteger())), undefined),
+  clockCorrections: v.fallback(v.optional(CLOCK_CORRECTIONS), undefined),
   closedTable: OPTIONAL_TEXT,
   tableFile: OPTIONAL_TEXT,
   reignEpochId: TEXT_OR_NULL,

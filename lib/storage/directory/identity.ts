@@ -2,6 +2,7 @@
  * Defines what node.json says about a node, and the ways in which that can change. A role that is stored there
  * overrides the configured role at later starts. This module is pure.
  */
+import type { ClockCorrections } from '../../protocol/clock-correction.ts';
 import type { NodeRole } from '../../protocol/status-document.ts';
 
 export interface Identity {
@@ -61,6 +62,8 @@ export interface Identity {
    * the two have never differed enough to need a correction.
    */
   readonly clockAheadMs?: number | undefined;
+  /** How cluster time translates to the time of day. Absent if the two have never differed. */
+  readonly clockCorrections?: ClockCorrections | undefined;
   /**
    * The size and modification time of the database file at the last clean shutdown. If they still match at
    * the next start, the file is unchanged.
@@ -120,7 +123,13 @@ export type IdentityChange =
   /** The node notes facts that have no bearing on its role. */
   | { readonly kind: 'note'; readonly facts: Partial<Pick<Identity, NotedField>> };
 
-type NotedField = 'followsPrimary' | 'installedUnder' | 'clockAheadMs' | 'closedTable' | 'tableFile';
+type NotedField =
+  | 'followsPrimary'
+  | 'installedUnder'
+  | 'clockAheadMs'
+  | 'clockCorrections'
+  | 'closedTable'
+  | 'tableFile';
 
 export function changedFields(identity: Identity, change: IdentityChange): Partial<Identity> {
   const termBeganIn = identity.reignBeganIn ?? identity.reignEpochId ?? undefined;

@@ -8,11 +8,17 @@ import { restoreSnapshot, verifySnapshot } from '../snapshot/install.ts';
 import { markOfClosedTable } from '../sqlite/closed-table.ts';
 import type { AppliedState } from '../table/store.ts';
 import { DataDirectory, type Generation, RESTORE_MARK_FILE } from './data-directory.ts';
+import type { Identity } from './identity.ts';
 
 export interface RestoredDirectory {
   readonly clusterId: string;
   /** The LSN of the snapshot. The new cluster continues after it in a new epoch. */
   readonly lsn: number;
+}
+
+export interface RestoredState extends AppliedState {
+  /** The new cluster goes on with this time, by which the table's deadlines count. */
+  readonly time?: Pick<Identity, 'clockAheadMs' | 'clockCorrections'> | undefined;
 }
 
 export interface RestoreEnvironment {
@@ -49,7 +55,7 @@ export async function restoreDirectory(
  * @param writeTable writes the database, syncs it and closes it.
  * @throws ShiplogError `data-directory-invalid` if the directory holds data.
  */
-export async function restoreInto<State extends AppliedState>(
+export async function restoreInto<State extends RestoredState>(
   path: string,
   { environment, logger }: RestoreEnvironment,
   writeTable: (table: { readonly databasePath: string; readonly clusterId: string }) => Promise<State>,
@@ -92,7 +98,7 @@ async function setMark(disk: Disk, path: string): Promise<void> {
 async function adopt(
   directory: DataDirectory,
   generation: Generation,
-  { clusterId, lsn, chain, history }: AppliedState,
+  { clusterId, lsn, chain, history, time }: RestoredState,
 ): Promise<void> {
   // First point the CURRENT file at the restored data, and only then save the role `primary`. A crash
   // between the two steps leaves data without a role, and such a node starts as a primary. The opposite
@@ -102,6 +108,6 @@ async function adopt(
   // Someone may copy the directory before a node has run on it. If the copied file still has this size and
   // time, the node knows that the copy is consistent.
   const closedTable = markOfClosedTable(generation.databasePath);
-  await directory.changeIdentity({ kind: 'note', facts: { closedTable } });
+  await directory.changeIdentity({ kind: 'note', facts: { closedTable, ...time } });
   await directory.changeIdentity({ kind: 'founded' });
 }

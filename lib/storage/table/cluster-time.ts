@@ -9,6 +9,8 @@
  * - After the machine was suspended, cluster time jumps forward by the length of the suspend.
  */
 import { type SuspendClock, SuspendDetector } from '../../env/time/suspend-detector.ts';
+import { CORRECTION_RATE, type ClockCorrections } from '../../protocol/clock-correction.ts';
+import { TimeOfDay } from './time-of-day.ts';
 
 export interface ClusterTimeOptions {
   readonly clock: SuspendClock;
@@ -16,16 +18,13 @@ export interface ClusterTimeOptions {
   readonly leads: () => boolean;
   /** How far this machine's clock was ahead of cluster time when the node last ran. Default: 0. */
   readonly clockAheadMs?: number | undefined;
+  /** The corrections that the node knew when it last ran. */
+  readonly corrections?: ClockCorrections | undefined;
 }
 
 /**
- * The rate at which the primary corrects cluster time (0.01 is 1 %). If cluster time differs from the
- * primary's wall clock, cluster time runs this much faster or slower until the two agree.
- */
-const PRIMARY_SHARE = 0.01;
-/**
  * The rate at which a replica corrects its clock (0.05 is 5 %). If the replica's clock is ahead of the
- * primary's, it runs this much slower until the gap has closed. The rate must exceed `PRIMARY_SHARE`, because
+ * primary's, it runs this much slower until the gap has closed. The rate must exceed `CORRECTION_RATE`, because
  * the primary may be slowing its own clock by that much.
  */
 const REPLICA_SHARE = 0.05;
@@ -39,6 +38,7 @@ const REPLICA_SHARE = 0.05;
 const LATE_MS_MAX = 15_000;
 
 export class ClusterTime {
+  readonly ofDay: TimeOfDay;
   readonly #options: ClusterTimeOptions;
   readonly #suspends: SuspendDetector;
   #ms: number;
@@ -62,6 +62,7 @@ export class ClusterTime {
     this.#ms = options.clock.wallMs() - (options.clockAheadMs ?? 0);
     this.#atMs = options.clock.monotonicMs();
     this.#suspends = new SuspendDetector(options.clock);
+    this.ofDay = new TimeOfDay({ ...options, clusterMs: () => this.nowMs() });
   }
 
   /** Returns cluster time in whole milliseconds since 1970. */
@@ -113,6 +114,7 @@ export class ClusterTime {
     const suspendedMs = this.#suspends.takeSuspendedMs(atMs, wallMs);
     if (suspendedMs > 0) {
       this.#ms += suspendedMs;
+      this.ofDay.forgetPeers();
       this.#wakingUntilMs = atMs + LATE_MS_MAX;
     }
     const elapsedMs = atMs - this.#atMs;
@@ -125,7 +127,7 @@ export class ClusterTime {
       const missingMs = wallMs - this.#ms;
       // The wall clock has a resolution of one millisecond, so ignore smaller differences.
       if (Math.abs(missingMs) > 1) {
-        this.#ms += Math.sign(missingMs) * Math.min(Math.abs(missingMs), PRIMARY_SHARE * elapsedMs);
+        this.#ms += Math.sign(missingMs) * Math.min(Math.abs(missingMs), CORRECTION_RATE * elapsedMs);
       }
     } else if (this.#aheadMs > 0) {
       const givenBackMs = Math.min(this.#aheadMs, REPLICA_SHARE * elapsedMs);

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { resolveMoment } from '../../../lib/archive/restore/resolve-moment.ts';
@@ -54,6 +54,13 @@ describe('an archive with two epochs and two snapshots', () => {
       database.close();
       expect(rows).to.eql(log.rowsAt(lsn));
     }
+
+    it("passes the offset of the cluster's time on, so that deadlines keep their meaning", async () => {
+      const corrections = [{ number: 1, fromMs: Date.now() + 7_200_000, aheadMs: 7_200_000 }];
+      await restore({ catalog: { ...(await log.catalog()), corrections } });
+      const identity = readFileSync(join(path, 'node.json'), 'utf8');
+      expect(Number(/"clockAheadMs": (-\d+)/.exec(identity)![1])).to.be.closeTo(-7_200_000, 1_000);
+    });
 
     it('restores a time after a failover, and reports its progress', async () => {
       const shares: number[] = [];

@@ -53,6 +53,19 @@ describe('writeSalvage', () => {
     });
   });
 
+  it('dates writes and deadlines by the time of day', async () => {
+    const disk = new MemoryDisk({ seed: 1 });
+    const test = await SalvageUnderTest.begin(disk, [
+      { kind: 'put', key: 'a', value: '1', expiresAtMs: WALL_MS + 990 },
+    ]);
+    const corrections = [{ number: 1, fromMs: WALL_MS, aheadMs: 60_000 }];
+    const { lines } = await takeApart(disk, await writeSalvage(test.input(1, { corrections })));
+    expect(lines[0]).to.include({
+      wallMs: WALL_MS - 60_000,
+      expires: new Date(WALL_MS - 59_000).toISOString(),
+    });
+  });
+
   it('names the records that ended and opened epochs', async () => {
     const disk = new MemoryDisk({ seed: 1 });
     const test = await SalvageUnderTest.begin(disk, [put('a', '1')]);

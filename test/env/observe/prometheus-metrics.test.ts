@@ -19,6 +19,7 @@ const GAUGES: NodeGauges = {
   tableBytes: 200,
   salvageFileCount: 1,
   diskUsedBytes: 1100,
+  clockOffsetMs: 0,
   diskFreeBytes: 1200,
   requestBodyBytes: 1000,
   upstreamLagOperations: null,
@@ -77,6 +78,10 @@ describe('createMetrics', () => {
       const name = /^[a-z0-9_]+/.exec(line)![0].replace(/_(bucket|sum|count)$/, '');
       expect(described.has(name), line).to.equal(true);
     }
+  });
+
+  it("shows the offset of the cluster's time in seconds", async () => {
+    expect(await valueOf(create({ clockOffsetMs: -1_500 }), 'shiplog_clock_offset_seconds')).to.equal(-1.5);
   });
 
   it('shows the archive only on a primary that has one', async () => {

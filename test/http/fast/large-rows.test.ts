@@ -32,6 +32,7 @@ class NodeWithLargeRow extends FakeNode {
       rows: this.cache,
       history: HISTORY,
       visibleLsn: this.lsn,
+      timeOfDay: { shownDeadline: (ms) => ms },
       noteRead: () => {},
       prefetchFromDisk: () => undefined,
     };

@@ -52,6 +52,7 @@ class NodeWithRows extends FakeNode {
       rows: this.#cache,
       history: HISTORY,
       visibleLsn: this.lsn,
+      timeOfDay: { shownDeadline: (ms) => ms },
       noteRead: () => {},
       prefetchFromDisk: () => undefined,
     };

@@ -33,6 +33,7 @@ export class StillNode extends FakeNode {
       history: HISTORY,
       visibleLsn: this.visiblePosition().lsn,
       prefetchFromDisk: () => undefined,
+      timeOfDay: { shownDeadline: (ms) => ms },
       noteRead: () => {
         this.hotReadCount += 1;
       },

@@ -862,8 +862,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/table/cluster-time.ts',
-        from: 'Math.min(Math.abs(missingMs), PRIMARY_SHARE * elapsedMs)',
-        to: 'Math.max(Math.abs(missingMs), PRIMARY_SHARE * 0)',
+        from: 'Math.min(Math.abs(missingMs), CORRECTION_RATE * elapsedMs)',
+        to: 'Math.max(Math.abs(missingMs), CORRECTION_RATE * 0)',
       },
     ],
     plan: { ...EXPIRING_KEYS, operations: FEW },
