@@ -121,6 +121,7 @@ function parseBucket(text: string): ArbiterLocation | string {
   if (object.path === '') {
     return 'the key of an object after the bucket, like "s3://bucket/shop?region=eu-west-1"';
   }
+  if (object.versions !== undefined) return 'no parameter versions, which only an archive takes';
   return { kind: 's3', object };
 }
 

@@ -3,8 +3,9 @@ import { ShiplogError, unreachable } from '../base/errors.ts';
 import { CredentialFile } from '../env/disk/credential-file.ts';
 import type { Environment } from '../env/environment.ts';
 import { type Variables, variable } from '../env/variables.ts';
+import { openBucketAccess } from '../s3/bucket-access.ts';
 import { S3Bucket } from '../s3/s3-bucket.ts';
-import { findS3Credentials } from '../s3/s3-credentials.ts';
+import { identityOf } from '../s3/s3-location.ts';
 import { readBearerToken, readEtcdUser } from './arbiter-credentials.ts';
 import { type ArbiterLocation, formatArbiterUrl } from './arbiter-location.ts';
 import type { Arbiter } from './arbiter.ts';
@@ -56,9 +57,14 @@ export async function openArbiter(location: ArbiterLocation, options: OpenArbite
       return arbiterOn(store, location.lease);
     }
     case 's3': {
-      const credentials = await checked(await findS3Credentials(disk, variables, credentialsFile));
-      const bucket = new S3Bucket({ clock, transport, location: location.object, credentials });
-      return arbiterOn(new BucketStore(bucket, clock), location.object.path);
+      const access = await openBucketAccess(location.object, options);
+      return new StoreArbiter({
+        url: identityOf(access.location),
+        store: new BucketStore(new S3Bucket(access), clock),
+        key: location.object.path,
+        random,
+        close: access.close,
+      });
     }
     case 'witness': {
       const token = await checked(async () => (file === undefined ? undefined : readBearerToken(file)));

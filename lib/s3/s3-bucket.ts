@@ -5,10 +5,11 @@ import { type Transport, type TransportRequest, readBody } from '../env/network/
 import { type WholeResponse, quoteService } from '../env/network/whole-response.ts';
 import { type Clock, nextTurn } from '../env/time/clock.ts';
 import { TimeLimit } from '../env/time/time-limit.ts';
-import type { S3CredentialSource } from './s3-credentials.ts';
-import { type S3ListingPage, parseListingPage } from './s3-listing.ts';
-import { type S3Location, endpointOf } from './s3-location.ts';
-import { type UnsignedRequest, canonicalQuery, signedHeaders } from './s3-signature.ts';
+import { AdaptiveSigner, isRefusal } from './adaptive-signer.ts';
+import type { S3CredentialSource, S3Credentials } from './s3-credentials.ts';
+import { type S3ListingPage, parseListingPage, parseVersionIds } from './s3-listing.ts';
+import { type S3Location, endpointOf, requestPathOf } from './s3-location.ts';
+import { type UnsignedRequest, canonicalQuery } from './s3-signature.ts';
 
 export interface S3BucketOptions {
   readonly clock: Clock;
@@ -54,10 +55,12 @@ const HASHED_PIECE_BYTES = 1 * MIB;
 export class S3Bucket {
   readonly #options: S3BucketOptions;
   readonly #origin: string;
+  readonly #signer: AdaptiveSigner;
 
   constructor(options: S3BucketOptions) {
     this.#options = options;
     this.#origin = endpointOf(options.location);
+    this.#signer = new AdaptiveSigner(options.clock, options.location.region);
   }
 
   /**
@@ -92,14 +95,26 @@ export class S3Bucket {
   }
 
   /**
-   * Removes an object. An absent object is no error.
+   * Removes an object. An absent object is no error. A bucket with versioning only hides the object.
    * @throws S3Error or TransportError.
    */
-  async delete(key: string, signal: AbortSignal): Promise<void> {
-    try {
-      await this.#send(key, { method: 'DELETE', headers: {} }, signal);
-    } catch (error) {
-      if (!(error instanceof S3Error && error.code === 'NoSuchKey')) throw error;
+  async delete(key: string, signal: AbortSignal): Promise<'removed' | 'hidden'> {
+    const response = await this.#delete(key, {}, signal);
+    return response?.headers['x-amz-delete-marker'] === 'true' ? 'hidden' : 'removed';
+  }
+
+  /**
+   * Removes an object for good, with as many versions as one listing has: 1,000 at Amazon S3.
+   * @throws S3Error or TransportError.
+   */
+  async deleteVersions(key: string, signal: AbortSignal): Promise<void> {
+    const query = canonicalQuery({ versions: '', prefix: key });
+    const { body } = await this.#send('', { method: 'GET', query, headers: {} }, signal);
+    const ids = parseVersionIds(body.toString(), key);
+    if (typeof ids === 'string') throw this.#unlikeS3(ids);
+    // The newest version goes last, so that an interruption does not bring an older one back.
+    for (const versionId of ids.toReversed()) {
+      await this.#delete(key, { query: canonicalQuery({ versionId }) }, signal);
     }
   }
 
@@ -125,30 +140,40 @@ export class S3Bucket {
     return page;
   }
 
+  async #delete(
+    key: string,
+    version: { query?: string },
+    signal: AbortSignal,
+  ): Promise<WholeResponse | null> {
+    try {
+      return await this.#send(key, { method: 'DELETE', headers: {}, ...version }, signal);
+    } catch (error) {
+      if (error instanceof S3Error && ['NoSuchKey', 'NoSuchVersion'].includes(error.code ?? '')) return null;
+      throw error;
+    }
+  }
+
   /** An empty key stands for the bucket itself. */
   async #send(key: string, request: BucketRequest, signal: AbortSignal): Promise<WholeResponse> {
-    const { clock, location } = this.#options;
     const { method, query, headers, body } = request;
     const credentials = await this.#options.credentials();
-    const path = key === '' ? `/${location.bucket}` : `/${location.bucket}/${key}`;
-    const signed = signedHeaders(
-      { ...request, path, headers: { ...headers, host: new URL(this.#origin).host } },
-      { credentials, region: location.region, wallMs: clock.wallMs() },
-    );
+    const path = requestPathOf(this.#options.location, key);
+    const unsigned = { ...request, path, headers: { ...headers, host: new URL(this.#origin).host } };
     // If a condition fails, MinIO closes the connection without saying so. The next request on it would fail.
     const isConditional = 'if-match' in headers || 'if-none-match' in headers;
-    const response = await this.#exchange(
-      {
-        method,
-        target: query === undefined ? path : `${path}?${query}`,
-        headers: isConditional ? { ...signed, connection: 'close' } : signed,
-        ...(body !== undefined && { body }),
-      },
-      signal,
+    const response = await this.#signer.send(unsigned, credentials, (signed) =>
+      this.#exchange(
+        {
+          method,
+          target: query === undefined ? path : `${path}?${query}`,
+          headers: isConditional ? { ...signed, connection: 'close' } : signed,
+          ...(body !== undefined && { body }),
+        },
+        signal,
+      ),
     );
     if (response.status === 200 || (response.status === 204 && method === 'DELETE')) return response;
-    const secrets = [credentials.accessKeyId, credentials.secretAccessKey, credentials.sessionToken];
-    throw errorOf(`${method} ${this.#origin}${path}`, response, secrets);
+    throw errorOf(`${method} ${this.#origin}${path}`, response, credentials);
   }
 
   /** Sends a request and reads its response, for as long as that makes progress. */
@@ -197,11 +222,9 @@ async function* restarting(limit: TimeLimit, chunks: AsyncIterable<Uint8Array>):
 }
 
 /** Only the code and the message are taken from the response. Its other fields may repeat the credentials. */
-function errorOf(
-  request: string,
-  { status, headers, body }: WholeResponse,
-  secrets: readonly (string | undefined)[],
-): S3Error {
+function errorOf(request: string, response: WholeResponse, credentials: S3Credentials): S3Error {
+  const { status, headers, body } = response;
+  const { accessKeyId, secretAccessKey, verbatimSecret, sessionToken, renewalFailure } = credentials;
   const xml = body.toString();
   const code = /<Code>([\w.]{1,64})<\/Code>/.exec(xml)?.[1];
   if (code === undefined) {
@@ -210,5 +233,8 @@ function errorOf(
   const message = /<Message>([^<]*)</.exec(xml)?.[1] ?? '';
   const region = status === 301 || status === 400 ? headers['x-amz-bucket-region'] : undefined;
   const words = region === undefined ? message : `${message} (the bucket's region is ${region})`;
-  return new S3Error(`${request}: ${status} ${code}: ${quoteService(words, secrets)}`, status, code);
+  const quoted = quoteService(words, [accessKeyId, verbatimSecret, secretAccessKey, sessionToken]);
+  const hint = code === 'RequestTimeTooSkewed' ? "set this machine's clock" : renewalFailure;
+  const ending = hint !== undefined && isRefusal(response) ? ` (${hint})` : '';
+  return new S3Error(`${request}: ${status} ${code}: ${quoted}${ending}`, status, code);
 }

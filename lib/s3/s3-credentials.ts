@@ -1,7 +1,4 @@
-/**
- * Finds the access key for S3 in a file or in the variables of the AWS tools. It asks no network service,
- * so instance roles, web identities and single sign-on are not supported. No message quotes a key.
- */
+/** Finds the access key for S3 in a file or in the variables of the AWS tools. No message quotes a key. */
 import { ShiplogError } from '../base/errors.ts';
 import { CredentialFile } from '../env/disk/credential-file.ts';
 import type { Disk } from '../env/disk/disk.ts';
@@ -13,6 +10,13 @@ export interface S3Credentials {
   readonly secretAccessKey: string;
   /** Only temporary credentials have a session token. */
   readonly sessionToken: string | undefined;
+  /**
+   * A file's secret together with what looks like a comment or quotation marks. Only the store can tell
+   * whether those belong to the secret.
+   */
+  readonly verbatimSecret?: string;
+  /** This says why the key of a role could not be renewed. */
+  readonly renewalFailure?: string | undefined;
 }
 
 /**
@@ -41,7 +45,10 @@ export async function findS3Credentials(
   const profile = variable(variables, 'AWS_PROFILE') ?? 'default';
   return async () => {
     const settings = profileIn({ path: file.path, text: await file.read() }, profile);
-    return credentialsOf(`${file.path}: the section [${profile}]`, (name) => settings.get(name));
+    const place = `${file.path}: the section [${profile}]`;
+    const credentials = credentialsOf(place, (name) => settings.get(name)?.value);
+    const { value, verbatim } = settings.get('AWS_SECRET_ACCESS_KEY')!;
+    return verbatim === value ? credentials : { ...credentials, verbatimSecret: verbatim };
   };
 }
 
@@ -52,7 +59,7 @@ async function fileInHome(disk: Disk, variables: Variables): Promise<string> {
   throw new ShiplogError(
     'bad-config',
     'there are no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a file in ' +
-      'AWS_SHARED_CREDENTIALS_FILE (instance roles and web identities are not supported)',
+      'AWS_SHARED_CREDENTIALS_FILE; for a role of EC2, ECS or EKS, add credentials=role to the URL',
   );
 }
 

@@ -1,4 +1,4 @@
-/** Reads the XML with which a store answers ListObjectsV2. */
+/** Reads the XML with which a store answers ListObjectsV2 and ListObjectVersions. */
 
 export interface S3ListingPage {
   readonly entries: readonly { readonly key: string; readonly sizeBytes: number }[];
@@ -26,6 +26,15 @@ export function parseListingPage(xml: string): S3ListingPage | string {
   return nextToken === undefined
     ? 'it ends a listing early, without a token for the rest'
     : { entries, nextToken };
+}
+
+/** Returns the ids of one key's versions and delete markers, or a text that says what is wrong. */
+export function parseVersionIds(xml: string, key: string): readonly string[] | string {
+  if (!/<\/ListVersionsResult>\s*$/.test(xml)) return 'its answer is not a complete listing of versions';
+  const ids = [...xml.matchAll(/<(Version|DeleteMarker)>(.*?)<\/\1>/gs)]
+    .filter((match) => textOf(match[2]!, 'Key') === key)
+    .map((match) => textOf(match[2]!, 'VersionId'));
+  return ids.every((id) => id !== undefined) ? ids : 'it lists a version without an id';
 }
 
 /** Returns the text in the first element with this name, or undefined if that is absent or empty. */

@@ -1,11 +1,12 @@
 /**
  * The connections to an outside service: an arbiter, or the bucket of an archive. They are separate from those
  * between nodes, so that the service's CA can't vouch for a node. The certificates are read again for each
- * request, so replacing them takes no restart.
+ * request, so replacing them takes no restart. Only these connections can go through a proxy.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { CredentialFile } from '../env/disk/credential-file.ts';
 import type { Environment } from '../env/environment.ts';
+import { PROXY_SWITCH, chosenProxy, proxyCovers, tunnelAgent } from '../env/network/https-proxy.ts';
 import { RealTransport } from '../env/network/real-transport.ts';
 import { isUnknownCa } from '../env/network/tls-client.ts';
 import { NO_TLS, type TlsCredentials } from '../env/network/tls-credentials.ts';
@@ -15,6 +16,7 @@ import {
   type TransportRequest,
   type TransportResponse,
 } from '../env/network/transport.ts';
+import type { Variables } from '../env/variables.ts';
 import { type TlsFiles, namesOf, parseTls } from './config/tls-files.ts';
 
 /** Matches the error codes of the TLS alerts with which a server refuses a client's certificate. */
@@ -30,15 +32,33 @@ export class ServiceTransport implements Transport {
   readonly #advice: TlsAdvice;
   readonly #tlsFiles: TlsFiles;
   readonly #files: readonly CredentialFile[];
-  readonly #transport: Transport;
+  readonly #variables: Variables;
+  readonly #direct: Transport;
+  readonly #proxy: { readonly origin: string; readonly transport: Transport } | undefined;
   #texts = new Map<string, string>();
   #credentials: TlsCredentials = NO_TLS;
 
-  constructor({ clock, disk }: Pick<Environment, 'clock' | 'disk'>, tlsFiles: TlsFiles, advice: TlsAdvice) {
+  /** @throws ShiplogError `bad-config` if the variables for a proxy are malformed. */
+  constructor(
+    { clock, disk }: Pick<Environment, 'clock' | 'disk'>,
+    tlsFiles: TlsFiles,
+    advice: TlsAdvice,
+    variables: Variables,
+  ) {
     this.#advice = advice;
     this.#tlsFiles = tlsFiles;
     this.#files = [...new Set(namesOf(tlsFiles))].map((path) => new CredentialFile(disk, path));
-    this.#transport = new RealTransport({ clock, tls: () => this.#credentials });
+    this.#variables = variables;
+    const options = { clock, tls: () => this.#credentials };
+    this.#direct = new RealTransport(options);
+    const proxy = chosenProxy(variables);
+    this.#proxy = proxy && {
+      origin: proxy.origin,
+      transport: new RealTransport({
+        ...options,
+        createSecureAgent: (settings, timeoutMs) => tunnelAgent(proxy, clock, settings, timeoutMs),
+      }),
+    };
   }
 
   /** @throws ShiplogError `bad-config` if a file is unreadable or invalid. */
@@ -53,19 +73,28 @@ export class ServiceTransport implements Transport {
 
   async request(baseUrl: string, request: TransportRequest): Promise<TransportResponse> {
     await this.readCertificates();
+    const isCovered = proxyCovers(this.#variables, baseUrl);
+    const proxy = isCovered ? this.#proxy : undefined;
     try {
-      return await this.#transport.request(baseUrl, request);
+      return await (proxy?.transport ?? this.#direct).request(baseUrl, request);
     } catch (error) {
       if (!(error instanceof TransportError)) throw error;
       const { cause, mayHaveArrived } = error;
       const reason = certificateProblemOf(cause, this.#advice);
-      if (reason === undefined) throw error;
-      throw new TransportError(`${baseUrl}: ${reason}`, { cause, mayHaveArrived, involvesTls: true });
+      const details = { cause, mayHaveArrived, involvesTls: true };
+      if (reason !== undefined) throw new TransportError(`${baseUrl}: ${reason}`, details);
+      if (!isCovered) throw error;
+      const route =
+        proxy === undefined
+          ? `HTTPS_PROXY is used only with ${PROXY_SWITCH}=true`
+          : `through the proxy ${proxy.origin}`;
+      // Some versions of Node.js quote the proxy's URL with its password.
+      throw new TransportError(`${error.message.replaceAll(/\/\/[^\s/]*@/g, '//')} (${route})`, details);
     }
   }
 
-  close(): Promise<void> {
-    return this.#transport.close();
+  async close(): Promise<void> {
+    await Promise.all([this.#direct.close(), this.#proxy?.transport.close()]);
   }
 }
 

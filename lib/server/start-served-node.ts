@@ -36,7 +36,7 @@ export async function startServedNode({
   const { clock } = environment;
   // Arbiter and archive open no connection before the node uses them, so a failed start has nothing to close.
   const arbiter = await openConfiguredArbiter(config, environment, variables);
-  const archive = await openConfiguredArchive(config, environment, variables);
+  const archive = await openConfiguredArchive(config, environment, variables, logger);
   // Determine and check the port before opening the data directory, for two reasons:
   // - Opening an empty directory can create a new cluster. That must not happen if the port is taken.
   // - The node needs its own URL to start, and port 0 ("any free port") must first become a real number.

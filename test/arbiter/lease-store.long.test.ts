@@ -95,7 +95,7 @@ describe('a Kubernetes Lease as the arbiter', () => {
       keyFile: undefined,
       clientCaFile: undefined,
     };
-    const transport = new ServiceTransport(createRealEnvironment(), files, ARBITER_TLS_ADVICE);
+    const transport = new ServiceTransport(createRealEnvironment(), files, ARBITER_TLS_ADVICE, {});
     const store = new LeaseStore({
       transport,
       origin: kubernetes.origin,

@@ -17,6 +17,7 @@ const FILES = readdirSync(LIB, { recursive: true, encoding: 'utf8' })
   .map((name) => join(LIB, name));
 
 const IMPORTS: readonly Import[] = FILES.flatMap((file) => importsOf(file));
+const LAZY_PACKAGES: readonly Import[] = FILES.flatMap((file) => lazyPackagesOf(file));
 
 /** Homes of libraries and of node: modules that reach the outside world. */
 const HOMES: Readonly<Record<string, readonly string[]>> = {
@@ -135,15 +136,20 @@ describe('the architecture', () => {
     expect(wrong.map(shown)).to.deep.equal([]);
   });
 
+  it("loads AWS's packages only on demand", () => {
+    const wrong = IMPORTS.filter(({ specifier }) => /^@(aws-sdk|smithy)\//.test(specifier));
+    expect(wrong.map(shown)).to.deep.equal([]);
+  });
+
   it('uses every dependency, and no package that is not one', () => {
     const manifest = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as Record<
       'dependencies' | 'peerDependencies',
       Record<string, string>
     >;
     const used = new Set(
-      IMPORTS.map((each) => packageOf(each.specifier)).filter(
-        (name) => !name.startsWith('.') && !name.startsWith('node:'),
-      ),
+      [...IMPORTS, ...LAZY_PACKAGES]
+        .map((each) => packageOf(each.specifier))
+        .filter((name) => !name.startsWith('.') && !name.startsWith('node:')),
     );
     expect([...used].toSorted()).to.deep.equal(
       Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }).toSorted(),
@@ -201,6 +207,19 @@ function importsOf(file: string): Import[] {
     folder: folderOf(file)!,
     specifier: match[2]!,
     isTypeOnly: match[1] !== undefined,
+  }));
+}
+
+/** Returns the packages that a file loads with `import()`. */
+function lazyPackagesOf(file: string): Import[] {
+  const calls = withoutComments(readFileSync(file, 'utf8')).matchAll(
+    /await import\('(?!\.|node:)([^']+)'\)/g,
+  );
+  return [...calls].map((match) => ({
+    file,
+    folder: folderOf(file)!,
+    specifier: match[1]!,
+    isTypeOnly: false,
   }));
 }
 

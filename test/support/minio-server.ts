@@ -1,4 +1,5 @@
 /** A real MinIO for tests, with one empty bucket. Call `requires(this, 'minio')` first. */
+import { hash } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -53,13 +54,24 @@ export class MinioServer {
 
   /** Sends a signed request without a body, and returns the status of the response. */
   async request(method: string, path: string): Promise<number> {
+    return (await this.send(method, path)).status;
+  }
+
+  /** Sends a signed request. A query in the target must be in its canonical form. */
+  async send(method: string, target: string, body?: string): Promise<{ status: number; text: string }> {
+    const [path = '', query = ''] = target.split('?');
     const headers = signedHeaders(
-      { method, path, headers: { host: new URL(this.origin).host } },
+      {
+        method,
+        path,
+        query,
+        headers: { host: new URL(this.origin).host },
+        bodySha256: hash('sha256', body ?? ''),
+      },
       { credentials: CREDENTIALS, region: 'us-east-1', wallMs: Date.now() },
     );
-    const response = await fetch(`${this.origin}${path}`, { method, headers });
-    await response.arrayBuffer();
-    return response.status;
+    const response = await fetch(`${this.origin}${target}`, { method, headers, body: body ?? null });
+    return { status: response.status, text: await response.text() };
   }
 
   async close(): Promise<void> {

@@ -42,7 +42,7 @@ tls:
 archive:
   # For example: s3://backups/shop?region=eu-west-1. A directory would have to be the same for all pods.
   url: ''
-  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. A URL with &credentials=role needs none.
   existingSecret: ''
 
 serviceAccount:

@@ -4,9 +4,13 @@ import { type S3Bucket, S3Error } from '../../s3/s3-bucket.ts';
 import { UnfitArbiterError } from '../arbiter.ts';
 import type { ConditionalStore, Entry } from '../conditional-store.ts';
 
-/** Amazon S3 answers 409 if writes to one object overlap. It has then stored nothing. */
-const OVERLAP_ATTEMPTS_MAX = 4;
-const OVERLAP_PAUSE_MS = 50;
+/** The pauses before a write is sent again, for each status which says that nothing was stored. */
+const RETRY_PAUSES_MS: Readonly<Record<number, readonly number[]>> = {
+  // Amazon S3 answers 409 if writes to one object overlap.
+  409: [50, 100, 150],
+  // Cloudflare R2 takes one write a second for each key.
+  429: [350, 700, 1_050, 1_050],
+};
 
 /** The tag of an entry is its ETag, without quotes. */
 export class BucketStore implements ConditionalStore<string> {
@@ -48,7 +52,7 @@ export class BucketStore implements ConditionalStore<string> {
     signal: AbortSignal,
   ): Promise<boolean> {
     const headers = { 'content-type': 'application/json', ...condition };
-    for (let attempt = 1; ; attempt += 1) {
+    for (let attempt = 0; ; attempt += 1) {
       try {
         await this.#bucket.put(key, Buffer.from(text), headers, signal);
         return true;
@@ -61,9 +65,10 @@ export class BucketStore implements ConditionalStore<string> {
             { cause: error },
           );
         }
-        if (error.status !== 409 || attempt === OVERLAP_ATTEMPTS_MAX) throw error;
+        const pauseMs = RETRY_PAUSES_MS[error.status]?.[attempt];
+        if (pauseMs === undefined) throw error;
+        await sleep(this.#clock, pauseMs, signal);
       }
-      await sleep(this.#clock, attempt * OVERLAP_PAUSE_MS, signal);
     }
   }
 }

@@ -3,7 +3,7 @@ import { assert } from '../../base/errors.ts';
 import { TransportError } from '../../env/network/transport.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { S3Bucket, type S3BucketOptions, S3Error } from '../../s3/s3-bucket.ts';
-import { formatS3Url } from '../../s3/s3-location.ts';
+import { type S3Location, formatS3Url } from '../../s3/s3-location.ts';
 import { type ListedObject, OBJECT_BYTES_MAX, type ObjectStore } from '../object-store.ts';
 import { assertObjectName, assertPrefix, byName, isObjectName } from './object-names.ts';
 import { callStore } from './object-store-error.ts';
@@ -15,17 +15,26 @@ import { callStore } from './object-store-error.ts';
 const RETRY_PAUSES_MS = [100, 400, 1_500];
 const PUT_HEADERS = { 'content-type': 'application/octet-stream' };
 
+export interface BucketObjectStoreOptions extends S3BucketOptions {
+  /** The store calls this once if a deletion frees no space, unless the URL says what to do with versions. */
+  readonly onVersioning?: (() => void) | undefined;
+}
+
 export class BucketObjectStore implements ObjectStore {
   readonly url: string;
   readonly #clock: Clock;
   readonly #bucket: S3Bucket;
   /** What precedes each name in its key. It is empty or ends with a slash. */
   readonly #root: string;
+  readonly #versions: S3Location['versions'];
+  #onVersioning: (() => void) | undefined;
 
-  constructor(options: S3BucketOptions) {
+  constructor(options: BucketObjectStoreOptions) {
     const { clock, location } = options;
     this.url = formatS3Url(location);
     this.#clock = clock;
+    this.#versions = location.versions;
+    this.#onVersioning = location.versions === undefined ? options.onVersioning : undefined;
     this.#bucket = new S3Bucket({ ...options, objectBytesMax: OBJECT_BYTES_MAX });
     this.#root = location.path === '' ? '' : `${location.path}/`;
   }
@@ -67,9 +76,15 @@ export class BucketObjectStore implements ObjectStore {
 
   async delete(name: string, signal: AbortSignal): Promise<void> {
     assertObjectName(name);
-    await this.#request(`delete ${name} from ${this.url}`, signal, () =>
-      this.#bucket.delete(this.#root + name, signal),
-    );
+    const action = `delete ${name} from ${this.url}`;
+    const key = this.#root + name;
+    if (this.#versions === 'delete') {
+      return this.#request(action, signal, () => this.#bucket.deleteVersions(key, signal));
+    }
+    if ((await this.#request(action, signal, () => this.#bucket.delete(key, signal))) === 'hidden') {
+      this.#onVersioning?.();
+      this.#onVersioning = undefined;
+    }
   }
 
   #request<Result>(action: string, signal: AbortSignal, send: () => Promise<Result>): Promise<Result> {

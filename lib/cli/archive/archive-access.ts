@@ -9,7 +9,8 @@ import type { CommandContext } from '../command-context.ts';
 
 export const ARCHIVE_HELP = `An archive is a directory, file:///backup/shiplog, 's3://bucket/prefix?region=eu-west-1' or
 's3://bucket/prefix?endpoint=https://minio:9000'. The key for a bucket comes from AWS_ACCESS_KEY_ID and
-AWS_SECRET_ACCESS_KEY, or from the file that AWS_SHARED_CREDENTIALS_FILE names.`;
+AWS_SECRET_ACCESS_KEY, or from the file that AWS_SHARED_CREDENTIALS_FILE names. With &credentials=role
+it comes from the role of EC2, ECS or EKS.`;
 
 export const CLUSTER_OPTION = [
   '--cluster <id>',

@@ -21,7 +21,7 @@ import { type MachineFacts, configurationOf, dropInOf, isWitness } from './machi
 import { type Machine, urlOfMachine } from './machine.ts';
 import { type Files, createFiles, createFolder, jsonText, replaceFiles } from './private-files.ts';
 import { SHARED_FILES } from './shared-files.ts';
-import { isBucketUrl } from './store-urls.ts';
+import { needsBucketKey } from './store-urls.ts';
 
 export interface FolderOptions {
   readonly directory: string;
@@ -138,7 +138,7 @@ export class ClusterFolder {
     const present = await disk.list(this.#path('shared'));
     const needed = [
       ...(witness === undefined ? [] : [SHARED_FILES.arbiterCredentials]),
-      ...(isBucketUrl(arbiter) || isBucketUrl(archive) ? [SHARED_FILES.bucketCredentials] : []),
+      ...(needsBucketKey(arbiter) || needsBucketKey(archive) ? [SHARED_FILES.bucketCredentials] : []),
     ];
     const missing = needed.find((name) => !present.includes(name));
     if (missing !== undefined) {

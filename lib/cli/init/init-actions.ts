@@ -28,7 +28,7 @@ export async function setUpCluster(
   const { directory } = options;
   const nodes = parseNodes(machineTexts, []);
   const witness = flags.witness === undefined ? undefined : parseMachine(flags.witness, nodes, WITNESS_NAME);
-  const stores = storeUrlsFrom(flags, witness);
+  const stores = storeUrlsFrom(flags, witness, context.variables);
   const cluster = { nodes, witness, ...stores, aliases: flags.alias ?? [], networks: flags.allow ?? [] };
   checkPlaceOfWitness(cluster);
   checkListenAddress(options.listenAddress, machinesOf(cluster));

@@ -5,7 +5,7 @@ import { allowedNetworksOf } from './allowed-networks.ts';
 import type { ClusterDescription } from './cluster-description.ts';
 import { type Machine, isAddress, urlOfMachine } from './machine.ts';
 import { SHARED_FILES } from './shared-files.ts';
-import { isBucketUrl } from './store-urls.ts';
+import { isBucketUrl, needsBucketKey } from './store-urls.ts';
 
 export interface MachineFacts {
   readonly cluster: ClusterDescription;
@@ -88,7 +88,9 @@ function archiveSettings(facts: MachineFacts): readonly string[] {
   if (isBucketUrl(arbiter)) return [];
   const caFile = installedIfShared(facts, SHARED_FILES.bucketCa);
   return [
-    `Environment=AWS_SHARED_CREDENTIALS_FILE=${installed(SHARED_FILES.bucketCredentials)}`,
+    ...(needsBucketKey(archive)
+      ? [`Environment=AWS_SHARED_CREDENTIALS_FILE=${installed(SHARED_FILES.bucketCredentials)}`]
+      : []),
     ...(caFile === undefined ? [] : [`Environment=AWS_CA_BUNDLE=${caFile}`]),
   ];
 }

@@ -9,7 +9,7 @@ import { findS3Credentials } from '../../s3/s3-credentials.ts';
 import { certificatesIn, readTls } from '../../server/config/tls-files.ts';
 import type { CommandContext } from '../command-context.ts';
 import type { Files } from './private-files.ts';
-import { type StoreUrls, isBucketUrl } from './store-urls.ts';
+import { type StoreUrls, isBucketUrl, needsBucketKey } from './store-urls.ts';
 
 export interface FileFlags {
   readonly bucketCredentialsFile?: string;
@@ -57,6 +57,10 @@ async function bucketFiles(context: CommandContext, flags: FileFlags, stores: St
     if ((flags.bucketCredentialsFile ?? flags.bucketCaFile) === undefined) return {};
     throw new ShiplogError('bad-flag', '--bucket-credentials-file and --bucket-ca-file need a bucket');
   }
+  const needsKey = needsBucketKey(stores.arbiter) || needsBucketKey(stores.archive);
+  if (!needsKey && flags.bucketCredentialsFile !== undefined) {
+    throw new ShiplogError('bad-flag', 'a bucket with credentials=role takes no --bucket-credentials-file');
+  }
   const { serverCas } = await readTls(context.environment.disk, {
     caFile: flags.bucketCaFile ?? variable(context.variables, 'AWS_CA_BUNDLE'),
     certFile: undefined,
@@ -64,7 +68,9 @@ async function bucketFiles(context: CommandContext, flags: FileFlags, stores: St
     clientCaFile: undefined,
   });
   return {
-    [SHARED_FILES.bucketCredentials]: await bucketCredentials(context, flags.bucketCredentialsFile),
+    ...(needsKey && {
+      [SHARED_FILES.bucketCredentials]: await bucketCredentials(context, flags.bucketCredentialsFile),
+    }),
     ...(serverCas !== undefined && { [SHARED_FILES.bucketCa]: onlyCertificates(serverCas) }),
   };
 }
@@ -81,16 +87,17 @@ async function bucketCredentials(
     throw new ShiplogError(
       'bad-config',
       'the nodes need a key for the bucket: name an AWS credentials file with --bucket-credentials-file, ' +
-        'or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
+        'or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; if the machines have a role, ' +
+        'add credentials=role to the URL',
     );
   }
   if (file === undefined) terminal.note("The nodes get the bucket's key from this shell's AWS variables.");
   const readKey = await findS3Credentials(environment.disk, variables, file);
-  const { accessKeyId, secretAccessKey, sessionToken } = await readKey();
+  const { accessKeyId, secretAccessKey, verbatimSecret, sessionToken } = await readKey();
   const lines = [
     '[default]',
     `aws_access_key_id = ${formatSetting(accessKeyId)}`,
-    `aws_secret_access_key = ${formatSetting(secretAccessKey)}`,
+    `aws_secret_access_key = ${verbatimSecret ?? formatSetting(secretAccessKey)}`,
   ];
   if (sessionToken !== undefined) {
     lines.push(`aws_session_token = ${sessionToken}`);

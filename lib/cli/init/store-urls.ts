@@ -3,7 +3,8 @@ import { posix } from 'node:path';
 import { formatArbiterUrl, parseArbiterUrl, withoutSecrets } from '../../arbiter/arbiter-location.ts';
 import { formatArchiveUrl, parseArchiveUrl } from '../../archive/stores/archive-location.ts';
 import { ShiplogError, assert } from '../../base/errors.ts';
-import { formatS3Url } from '../../s3/s3-location.ts';
+import type { Variables } from '../../env/variables.ts';
+import { formatS3Url, parseS3Url, resolveEndpoint } from '../../s3/s3-location.ts';
 import { type Machine, urlOfMachine } from './machine.ts';
 
 export interface StoreFlags {
@@ -21,11 +22,17 @@ export interface StoreUrls {
 const HIDDEN_DIRECTORY = /^\/(home|root|tmp|var\/tmp|run\/user)(\/|$)/;
 
 /** @throws ShiplogError `bad-flag` if a URL is malformed, or names a store that these nodes can't use. */
-export function storeUrlsFrom(flags: StoreFlags, witness: Machine | undefined): StoreUrls {
-  if (flags.bucket !== undefined) return urlsInBucket(flags.bucket);
+export function storeUrlsFrom(
+  flags: StoreFlags,
+  witness: Machine | undefined,
+  variables: Variables,
+): StoreUrls {
+  if (flags.bucket !== undefined) return urlsInBucket(withEndpoint(flags.bucket, variables));
   const arbiterText = witness === undefined ? flags.arbiter : `${urlOfMachine(witness)}/shiplog`;
-  const arbiter = arbiterText === undefined ? undefined : checkedArbiter(arbiterText);
-  const archive = flags.archive === undefined ? undefined : checkedArchive(flags.archive);
+  const arbiter =
+    arbiterText === undefined ? undefined : checkedArbiter(withEndpoint(arbiterText, variables));
+  const archive =
+    flags.archive === undefined ? undefined : checkedArchive(withEndpoint(flags.archive, variables));
   if (arbiter !== undefined && arbiter === archive) {
     // Some stores, such as MinIO, don't list a folder that has the name of an object.
     throw new ShiplogError(
@@ -40,13 +47,26 @@ export function isBucketUrl(url: string | undefined): boolean {
   return url?.startsWith('s3:') === true;
 }
 
+/** Returns true for a bucket that the nodes reach with a key, and not with a role. */
+export function needsBucketKey(url: string | undefined): boolean {
+  const location = parseS3Url(url ?? '');
+  return typeof location !== 'string' && location.credentials !== 'role';
+}
+
+/** Writes out `endpoint=env`, because the nodes don't have this shell's variables. */
+function withEndpoint(url: string, variables: Variables): string {
+  const location = parseS3Url(url);
+  return typeof location === 'string' ? url : formatS3Url(resolveEndpoint(location, variables));
+}
+
 function urlsInBucket(url: string): StoreUrls {
   const location = isBucketUrl(url) ? parseArchiveUrl(url) : 'a URL like "s3://bucket/shop?region=eu-west-1"';
   if (typeof location === 'string') refuse('--bucket', url, location);
   assert(location.kind === 's3', 'a URL with the scheme s3 names a bucket');
   const { prefix } = location;
-  const below = (name: string): string => formatS3Url({ ...prefix, path: posix.join(prefix.path, name) });
-  return { arbiter: checkedArbiter(below('arbiter')), archive: below('archive') };
+  const arbiter = formatS3Url({ ...prefix, path: posix.join(prefix.path, 'arbiter'), versions: undefined });
+  const archive = formatS3Url({ ...prefix, path: posix.join(prefix.path, 'archive') });
+  return { arbiter: checkedArbiter(arbiter), archive };
 }
 
 function checkedArbiter(url: string): string {

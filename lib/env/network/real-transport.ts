@@ -9,7 +9,7 @@
  * Only connecting has a timeout here. Callers set their own deadlines through `signal`.
  */
 import type { AgentOptions, ClientRequest, IncomingMessage } from 'node:http';
-import type { Agent as SecureAgent, RequestOptions } from 'node:https';
+import type { Agent as SecureAgent, AgentOptions as SecureAgentOptions, RequestOptions } from 'node:https';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { assert } from '../../base/errors.ts';
@@ -51,7 +51,11 @@ export interface RealTransportOptions {
    * credentials for new connections, return a new object. By default only the system's CAs are trusted.
    */
   readonly tls?: () => TlsCredentials;
+  /** Creates the agent for https:// requests. By default it connects directly, as nodes always do. */
+  readonly createSecureAgent?: SecureAgentFactory;
 }
+
+type SecureAgentFactory = (options: SecureAgentOptions, connectTimeoutMs: number) => SecureAgent;
 
 /**
  * The `Transport` over real sockets. A response occupies its connection until the caller reads the body to
@@ -61,6 +65,7 @@ export class RealTransport implements Transport {
   readonly #clock: Clock;
   readonly #connectTimeoutMs: number;
   readonly #tls: () => TlsCredentials;
+  readonly #createSecureAgent: SecureAgentFactory;
   readonly #agent = new http.Agent(AGENT_OPTIONS);
   /**
    * An HTTP agent that does not read ahead. Response bytes stay in the kernel until the caller asks for them.
@@ -81,6 +86,7 @@ export class RealTransport implements Transport {
     this.#clock = options.clock;
     this.#connectTimeoutMs = options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS;
     this.#tls = options.tls ?? (() => NO_TLS);
+    this.#createSecureAgent = options.createSecureAgent ?? ((settings) => new https.Agent(settings));
   }
 
   async request(baseUrl: string, request: TransportRequest): Promise<TransportResponse> {
@@ -149,10 +155,8 @@ export class RealTransport implements Transport {
     if (this.#secureAgent?.credentials !== credentials) {
       // The credentials are new, so create a new agent. The old agent needs no cleanup: its running requests
       // finish normally, and the peers close its idle connections.
-      this.#secureAgent = {
-        agent: new https.Agent({ ...AGENT_OPTIONS, secureContext: contextOf(credentials) }),
-        credentials,
-      };
+      const options = { ...AGENT_OPTIONS, secureContext: contextOf(credentials) };
+      this.#secureAgent = { agent: this.#createSecureAgent(options, this.#connectTimeoutMs), credentials };
     }
     return this.#secureAgent.agent;
   }

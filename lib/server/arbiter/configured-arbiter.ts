@@ -27,7 +27,7 @@ export async function openConfiguredArbiter(
   const location = parseArbiterUrl(config.arbiter);
   assert(typeof location !== 'string', 'the configuration has validated the URL of the arbiter');
   const tlsFiles = tlsFilesOf(location, config, variables);
-  const transport = new ServiceTransport(environment, tlsFiles, ARBITER_TLS_ADVICE);
+  const transport = new ServiceTransport(environment, tlsFiles, ARBITER_TLS_ADVICE, variables);
   const arbiter = await openArbiter(location, {
     environment: { ...environment, transport },
     variables,

@@ -1,6 +1,7 @@
 /** Opens the archive that a node's configuration names. */
 import type { ArchiveOptions } from '../../archive/archive-options.ts';
 import type { Environment } from '../../env/environment.ts';
+import type { Logger } from '../../env/observe/logger.ts';
 import type { Variables } from '../../env/variables.ts';
 import type { Config } from '../config/schema.ts';
 import { openArchiveStore } from './open-archive-store.ts';
@@ -10,6 +11,10 @@ export interface ConfiguredArchive {
   close(): Promise<void>;
 }
 
+const VERSIONING_WARNING =
+  "the archive's bucket has versioning, so retention frees no space: let a lifecycle rule expire " +
+  "noncurrent versions and add versions=keep to the archive's URL, or add versions=delete";
+
 /**
  * Returns the archive, or undefined if the configuration names none. The caller must close it.
  * @throws ShiplogError `bad-config` if its credentials or certificates are missing or malformed.
@@ -18,6 +23,7 @@ export async function openConfiguredArchive(
   config: Config,
   environment: Environment,
   variables: Variables,
+  logger?: Logger,
 ): Promise<ConfiguredArchive | undefined> {
   if (config.archive === undefined) return undefined;
   // A node has one set of credentials for S3. The files of another kind of arbiter are of no use there.
@@ -25,7 +31,12 @@ export async function openConfiguredArchive(
     config.arbiter?.startsWith('s3:') === true
       ? { credentialsFile: config.arbiterCredentialsFile, caFile: config.arbiterCaFile }
       : {};
-  const opened = await openArchiveStore(config.archive, { environment, variables, ...sharedFiles });
+  const opened = await openArchiveStore(config.archive, {
+    environment,
+    variables,
+    ...sharedFiles,
+    onVersioning: () => logger?.warn(VERSIONING_WARNING),
+  });
   return {
     options: {
       store: opened.store,

@@ -7,7 +7,7 @@ import { withoutSecrets } from '../../arbiter/arbiter-location.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { Environment } from '../../env/environment.ts';
 import { type Variables, variable } from '../../env/variables.ts';
-import { findS3Credentials } from '../../s3/s3-credentials.ts';
+import { openBucketAccess } from '../../s3/bucket-access.ts';
 import { ServiceTransport } from '../service-transport.ts';
 
 /** A `CommandContext` fits this type. */
@@ -18,6 +18,8 @@ export interface OpenArchiveOptions {
   readonly credentialsFile?: string | undefined;
   /** The file with CAs to trust for a bucket. It takes precedence over `AWS_CA_BUNDLE`. */
   readonly caFile?: string | undefined;
+  /** A bucket calls this once if it turns out to keep the objects that were deleted. */
+  readonly onVersioning?: (() => void) | undefined;
 }
 
 export interface OpenedArchiveStore {
@@ -40,7 +42,7 @@ export async function openArchiveStore(
   url: string,
   options: OpenArchiveOptions,
 ): Promise<OpenedArchiveStore> {
-  const { environment, variables } = options;
+  const { environment, variables, credentialsFile, onVersioning } = options;
   const location = parseArchiveUrl(url);
   if (typeof location === 'string') {
     const shown = JSON.stringify(withoutSecrets(url));
@@ -50,15 +52,14 @@ export async function openArchiveStore(
     return { store: new DirectoryObjectStore(environment, location.path), close: async () => {} };
   }
 
-  const credentials = await findS3Credentials(environment.disk, variables, options.credentialsFile);
-  await credentials();
   const caFile = options.caFile ?? variable(variables, 'AWS_CA_BUNDLE');
   const tlsFiles = { caFile, certFile: undefined, keyFile: undefined, clientCaFile: undefined };
-  const transport = new ServiceTransport(environment, tlsFiles, TLS_ADVICE);
+  const transport = new ServiceTransport(environment, tlsFiles, TLS_ADVICE, variables);
+  const access = await openBucketAccess(location.prefix, {
+    environment: { ...environment, transport },
+    variables,
+    credentialsFile,
+  });
   await transport.readCertificates();
-  const { clock } = environment;
-  return {
-    store: new BucketObjectStore({ clock, transport, location: location.prefix, credentials }),
-    close: () => transport.close(),
-  };
+  return { store: new BucketObjectStore({ ...access, onVersioning }), close: access.close };
 }

@@ -52,7 +52,7 @@ export const IGNORED_VARIABLES_MESSAGE =
  * These variables start with `SHIPLOG_` but are not options of a node. The command-line program reads them,
  * so the configuration skips them.
  */
-const OTHER_VARIABLES: readonly string[] = ['SHIPLOG_CONFIG', 'SHIPLOG_URL'];
+const OTHER_VARIABLES: readonly string[] = ['SHIPLOG_CONFIG', 'SHIPLOG_URL', 'SHIPLOG_USE_PROXY'];
 
 const UNKNOWN_SHOWN_MAX = 5;
 

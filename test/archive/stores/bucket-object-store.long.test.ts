@@ -45,6 +45,35 @@ describe('an archive in MinIO', () => {
     expect(await namesIn(await open(minio.urlOf('')), 'shop-test/')).to.deep.equal(['shop-test/a']);
   });
 
+  for (const [choice, keptKeys, warningCount] of [
+    ['', ['a', 'a', 'ab', 'b'], 1],
+    ['keep', ['a', 'a', 'ab', 'b'], 0],
+    ['delete', ['ab'], 0],
+  ] as const) {
+    it(`leaves ${keptKeys.length} of 4 versions in a versioned bucket with the choice "${choice}"`, async () => {
+      const bucket = `versioned${choice}`;
+      const enabled = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>';
+      await minio.send('PUT', `/${bucket}`);
+      expect(await minio.send('PUT', `/${bucket}?versioning=`, enabled)).to.include({ status: 200 });
+      let warnedCount = 0;
+      const archive = await openArchiveStore(
+        `s3://${bucket}?endpoint=${minio.origin}${choice && `&versions=${choice}`}`,
+        {
+          environment: createRealEnvironment(),
+          variables: minio.variables,
+          onVersioning: () => (warnedCount += 1),
+        },
+      );
+      opened.push(archive);
+      for (const name of ['a', 'a', 'ab', 'b']) await archive.store.put(name, Buffer.of(1), NO_ABORT);
+      for (const name of ['a', 'b', 'absent']) await archive.store.delete(name, NO_ABORT);
+      const { text } = await minio.send('GET', `/${bucket}?versions=`);
+      expect([...text.matchAll(/<Version>.*?<Key>(\w+)/g)].map((match) => match[1])).to.deep.equal(keptKeys);
+      expect(await namesIn(archive.store)).to.deep.equal(['ab']);
+      expect(warnedCount).to.equal(warningCount);
+    });
+  }
+
   /** The put is so large that the store answers before it has arrived. */
   function failuresOf(store: ObjectStore): Promise<Error[]> {
     const calls = [

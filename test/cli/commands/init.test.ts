@@ -159,6 +159,41 @@ describe('shiplog init', () => {
       await expectValid('node1');
     });
 
+    for (const flag of ['--bucket', '--archive']) {
+      it(`gives the nodes no key for ${flag} with a role, and writes out endpoint=env`, async () => {
+        folder.variables = {
+          ...BUCKET_KEY,
+          AWS_ENDPOINT_URL: 'https://127.0.0.1:9',
+          AWS_EC2_METADATA_DISABLED: 'true',
+        };
+        await folder.init(
+          '10.0.0.1',
+          '10.0.0.2',
+          flag,
+          's3://backups/shop?endpoint=env&credentials=role&versions=keep',
+        );
+        await folder.init('--add', '10.0.0.3');
+        expect(folder.configuration('node3')['archive']).to.include(
+          '?endpoint=https://127.0.0.1:9&region=us-east-1&credentials=role&versions=keep',
+        );
+        expect(folder.configuration('node3')).not.to.have.property('arbiterCredentialsFile');
+        expect(folder.files()).not.to.have.property('node3/aws-credentials');
+        expect(settingsOf('node3')).to.deep.equal([]);
+      });
+    }
+
+    it('copies a secret whole that seems to end in a comment', async () => {
+      const text = '[default]\naws_access_key_id = id\naws_secret_access_key = one #two\n';
+      await folder.init(
+        ...PAIR,
+        '--bucket',
+        BUCKET,
+        '--bucket-credentials-file',
+        folder.userFile('key', text),
+      );
+      expect(folder.read('node1/aws-credentials')).to.equal(text);
+    });
+
     it('copies the files for etcd, and lets install.sh install each of them', async () => {
       const ca = new TestCa(folder.scratch);
       const { certFile, keyFile } = ca.issue('client');
