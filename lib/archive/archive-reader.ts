@@ -137,6 +137,7 @@ export class ArchiveReader {
     );
     for await (const { object, body } of readAhead(store, parts, signal)) {
       if (body === null) throw missingObject(object.name);
+      if (body instanceof Error) throw body;
       await this.#beforeDecoding(object);
       yield decodePart(object.name, body, object);
     }
@@ -171,10 +172,11 @@ function overlaps({ low, high }: KeyBounds, firstKey: Buffer, lastKey: Buffer): 
  */
 function contentAfter(
   object: LineLogObject,
-  body: Buffer | null,
+  body: Buffer | Error | null,
   { afterLsn, chain }: Omit<LogRange, 'throughLsn'>,
 ): LogContent {
   if (body === null) throw missingObject(object.name);
+  if (body instanceof Error) throw body;
   const all = decodeLogObject(object, body);
   const chainBefore = all.batches.findLast(({ lastLsn }) => lastLsn <= afterLsn)?.chain ?? all.chainBefore;
   if (chain !== undefined && chainBefore !== chain) {

@@ -9,7 +9,7 @@ import { decodeEpochObject } from './format/epoch-object.ts';
 import { decodeManifest, type Manifest } from './format/manifest.ts';
 import { missingObject } from './format/object-errors.ts';
 import { type ArchiveObject, clusterFolder, epochName, parseListing } from './format/object-names.ts';
-import { type ObjectStore, totalBytes } from './object-store.ts';
+import { getOrDamage, type ObjectStore, totalBytes } from './object-store.ts';
 import { readAhead } from './read-ahead.ts';
 import { describeSpans, spanOf } from './restore-plan.ts';
 
@@ -154,7 +154,7 @@ async function loadManifests(
   for await (const { object, body } of readAhead(store, unknown, options.signal)) {
     if (body === null) continue;
     try {
-      manifests.set(object.name, decodeManifest(object.name, body));
+      manifests.set(object.name, body instanceof Error ? body : decodeManifest(object.name, body));
     } catch (error) {
       if (!isShiplogError(error, 'archive-damaged')) throw error;
       manifests.set(object.name, error);
@@ -172,9 +172,10 @@ async function loadHistory(
   const epoch = latestEpoch(objects);
   if (epoch === undefined) return EpochHistory.EMPTY;
   const name = epochName(clusterId, epoch);
-  const body = await store.get(name, signal);
+  const body = await getOrDamage(store, name, signal);
   try {
     if (body === null) throw missingObject(name);
+    if (body instanceof Error) throw body;
     return decodeEpochObject(name, body);
   } catch (error) {
     for (const manifest of manifests.values()) {

@@ -1,4 +1,5 @@
 /** The place that holds an archive: a directory or a bucket. */
+import { isShiplogError } from '../base/errors.ts';
 
 /** The largest object that a store has to take. A single frame of the log can have 17 MiB. */
 export const OBJECT_BYTES_MAX = 64 * 1024 * 1024;
@@ -18,12 +19,36 @@ export interface ObjectStore {
   readonly url: string;
   /** Stores an object durably, in place of any with this name. A reader never sees a part of it. */
   put(name: string, body: Uint8Array, signal: AbortSignal): Promise<void>;
-  /** Returns an object's content, or null if there is no object with this name. */
+  /**
+   * Returns an object's content, or null if there is no object with this name.
+   * @throws ShiplogError `archive-damaged` if the object is in cold storage.
+   */
   get(name: string, signal: AbortSignal): Promise<Buffer | null>;
   /** Lists the objects whose names begin with `prefix`, which is empty or ends with a slash, by name. */
   list(prefix: string, signal: AbortSignal): Promise<readonly ListedObject[]>;
   /** Removes an object. An absent object is no error. */
   delete(name: string, signal: AbortSignal): Promise<void>;
+  /** Returns true if a listing of everything is empty. Only a store that can hide its folders has this call. */
+  looksEmpty?(signal: AbortSignal): Promise<boolean>;
+  /**
+   * From now on, calls below `prefix` fail while that folder does not exist. Only a store that looks empty when
+   * it is not mounted has this call.
+   */
+  requireFolder?(prefix: string): void;
+}
+
+/** Reads an object as `get` does. An error that is the object's fault, not the store's, is returned. */
+export async function getOrDamage(
+  store: ObjectStore,
+  name: string,
+  signal: AbortSignal,
+): Promise<Buffer | Error | null> {
+  try {
+    return await store.get(name, signal);
+  } catch (error) {
+    if (isShiplogError(error, 'archive-damaged')) return error;
+    throw error;
+  }
 }
 
 export function totalBytes(objects: readonly { readonly sizeBytes: number }[]): number {

@@ -1,30 +1,32 @@
 /** Runs an archiver for each epoch in which this node is the primary, and keeps the log that it still needs. */
-import type { ArchiveOptions } from '../archive/archive-options.ts';
 import { loadCatalog } from '../archive/load-catalog.ts';
-import type { ArchiveSource } from '../archive/upload/archive-source.ts';
 import { Archiver } from '../archive/upload/archiver.ts';
 import { furthestPointOf } from '../archive/upload/find-resume-point.ts';
 import { unreachable } from '../base/errors.ts';
 import type { LogHolder } from '../cluster/replication/log-holder.ts';
-import type { RoleState } from '../cluster/role-machine.ts';
-import type { ArchiveStatus } from '../protocol/archive-document.ts';
+import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
+import { type RoleState, commitsWrites } from '../cluster/role-machine.ts';
+import type { ArchiveAnnouncement, ArchiveStatus } from '../protocol/archive-document.ts';
+import type { Check } from '../protocol/check-document.ts';
 import type { TaskStatus } from '../protocol/status-document.ts';
+import { ArchiveStandby, type ArchiveStandbyOptions } from './archive-standby.ts';
 
-export interface ArchivingOptions {
-  readonly archive: ArchiveOptions;
-  readonly source: ArchiveSource;
+export interface ArchivingOptions extends ArchiveStandbyOptions {
   /** Returns true on a replica that has heard from a primary which part of the log it has to keep. */
   readonly isToldWhatToKeep: () => boolean;
 }
 
 export class Archiving implements LogHolder {
   readonly #options: ArchivingOptions;
+  readonly #standby: ArchiveStandby;
   /** The archiver of this node's latest epoch as the primary. It may have ended. */
   #archiver: Archiver | undefined;
   #isClosed = false;
+  #isPrimary = false;
 
   constructor(options: ArchivingOptions) {
     this.#options = options;
+    this.#standby = new ArchiveStandby(options);
   }
 
   /**
@@ -49,6 +51,25 @@ export class Archiving implements LogHolder {
     return this.#archiver?.status() ?? null;
   }
 
+  checks(): readonly Check[] {
+    const archiver = this.#isPrimary ? this.#archiver : undefined;
+    return [this.#standby.check(), ...(archiver?.checks() ?? [])];
+  }
+
+  announcement(): ArchiveAnnouncement {
+    if (this.#archiver?.isRunning === true) return this.#archiver.announcement();
+    return { url: this.#options.archive.store.url };
+  }
+
+  noteHeartbeat(heartbeat: HeartbeatFrame): void {
+    if (heartbeat.path.length > 0) this.#standby.noteHeartbeat(heartbeat);
+  }
+
+  /** A node that begins with a snapshot lacks the log before it, and could not archive that after a failover. */
+  noteSnapshotServed(): void {
+    this.#archiver?.requestRound();
+  }
+
   /**
    * Lists the archive, and returns true if it reaches beyond this node's log. Other writes at an LSN that the
    * log has reached are no sign of a rollback: they come from a clone.
@@ -69,6 +90,7 @@ export class Archiving implements LogHolder {
 
   /** Starts or ends the archiver. Nothing here delays the change of role. */
   noteRole(state: RoleState): void {
+    this.#isPrimary = commitsWrites(state);
     switch (state) {
       case 'primary':
         return this.#beginTerm();
@@ -97,12 +119,17 @@ export class Archiving implements LogHolder {
     const epoch = source.wal.history.current!;
     if (this.#isClosed || this.#archiver?.epoch.id === epoch.id) return;
     this.#archiver?.abort();
-    this.#archiver = new Archiver({ archive, source, epoch });
+    this.#archiver = new Archiver({
+      archive,
+      source,
+      epoch,
+      onArchiving: () => this.#standby.noteArchiving(),
+    });
   }
 
   /** Gives a running archiver a moment for its last upload. Resolves when it no longer reads the log. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#archiver?.finish();
+    await Promise.all([this.#standby.close(), this.#archiver?.finish()]);
   }
 }

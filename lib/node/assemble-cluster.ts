@@ -262,6 +262,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     idChange,
     fullDisk,
     failover,
+    onHeartbeat: (heartbeat) => generation.current?.archiving?.noteHeartbeat(heartbeat),
   });
 
   // ——— reads ———

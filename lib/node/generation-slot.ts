@@ -23,7 +23,8 @@ type DerivedOption =
   | 'keepsLog'
   | 'isEnding'
   | 'onFailed'
-  | 'onTableMoved';
+  | 'onTableMoved'
+  | 'saveArchivedIn';
 
 export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, DerivedOption> {
   readonly role: Pick<Role, 'state' | 'failure' | 'fail'>;
@@ -81,6 +82,7 @@ export class GenerationSlot implements CurrentGeneration {
       isEnding: () => isEnding(role.state),
       onFailed: (error) => role.fail(error),
       onTableMoved: () => this.#saveTableFileMark(),
+      saveArchivedIn: (archivedIn) => this.#saveArchivedIn(archivedIn),
     }).catch((error: unknown) => {
       // If the node fails during the log replay, `error` only says that the replay was aborted. Throw the
       // cause of the node's failure instead.
@@ -110,6 +112,13 @@ export class GenerationSlot implements CurrentGeneration {
     if (isSameCorrection(clockCorrections.at(-1), directory.identity.clockCorrections?.at(-1))) return;
     fullDisk.trySaveInBackground("note how far the cluster's time is off", () =>
       directory.changeIdentity({ kind: 'note', facts: { clockCorrections } }),
+    );
+  }
+
+  #saveArchivedIn(archivedIn: string): void {
+    const { directory, fullDisk } = this.#options;
+    fullDisk.trySaveInBackground('note which archive has the history', () =>
+      directory.changeIdentity({ kind: 'note', facts: { archivedIn } }),
     );
   }
 

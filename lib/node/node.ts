@@ -212,6 +212,7 @@ export class Node implements NodeApi {
       checkSources: () => [
         // The status lists the checks in this order.
         clockCheck(this.#cluster.time),
+        generation.current,
         ...(options.checkSources ?? []),
       ],
     });

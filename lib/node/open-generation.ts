@@ -11,6 +11,7 @@ import { neededAfterLsn } from '../cluster/replication/log-holder.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
 import type { HolderFence } from '../cluster/step/holder-fence.ts';
 import type { LongLeases } from '../cluster/step/long-leases.ts';
+import type { Check } from '../protocol/check-document.ts';
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { Engine } from '../storage/engine.ts';
@@ -20,6 +21,7 @@ import { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { Acknowledgements } from '../write/acknowledgements.ts';
 import { Expirer } from '../write/expirer.ts';
 import { GroupCommit } from '../write/group-commit.ts';
+import { missingArchiveCheck } from './archive-standby.ts';
 import { Archiving } from './archiving.ts';
 import type { NodeOptions } from './node-options.ts';
 
@@ -68,6 +70,7 @@ export interface OpenGenerationOptions {
   /** Is called when the log or the table has failed, so that the node must stop. */
   readonly onFailed: (error: unknown) => void;
   readonly onTableMoved: () => Promise<void>;
+  readonly saveArchivedIn: (archivedIn: string) => void;
 }
 
 /** Keeps the whole log. This applies until the node knows how much log its followers need. */
@@ -153,6 +156,16 @@ export class OpenGeneration {
     return this.#downstream;
   }
 
+  /** Returns the archive's checks. A replica that never takes over by itself may do without an archive. */
+  checks(): readonly Check[] {
+    if (this.archiving !== undefined) return this.archiving.checks();
+    const { node, directory, lastHeartbeat } = this.#options;
+    const { role, followsPrimary } = directory.identity;
+    const announced = role === 'replica' ? lastHeartbeat()?.archive : undefined;
+    const mayTakeOver = followsPrimary && node.neverTakesOver !== true && node.failoverPriority !== 0;
+    return announced !== undefined && mayTakeOver ? [missingArchiveCheck(announced)] : [];
+  }
+
   dropFollowers(reason: string): void {
     this.#downstream?.close(reason);
     this.#downstream?.sender.drop();
@@ -216,10 +229,12 @@ export class OpenGeneration {
   }
 
   #newArchiving(archive: ArchiveOptions): Archiving {
-    const { node, directory, time, mayArchive } = this.#options;
+    const { node, directory, time, mayArchive, saveArchivedIn } = this.#options;
     const { clusterId, wal, store, table } = this.engine;
     return new Archiving({
       archive,
+      directory,
+      saveArchivedIn,
       isToldWhatToKeep: () => this.#primaryNeededAfterLsn !== undefined,
       source: {
         environment: node.environment,
@@ -277,6 +292,7 @@ export class OpenGeneration {
         isAwaited: acknowledgements.isInUse,
         keepsStep: this.#keepsStep,
         neededAfterLsn: this.#logNeeds.neededAfterLsn ?? wal.end.lsn,
+        ...(this.archiving && { archive: this.archiving.announcement() }),
       };
     }
     // A replica forwards the primary's last heartbeat to its own followers, however old that heartbeat is.

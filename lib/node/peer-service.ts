@@ -41,10 +41,12 @@ export class PeerService implements PeerApi {
 
   async serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse> {
     const { table } = this.#parts.readGate.readableEngine();
-    return this.#parts.snapshots.serve(
+    const response = await this.#parts.snapshots.serve(
       request,
       min?.lsn ?? (takesRecentFile(request) ? undefined : table.visible.lsn),
     );
+    this.#parts.generation.current?.archiving?.noteSnapshotServed();
+    return response;
   }
 
   serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse {

@@ -4,6 +4,11 @@ export interface ArchiveStatus {
   /** The archive's URL, without secrets. */
   readonly url: string;
   /**
+   * False until a new primary has listed the archive. The other fields do not say what can be restored before
+   * that. Earlier releases omit this field.
+   */
+  readonly isListed?: boolean;
+  /**
    * How long the oldest write that can't be restored from the archive yet has been waiting. It is 0 if the
    * archive has every write, however long the cluster has been idle.
    */
@@ -19,4 +24,13 @@ export interface ArchiveStatus {
   readonly sizeBytes: number;
   /** Why the latest upload or clean-up failed, or null if it succeeded. */
   readonly error: string | null;
+}
+
+/** What a primary's heartbeats tell the replicas about its archive. */
+export interface ArchiveAnnouncement {
+  readonly url: string;
+  /** The name of a small object that the primary has stored lately. A replica finds it in the same archive. */
+  readonly storedName?: string | undefined;
+  /** If the archive has a gap, this is the LSN of a snapshot after that gap. */
+  readonly gapBeforeLsn?: number | undefined;
 }

@@ -159,9 +159,14 @@ describe('an archive never has', () => {
     cluster.objectStore.requests.length = 0;
     await cluster.clock.advance(HOUR_MS / 2);
 
-    // A mark every ten minutes, each with a look at the latest manifest.
-    const methods = cluster.objectStore.requests.map(({ method }) => method);
-    expect(methods).to.deep.equal(['put', 'get', 'put', 'get', 'put', 'get']);
+    // Every ten minutes, the node writes a mark, probes the store and audits the archive.
+    const [mark, probe, audit] = [
+      ['put', 'get'],
+      ['put', 'get', 'list', 'delete'],
+      ['list', 'get', 'get'],
+    ];
+    const expected = [...mark, ...probe, ...audit].flatMap((method) => [method, method, method]);
+    expect(cluster.objectStore.requests.map(({ method }) => method)).to.have.members(expected);
     expect(statusOf(a)).to.include({ ageMs: 0, error: null });
   });
 

@@ -1,4 +1,5 @@
 /** An archive's store in memory. A test can slow it down, make it fail, and change its objects directly. */
+import { coldObject } from '../../lib/archive/format/object-errors.ts';
 import { OBJECT_BYTES_MAX, type ObjectStore } from '../../lib/archive/object-store.ts';
 import { assert } from '../../lib/base/errors.ts';
 import { type Clock, sleep } from '../../lib/env/time/clock.ts';
@@ -28,6 +29,8 @@ const SILENCE_MS = 30_000;
 export class MemoryObjectStore implements ObjectStore {
   readonly url = 'memory://archive';
   readonly objects = new Map<string, Buffer>();
+  /** The bodies in `objects` that are in cold storage: they are listed, but can't be read. */
+  readonly cold = new Set<Buffer>();
   /** Every request so far, oldest first. */
   readonly requests: ObjectRequest[] = [];
   /** The fault that every request meets, unless a test replaces `faultOf`. */
@@ -104,6 +107,7 @@ export class MemoryObjectStore implements ObjectStore {
       get: (name, signal) =>
         send('get', name, signal, () => {
           const body = this.objects.get(name);
+          if (body !== undefined && this.cold.has(body)) throw coldObject(name);
           return body === undefined ? null : Buffer.from(body);
         }),
       list: (prefix, signal) =>

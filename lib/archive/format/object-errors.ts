@@ -9,6 +9,10 @@ export function missingObject(name: string): ShiplogError {
   return unusable(name, 'is missing');
 }
 
+export function coldObject(name: string, cause?: unknown): ShiplogError {
+  return unusable(name, "is in cold storage, and can't be read until the store has thawed it", cause);
+}
+
 export function newerFormat(name: string, version: number, versionMax: number): ShiplogError {
   return unusable(
     name,

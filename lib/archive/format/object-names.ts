@@ -76,6 +76,11 @@ export function logFolder(clusterId: string): string {
   return `${clusterId}/log/`;
 }
 
+/** Each node has a folder of its own, because a directory's empty folders are removed. */
+export function probeFolder(clusterId: string, nodeId: string): string {
+  return `${clusterId}/probe-${nodeId}/`;
+}
+
 export function snapshotFolder(clusterId: string, { epoch, lsn, wallMs }: SnapshotRef): string {
   return `${clusterId}/snapshots/${epochText(epoch)}-${padded(lsn)}-${wallMs}/`;
 }

@@ -20,8 +20,8 @@ import { deleteObjects, type Deletion } from './delete-objects.ts';
 import { GracePeriod } from './grace-period.ts';
 import { joinLog } from './join-log.ts';
 import { planJoins } from './join-plan.ts';
-import { ObjectChecker } from './object-checker.ts';
-import { planRetention, type RetentionPlan } from './retention-plan.ts';
+import type { ObjectChecker } from './object-checker.ts';
+import { needsDamagedObject, planRetention, type RetentionPlan } from './retention-plan.ts';
 import { retentionTiming } from './retention-timing.ts';
 import { sizeBound } from './size-bound.ts';
 
@@ -34,6 +34,7 @@ export interface CleanerOptions {
   /** Returns the cluster time, which the archive's objects carry. It may be far from the wall clock. */
   readonly nowMs: () => number;
   readonly logger: Logger;
+  readonly checker: ObjectChecker;
 }
 
 export interface PassResult {
@@ -44,6 +45,8 @@ export interface PassResult {
   readonly canDeleteMore: boolean;
   /** What an operator has to look at: a rival primary, a damaged object or a refused request. */
   readonly problem: string | undefined;
+  /** True if the problem is damage that a later snapshot has made up for. It only limits the archive's reach. */
+  readonly isHealed: boolean;
 }
 
 /** A backlog of joins must not keep the next pass, and with it the size bound, waiting. */
@@ -58,9 +61,9 @@ export class ArchiveCleaner {
   #joinedThroughLsn = 0;
 
   constructor(options: CleanerOptions) {
-    const { archive, clock, logger } = options;
+    const { archive, checker } = options;
     this.#options = options;
-    this.#checker = new ObjectChecker(archive.store, clock, logger);
+    this.#checker = checker;
     this.#grace = new GracePeriod(retentionTiming(archive.retentionMs).graceMs);
   }
 
@@ -75,6 +78,7 @@ export class ArchiveCleaner {
         needsSnapshot: false,
         canDeleteMore: false,
         problem: whyNotLatest(listed, epoch),
+        isHealed: false,
       };
     }
 
@@ -103,6 +107,8 @@ export class ArchiveCleaner {
       needsSnapshot,
       canDeleteMore: failure === undefined && (keptBytes > 0 || joined.length > 0),
       problem: failure ?? joining?.failure ?? this.#checker.latestDamage ?? catalog.problems.at(-1)?.message,
+      isHealed:
+        (failure ?? joining?.failure) === undefined && !needsDamagedObject(catalog, this.#checker.damaged),
     };
   }
 

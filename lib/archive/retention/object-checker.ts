@@ -1,18 +1,21 @@
-/** Reads objects back from the store before retention relies on them, and remembers the damaged ones. */
+/** Reads objects back from the store for retention and for audits, and remembers the damaged ones. */
 import { isShiplogError } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { type Clock, nextTurn } from '../../env/time/clock.ts';
-import type { Catalog, Snapshot } from '../catalog.ts';
+import { buildCatalog, type Catalog, type Snapshot } from '../catalog.ts';
 import { sha256Of } from '../format/envelope.ts';
 import { decodeLogObject } from '../format/log-object.ts';
-import { partsOf } from '../format/manifest.ts';
+import { decodeManifest, partsOf } from '../format/manifest.ts';
 import { damagedObject, missingObject } from '../format/object-errors.ts';
 import type { LogObject } from '../format/object-names.ts';
-import type { ObjectStore } from '../object-store.ts';
+import { getOrDamage, type ObjectStore } from '../object-store.ts';
 import { readAhead } from '../read-ahead.ts';
 import type { DecodedLogObject } from './join-log.ts';
 import type { WidestLogObject } from './redundant-objects.ts';
+
+type Body = Awaited<ReturnType<typeof getOrDamage>>;
+type Part = ReturnType<typeof partsOf>[number];
 
 interface Damage {
   readonly message: string;
@@ -45,6 +48,17 @@ export class ObjectChecker {
     return [...this.#damage.values()].at(-1)?.message;
   }
 
+  /** Returns what a catalog can restore without the objects that are known to be damaged. */
+  withoutDamage(catalog: Catalog): Catalog {
+    if (this.#damage.size === 0) return catalog;
+    const objects = catalog.objects.filter(({ kind, name }) => kind !== 'log' || !this.#damage.has(name));
+    const manifests = new Map(catalog.manifests);
+    for (const [name, { message }] of this.#damage) {
+      if (manifests.has(name)) manifests.set(name, new Error(message));
+    }
+    return buildCatalog({ ...catalog, objects, manifests });
+  }
+
   /** Forgets the damage of the objects that are gone, or that an operator has put back from a copy. */
   async forgetMended({ objects }: Catalog, signal: AbortSignal): Promise<void> {
     for (const [name, { isMended }] of this.#damage) {
@@ -58,22 +72,29 @@ export class ObjectChecker {
     if (snapshot.name === this.#verifiedSnapshotName) return true;
     for await (const { object, body } of readAhead(this.#store, partsOf(snapshot.manifest), signal)) {
       await nextTurn(this.#clock);
-      const { name, sha256 } = object;
-      if (hasSha256(body, sha256)) continue;
-      const reason = 'its SHA-256 is not the one in the manifest';
-      const error = body === null ? missingObject(name) : damagedObject(name, reason);
-      this.#note(snapshot.name, error, async (later) =>
-        hasSha256(await this.#store.get(name, later), sha256),
-      );
-      return false;
+      if (!this.#isSoundPart(snapshot, object, body)) return false;
     }
     this.#verifiedSnapshotName = snapshot.name;
     return true;
   }
 
+  /** Notes damage of one part. An absent part may have expired, which the next listing tells. */
+  async verifyPart(snapshot: Snapshot, part: Part, signal: AbortSignal): Promise<void> {
+    const body = await this.#get(part.name, signal);
+    if (body !== null) this.#isSoundPart(snapshot, part, body);
+  }
+
+  async verifyManifest({ name }: Snapshot, signal: AbortSignal): Promise<void> {
+    await this.#decode(name, await this.#get(name, signal), (body) => decodeManifest(name, body));
+  }
+
+  async verifyLog(object: LogObject, signal: AbortSignal): Promise<void> {
+    await this.#decodeLog(object, await this.#get(object.name, signal));
+  }
+
   /** Returns the pieces whose frames the object really holds, as their chains prove. */
   async verifyPieces({ object, pieces }: WidestLogObject, signal: AbortSignal): Promise<LogObject[]> {
-    const whole = await this.#decode(object, await this.#store.get(object.name, signal));
+    const whole = await this.#decodeLog(object, await this.#get(object.name, signal));
     if (whole === undefined) return [];
     const chains = new Map(whole.batches.map(({ lastLsn, chain }) => [lastLsn, chain]));
     return pieces.filter(({ name, lastLsn, chain }) => {
@@ -87,25 +108,42 @@ export class ObjectChecker {
   /** Yields the content of log objects, and leaves out those that are damaged or gone. */
   async *readLog(objects: readonly LogObject[], signal: AbortSignal): AsyncGenerator<DecodedLogObject> {
     for await (const { object, body } of readAhead(this.#store, objects, signal)) {
-      const decoded = await this.#decode(object, body);
+      const decoded = await this.#decodeLog(object, body);
       if (decoded !== undefined) yield decoded;
     }
   }
 
+  #get(name: string, signal: AbortSignal): Promise<Body> {
+    return getOrDamage(this.#store, name, signal);
+  }
+
+  #isSoundPart(snapshot: Snapshot, { name, sha256 }: Part, body: Body): boolean {
+    if (digestOf(body) === sha256) return true;
+    const reason = 'its SHA-256 is not the one in the manifest';
+    const error = Buffer.isBuffer(body) ? damagedObject(name, reason) : (body ?? missingObject(name));
+    this.#note(snapshot.name, error, async (later) => digestOf(await this.#get(name, later)) === sha256);
+    return false;
+  }
+
+  #decodeLog(object: LogObject, body: Body): Promise<DecodedLogObject | undefined> {
+    return this.#decode(object.name, body, (bytes) => ({ object, ...decodeLogObject(object, bytes) }));
+  }
+
   /** An absent object is no damage: another primary may have joined it. The next listing tells. */
-  async #decode(object: LogObject, body: Buffer | null): Promise<DecodedLogObject | undefined> {
+  async #decode<Content>(
+    name: string,
+    body: Body,
+    decode: (body: Buffer) => Content,
+  ): Promise<Content | undefined> {
     if (body === null) return undefined;
     await nextTurn(this.#clock);
     try {
-      return { object, ...decodeLogObject(object, body) };
+      if (body instanceof Error) throw body;
+      return decode(body);
     } catch (error) {
       if (!isShiplogError(error, 'archive-damaged')) throw error;
-      const damagedSha256 = sha256Of(body);
-      this.#note(
-        object.name,
-        error,
-        async (later) => !hasSha256(await this.#store.get(object.name, later), damagedSha256),
-      );
+      const damagedDigest = digestOf(body);
+      this.#note(name, error, async (later) => digestOf(await this.#get(name, later)) !== damagedDigest);
       return undefined;
     }
   }
@@ -116,6 +154,6 @@ export class ObjectChecker {
   }
 }
 
-function hasSha256(body: Buffer | null, sha256: string): boolean {
-  return body !== null && sha256Of(body) === sha256;
+function digestOf(body: Body): string | undefined {
+  return Buffer.isBuffer(body) ? sha256Of(body) : undefined;
 }

@@ -68,6 +68,18 @@ export function planRetention(facts: RetentionFacts): RetentionPlan {
   };
 }
 
+/** Returns true if the latest snapshot, or log after it, is missing or damaged. */
+export function needsDamagedObject(catalog: Catalog, damaged: ReadonlySet<string>): boolean {
+  const latest = catalog.snapshots.findLast(({ name }) => !damaged.has(name));
+  if (latest === undefined) return catalog.manifests.size > 0;
+  const hasUnusableSuccessor = catalog.objects.some(
+    (each) => each.kind === 'manifest' && isOnLine(each, catalog.history) && byLsnAndTime(each, latest) > 0,
+  );
+  const hasDamagedLog = catalog.log.some(({ name, lastLsn }) => lastLsn > latest.lsn && damaged.has(name));
+  const endsInGap = catalog.gaps.at(-1)?.beforeLsn === null;
+  return hasUnusableSuccessor || hasDamagedLog || endsInGap;
+}
+
 /** Returns the index of the latest snapshot that serves the beginning of the retention, or -1. */
 function baseIndexByAge(snapshots: readonly Snapshot[], facts: RetentionFacts): number {
   const sinceMs = trustedNowMs(facts) - facts.retentionMs;
@@ -138,13 +150,8 @@ function needsSnapshot(
   log: readonly WidestLogObject[],
   { catalog, sizeBytesMax, damaged }: RetentionFacts,
 ): boolean {
-  if (latest === undefined) return catalog.manifests.size > 0;
-  const hasUnusableSuccessor = catalog.objects.some(
-    (each) => each.kind === 'manifest' && isOnLine(each, catalog.history) && byLsnAndTime(each, latest) > 0,
-  );
-  const hasDamagedLog = catalog.log.some(({ name, lastLsn }) => lastLsn > latest.lsn && damaged.has(name));
-  const endsInGap = catalog.gaps.at(-1)?.beforeLsn === null;
-  if (hasUnusableSuccessor || hasDamagedLog || endsInGap) return true;
+  if (needsDamagedObject(catalog, damaged)) return true;
+  if (latest === undefined) return false;
 
   const logBytes = totalBytes(log.map(({ object }) => object).filter(({ lastLsn }) => lastLsn > latest.lsn));
   // A table that is larger than the bound must not be uploaded again and again.

@@ -32,6 +32,8 @@ export class Retention {
 
   #latest: PassResult | undefined;
   #hasFailed = false;
+  /** How many passes in a row have found a problem. */
+  #troubledPassCount = 0;
   #needsSnapshot = false;
   /** What the archiver has stored since the latest successful pass began. */
   #stored = { sizeBytes: 0, snapshotCount: 0 };
@@ -94,8 +96,9 @@ export class Retention {
       this.#stored.snapshotCount -= before.snapshotCount;
       // A snapshot that the pass has not seen may be the one that it asks for.
       this.#needsSnapshot = result.needsSnapshot && this.#stored.snapshotCount === 0;
-      if (result.problem === undefined) this.#failures.end();
+      if (result.problem === undefined || result.isHealed) this.#failures.end();
       else this.#failures.note(result.problem);
+      this.#troubledPassCount = this.error === null ? 0 : this.#troubledPassCount + 1;
       this.#onCatalog(result.catalog);
     } catch (error) {
       if (signal.aborted) return;
@@ -123,6 +126,8 @@ export class Retention {
     const canFreeRoom = latest.canDeleteMore || snapshotCount > 0;
     const isUrgent = canFreeRoom && this.sizeBytes > this.#bound.urgentBytes;
     if (isUrgent || sizeBytes >= this.#bound.growthBytesPerPass) return PASS_INTERVAL_MS_MIN;
+    // A new snapshot may have healed the problem. Only one pass hurries, in case the store spoils each snapshot.
+    if (snapshotCount > 0 && this.#troubledPassCount === 1) return PASS_INTERVAL_MS_MIN;
     // Marks are empty, so they call for no pass.
     const isGrowing = sizeBytes + snapshotCount > 0;
     if (isGrowing || latest.canDeleteMore || latest.problem !== undefined) return periodMs;

@@ -4,6 +4,7 @@ import { TransportError } from '../../env/network/transport.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { S3Bucket, type S3BucketOptions, S3Error } from '../../s3/s3-bucket.ts';
 import { type S3Location, formatS3Url } from '../../s3/s3-location.ts';
+import { coldObject } from '../format/object-errors.ts';
 import { type ListedObject, OBJECT_BYTES_MAX, type ObjectStore } from '../object-store.ts';
 import { assertObjectName, assertPrefix, byName, isObjectName } from './object-names.ts';
 import { callStore } from './object-store-error.ts';
@@ -50,7 +51,11 @@ export class BucketObjectStore implements ObjectStore {
   async get(name: string, signal: AbortSignal): Promise<Buffer | null> {
     assertObjectName(name);
     const object = await this.#request(`read ${name} from ${this.url}`, signal, () =>
-      this.#bucket.get(this.#root + name, signal),
+      this.#bucket.get(this.#root + name, signal).catch((error: unknown) => {
+        throw error instanceof S3Error && error.code === 'InvalidObjectState'
+          ? coldObject(name, error)
+          : error;
+      }),
     );
     return object?.body ?? null;
   }
@@ -72,6 +77,14 @@ export class BucketObjectStore implements ObjectStore {
     } while (token !== undefined);
     // Not every store lists in the order of the keys' bytes.
     return objects.sort(byName);
+  }
+
+  /** MinIO lists nothing for a prefix that is also the name of an object, but it does list the folders below. */
+  async looksEmpty(signal: AbortSignal): Promise<boolean> {
+    const { entries, nextToken } = await this.#request(`list ${this.url}`, signal, () =>
+      this.#bucket.listPage(this.#root, undefined, signal),
+    );
+    return entries.length === 0 && nextToken === undefined;
   }
 
   async delete(name: string, signal: AbortSignal): Promise<void> {

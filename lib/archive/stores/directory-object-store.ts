@@ -38,6 +38,7 @@ export class DirectoryObjectStore implements ObjectStore {
   readonly #root: string;
   readonly #lane = new DiskLane();
   #nextSweepMs = -Infinity;
+  #requiredPrefix: string | undefined;
 
   /** The first put creates `directory`, which is an absolute path. */
   constructor({ clock, disk, random }: Omit<Environment, 'transport'>, directory: string) {
@@ -66,8 +67,13 @@ export class DirectoryObjectStore implements ObjectStore {
   async list(prefix: string, signal: AbortSignal): Promise<readonly ListedObject[]> {
     assertPrefix(prefix);
     const objects: ListedObject[] = [];
-    await callStore(prefix === '' ? `list ${this.url}` : `list ${prefix} in ${this.url}`, signal, () =>
-      this.#collect(prefix, objects, signal),
+    await callStore(
+      prefix === '' ? `list ${this.url}` : `list ${prefix} in ${this.url}`,
+      signal,
+      async () => {
+        await this.#collect(prefix, objects, signal);
+        await this.#onDisk(signal, () => this.#checkMounted(prefix));
+      },
     );
     return objects.sort(byName);
   }
@@ -76,6 +82,21 @@ export class DirectoryObjectStore implements ObjectStore {
     assertObjectName(name);
     await callStore(`delete ${name} from ${this.url}`, signal, () =>
       this.#onDisk(signal, () => this.#remove(name)),
+    );
+  }
+
+  requireFolder(prefix: string): void {
+    this.#requiredPrefix = prefix;
+  }
+
+  async #checkMounted(name: string): Promise<void> {
+    const prefix = this.#requiredPrefix;
+    if (prefix === undefined || !name.startsWith(prefix)) return;
+    const folder = `${this.#root}/${prefix.slice(0, -1)}`;
+    if (await this.#disk.exists(folder)) return;
+    throw new Error(
+      "the folder with this cluster's history is missing. Mount the archive's file system; or, to begin a " +
+        `new history, create ${folder} as the node's user`,
     );
   }
 
@@ -95,12 +116,15 @@ export class DirectoryObjectStore implements ObjectStore {
 
   async #write(name: string, body: Uint8Array): Promise<void> {
     const incoming = `${this.#root}/${INCOMING}`;
+    await this.#checkMounted(name);
     await makeDurableDirectory(this.#disk, incoming);
     await this.#sweep(incoming);
     await this.#checkRoom(body.length);
     const temporary = `${incoming}/${this.#clock.wallMs()}-${randomId(this.#random)}`;
     try {
       await writeSynced(this.#disk, temporary, body);
+      // The mount may have gone during the write, and the next call would create the required folder.
+      await this.#checkMounted(name);
       await this.#disk.makeDirectory(dirname(`${this.#root}/${name}`));
       await this.#disk.rename(temporary, `${this.#root}/${name}`);
     } catch (error) {
@@ -134,6 +158,7 @@ export class DirectoryObjectStore implements ObjectStore {
   async #read(name: string): Promise<Buffer | null> {
     const path = `${this.#root}/${name}`;
     const entry = await this.#disk.describe(path);
+    await this.#checkMounted(name);
     if (entry?.kind !== 'file') return null;
     if (entry.sizeBytes > OBJECT_BYTES_MAX) {
       throw new Error(`it has ${entry.sizeBytes} bytes, expected at most ${OBJECT_BYTES_MAX}`);
@@ -175,6 +200,7 @@ export class DirectoryObjectStore implements ObjectStore {
     // Callers rely on the order of their deletes. A manifest must not return after a crash without its parts.
     await this.#disk.syncDirectory(dirname(path));
     for (const folder of this.#foldersOf(name)) {
+      if (`${folder}/` === `${this.#root}/${this.#requiredPrefix}`) break;
       if (!(await this.#disk.removeIfEmpty(folder))) break;
     }
   }

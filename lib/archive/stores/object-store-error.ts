@@ -1,5 +1,5 @@
 import { AssertionError } from 'node:assert';
-import { messageOf } from '../../base/errors.ts';
+import { isShiplogError, messageOf } from '../../base/errors.ts';
 
 /**
  * A call of a store has failed. The class also keeps callers from taking a full or failed disk of the archive
@@ -11,7 +11,7 @@ export class ObjectStoreError extends Error {
 
 /**
  * Runs one call of a store. `action` names the object and the store, as in "read NAME from URL".
- * @throws ObjectStoreError, or the signal's reason if the caller has given up.
+ * @throws ObjectStoreError; ShiplogError `archive-damaged`; the signal's reason if the caller has given up.
  */
 export async function callStore<Result>(
   action: string,
@@ -22,7 +22,7 @@ export async function callStore<Result>(
     signal.throwIfAborted();
     return await call();
   } catch (cause) {
-    if (cause instanceof AssertionError) throw cause;
+    if (cause instanceof AssertionError || isShiplogError(cause, 'archive-damaged')) throw cause;
     signal.throwIfAborted();
     throw new ObjectStoreError(`can not ${action}: ${messageOf(cause)}`, { cause });
   }

@@ -6,6 +6,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import type { Catalog } from '../catalog.ts';
 import { manifestName } from '../format/object-names.ts';
 import { loadCatalog } from '../load-catalog.ts';
+import { getOrDamage } from '../object-store.ts';
 import type { ArchiveTerm } from './archive-term.ts';
 import { findResumePoint, hasForeignWrites } from './find-resume-point.ts';
 import { MARK_PAUSE_MS_MAX } from './mark-writer.ts';
@@ -39,18 +40,23 @@ export class ArchiveSurvey {
     return this.#isContested;
   }
 
+  request(): void {
+    this.#isDue = true;
+  }
+
   /**
    * @throws ShiplogError `history-diverged` if this node must not archive in this epoch.
    * @throws ShiplogError `not-ready` if it must not archive yet.
    */
   async run(): Promise<void> {
-    const { archive, source, epoch, progress, signal } = this.#term;
+    const { archive, source, epoch, progress, checker, signal } = this.#term;
     const { store } = archive;
     const { wal, clusterId } = source;
     const { clock } = source.environment;
-    const catalog = await loadCatalog(store, clusterId, { signal, clock, history: wal.history });
+    const listed = await loadCatalog(store, clusterId, { signal, clock, history: wal.history });
+    const catalog = checker.withoutDamage(listed);
     const options = { source, store, epoch, catalog, signal };
-    if (await hasForeignWrites(options)) {
+    if (await hasForeignWrites({ ...options, catalog: listed })) {
       this.#refuse(`has writes of epoch ${epoch.number} that this node lacks`);
     }
     if (progress.catalog === undefined) this.#watchOriginal(catalog);
@@ -104,9 +110,9 @@ export class ArchiveSurvey {
     const base = progress.run?.base;
     const nowMs = source.environment.clock.monotonicMs();
     if (base === undefined || nowMs - this.#checkedMs < CHECK_INTERVAL_COUNT * archive.intervalMs) return;
-    const manifest = await archive.store.get(manifestName(source.clusterId, base), signal);
+    const manifest = await getOrDamage(archive.store, manifestName(source.clusterId, base), signal);
     this.#checkedMs = nowMs;
-    if (manifest === null) this.#isDue = true;
+    if (!Buffer.isBuffer(manifest)) this.#isDue = true;
   }
 
   /**

@@ -1,6 +1,7 @@
 import type { Epoch } from '../../protocol/epoch-history.ts';
 import type { ArchiveOptions } from '../archive-options.ts';
 import type { EncodedObject } from '../format/object-names.ts';
+import type { ObjectChecker } from '../retention/object-checker.ts';
 import type { ArchiveProgress } from './archive-progress.ts';
 import type { ArchiveSource } from './archive-source.ts';
 
@@ -10,6 +11,7 @@ export interface ArchiveTerm {
   readonly source: ArchiveSource;
   readonly epoch: Epoch;
   readonly progress: ArchiveProgress;
+  readonly checker: ObjectChecker;
   /** Aborts when the archiver ends. */
   readonly signal: AbortSignal;
   /** Returns true once a stop or a handover waits for the last upload. */

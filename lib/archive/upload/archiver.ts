@@ -2,24 +2,30 @@
  * Archives the log and the table while this node is the primary of one epoch. No write ever waits for it: it
  * reads what is already durable, and a failure only shows in `status`.
  *
- * A timer starts three kinds of work, which run side by side:
+ * A timer starts four kinds of work, which run side by side:
  * - a round in each interval: `ArchiveSurvey` if it is due, then `LogUploader` or else `MarkWriter`
  * - a snapshot now and then (`SnapshotScheduler`)
+ * - an audit of what has been stored (`ArchiveAudit`)
  * - `Retention`, which schedules itself
  */
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
 import { isShiplogError } from '../../base/errors.ts';
+import { readableDuration } from '../../base/readable-units.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Timer } from '../../env/time/clock.ts';
+import type { ArchiveAnnouncement, ArchiveStatus } from '../../protocol/archive-document.ts';
+import { type Check, triedCheck, untriedCheck } from '../../protocol/check-document.ts';
 import { toTimeOfDay } from '../../protocol/clock-correction.ts';
-import type { ArchiveStatus } from '../../protocol/archive-document.ts';
 import type { Epoch } from '../../protocol/epoch-history.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { TaskStatus } from '../../protocol/status-document.ts';
 import type { ArchiveOptions } from '../archive-options.ts';
 import { encodeEpochObject } from '../format/epoch-object.ts';
+import { parseObject } from '../format/object-names.ts';
+import { ObjectChecker } from '../retention/object-checker.ts';
 import { Retention } from '../retention/retention.ts';
 import { ArchiveAge } from './archive-age.ts';
+import { ArchiveAudit } from './archive-audit.ts';
 import { ArchiveProgress } from './archive-progress.ts';
 import type { ArchiveSource } from './archive-source.ts';
 import { ArchiveSurvey } from './archive-survey.ts';
@@ -34,12 +40,16 @@ const TICK_MS_MAX = 1_000;
 const RETRY_MS_MAX = 10_000;
 /** A stop waits at most this long for the last upload. */
 const FINISH_MS_MAX = 2_000;
+/** The archive is behind if a write waits this much longer than one interval. */
+const BEHIND_MS = 300_000;
 
 export interface ArchiverOptions {
   readonly archive: ArchiveOptions;
   readonly source: ArchiveSource;
   /** The epoch of which this node is the primary. It is the current epoch of the log. */
   readonly epoch: Epoch;
+  /** Is called about once a second while this node may store objects. */
+  readonly onArchiving: () => void;
 }
 
 export class Archiver {
@@ -48,6 +58,7 @@ export class Archiver {
   readonly #ending = new AbortController();
   readonly #age = new ArchiveAge();
   readonly #survey: ArchiveSurvey;
+  readonly #audit: ArchiveAudit;
   readonly #log: LogUploader;
   readonly #corrections: CorrectionWriter;
   readonly #marks: MarkWriter;
@@ -55,6 +66,9 @@ export class Archiver {
   readonly #retention: Retention;
   readonly #failure: LogOnce;
   readonly #retryMs: number;
+  readonly #onArchiving: () => void;
+  /** The name of the latest small object that this archiver has stored. */
+  #storedName: string | undefined;
   #timer: Timer | undefined;
   #round: Promise<void> | undefined;
   #nextRoundMs = 0;
@@ -64,7 +78,7 @@ export class Archiver {
   #finishing: Promise<void> | undefined;
 
   /** Starts archiving. */
-  constructor({ archive, source, epoch }: ArchiverOptions) {
+  constructor({ archive, source, epoch, onArchiving }: ArchiverOptions) {
     const { clusterId, logger, environment } = source;
     const { signal } = this.#ending;
     const epochObject = encodeEpochObject(clusterId, source.wal.history);
@@ -74,19 +88,27 @@ export class Archiver {
       epoch,
       signal,
       progress: new ArchiveProgress(),
+      checker: new ObjectChecker(archive.store, environment.clock, logger),
       isFinishing: () => this.#finishing !== undefined,
       uploadableLsn: () => this.#updateUploadableLsn(),
       put: async ({ name, body }) => {
         await archive.store.put(name, body, signal);
         this.#retention.noteStored(body.length);
+        const kind = parseObject({ name, sizeBytes: body.length })?.kind;
+        if (kind === 'mark' || kind === 'manifest') this.#storedName = name;
       },
-      putEpoch: () => archive.store.put(epochObject.name, epochObject.body, signal),
+      putEpoch: async () => {
+        await archive.store.put(epochObject.name, epochObject.body, signal);
+        this.#storedName ??= epochObject.name;
+      },
     };
     this.epoch = epoch;
     this.#term = term;
+    this.#onArchiving = onArchiving;
     this.#retryMs = Math.min(archive.intervalMs, RETRY_MS_MAX);
     this.#failure = new LogOnce(logger, 'can not archive the log');
     this.#survey = new ArchiveSurvey(term);
+    this.#audit = new ArchiveAudit(term, this.#survey);
     this.#log = new LogUploader(term);
     this.#corrections = new CorrectionWriter(this.#term);
     this.#marks = new MarkWriter(term);
@@ -94,10 +116,11 @@ export class Archiver {
       term,
       log: this.#log,
       retryMs: this.#retryMs,
-      requestUpload: () => this.#requestRound(),
+      requestUpload: () => this.requestRound(),
       onStored: () => {
         this.#retention.noteSnapshot();
-        this.#requestRound();
+        this.#audit.noteSnapshot();
+        this.requestRound();
       },
     });
     this.#retention = new Retention({
@@ -107,7 +130,8 @@ export class Archiver {
       clock: environment.clock,
       nowMs: () => source.nowMs(),
       logger,
-      onCatalog: (catalog) => this.#survey.noteCatalog(catalog),
+      checker: term.checker,
+      onCatalog: (catalog) => this.#survey.noteCatalog(term.checker.withoutDamage(catalog)),
     });
     this.#tick();
   }
@@ -139,14 +163,48 @@ export class Archiver {
     const isComplete = restorableLsn === wal.end.lsn;
     return {
       url: archive.store.url,
+      isListed: progress.catalog !== undefined,
       ageMs: isComplete ? 0 : this.#age.ageMs(restorableLsn ?? 0, environment.clock.monotonicMs()),
       position: restorableLsn === undefined ? null : formatPosition(wal.history.positionOf(restorableLsn)),
       restorableSince: this.#formatTime(progress.restorableSinceMs),
       snapshotAt: this.#formatTime((progress.run?.base ?? progress.catalog?.snapshots.at(-1))?.wallMs),
       gapCount: progress.gapCount,
       sizeBytes: this.#retention.sizeBytes,
-      error: this.#failure.reason ?? this.#snapshots.error ?? this.#retention.error,
+      error: this.#error ?? this.#audit.loss ?? null,
     };
+  }
+
+  get #error(): string | null {
+    return this.#failure.reason ?? this.#snapshots.error ?? this.#retention.error;
+  }
+
+  checks(): readonly Check[] {
+    return [this.#uploadCheck(), this.#audit.check()];
+  }
+
+  #uploadCheck(): Check {
+    const name = 'archive-upload';
+    const { ageMs, isListed, position } = this.status();
+    if (this.#error !== null) {
+      return triedCheck(name, {
+        cause: this.#error,
+        remedy: 'mend that before the archive gets a gap; writes go on meanwhile',
+      });
+    }
+    if (isListed === true && position === null) return untriedCheck(name, 'the first snapshot is under way');
+    if (ageMs > this.#term.archive.intervalMs + BEHIND_MS) {
+      return triedCheck(name, {
+        cause: `the archive lacks the writes of the last ${readableDuration(ageMs)}`,
+        remedy: 'make sure that the store, and the network to it, keep up with the writes',
+      });
+    }
+    return isListed === true ? triedCheck(name, undefined) : untriedCheck(name);
+  }
+
+  announcement(): ArchiveAnnouncement {
+    const { archive, progress } = this.#term;
+    const gapBeforeLsn = progress.gapCount > 0 ? progress.run?.base?.lsn : undefined;
+    return { url: archive.store.url, storedName: this.#storedName, gapBeforeLsn };
   }
 
   /** Uploads the rest of the log if the store takes it soon, and ends the archiver. Never rejects. */
@@ -204,10 +262,17 @@ export class Archiver {
     if (nowMs >= this.#nextRoundMs || (isUrgent && this.#failure.reason === undefined)) this.#startRound();
     this.#snapshots.wake();
     this.#startSnapshotIfDue();
+    this.#startTrialsIfDue();
+  }
+
+  #startTrialsIfDue(): void {
+    if (!this.isRunning || this.#term.isFinishing() || this.#survey.isDue || this.isContested) return;
+    this.#onArchiving();
+    this.#audit.startIfDue();
   }
 
   /** Starts a round now if that is possible, and otherwise at a later tick. */
-  #requestRound(): void {
+  requestRound(): void {
     this.#isRoundRequested = true;
     if (this.#failure.reason === undefined) this.#startRound();
   }
@@ -221,6 +286,7 @@ export class Archiver {
       this.#round = undefined;
       this.#snapshots.wake();
       this.#startSnapshotIfDue();
+      this.#startTrialsIfDue();
     });
   }
 
@@ -257,7 +323,7 @@ export class Archiver {
   #startSnapshotIfDue(): void {
     const isStoreDown = this.#failure.reason !== undefined && !this.#log.isBlocked;
     if (!this.isRunning || this.#survey.isDue || isStoreDown) return;
-    this.#snapshots.startIfDue(this.#retention.needsSnapshot);
+    this.#snapshots.startIfDue(this.#retention.needsSnapshot || this.#audit.needsSnapshot);
   }
 
   #formatTime(clusterMs: number | undefined): string | null {

@@ -25,14 +25,19 @@ export async function findResumePoint(options: ResumeOptions): Promise<LogRun | 
   const span = catalog.spans.at(-1);
   if (span === undefined) return undefined;
   if (span.throughLsn >= startLsn) {
-    const end = await endOf(span, options);
-    if (end === undefined || (await contradicts(source, end))) return undefined;
-    return { fromLsn: span.fromLsn, uploadedLsn: end.lsn, base: span.snapshots.at(-1) };
+    if (!(await continuesSpan(span, options))) return undefined;
+    return { fromLsn: span.fromLsn, uploadedLsn: span.throughLsn, base: span.snapshots.at(-1) };
   }
   // The previous primary may still be uploading the end of its epoch. That would close the gap.
   const previousLsn = epoch.firstLsn - 1;
   if (previousLsn < startLsn) return undefined;
   return { fromLsn: previousLsn, uploadedLsn: previousLsn, base: undefined };
+}
+
+/** Returns true if the node's log, which must reach back to the span's end, has the same chain there. */
+export async function continuesSpan(span: Span, options: Omit<ResumeOptions, 'epoch'>): Promise<boolean> {
+  const end = await endOf(span, options);
+  return end !== undefined && !(await contradicts(options.source, end));
 }
 
 /**
@@ -54,14 +59,17 @@ export function furthestPointOf(catalog: Catalog, epoch: Epoch): LogPoint | unde
 }
 
 /** Returns the chain at the span's end, or undefined if the object that has it is unusable. */
-async function endOf(span: Span, { store, catalog, signal }: ResumeOptions): Promise<LogPoint | undefined> {
+async function endOf(
+  span: Span,
+  { store, catalog, signal }: Omit<ResumeOptions, 'epoch'>,
+): Promise<LogPoint | undefined> {
   const lsn = span.throughLsn;
   const object = coverLog(catalog.log, span.fromLsn).at(-1);
   if (object === undefined) return span.snapshots[0]!.manifest;
   if (object.lastLsn === lsn) return { lsn, chain: object.chain };
   // A failover has cut off the object's last frames, so its name has the chain of another LSN.
-  const body = await store.get(object.name, signal);
   try {
+    const body = await store.get(object.name, signal);
     const batches = body === null ? [] : decodeLogObject(object, body).batches;
     const last = batches.find(({ lastLsn }) => lastLsn === lsn);
     return last && { lsn, chain: last.chain };

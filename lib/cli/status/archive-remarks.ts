@@ -17,7 +17,7 @@ export function remarksOnArchive(answers: readonly NodeAnswer[]): readonly strin
     const lack = ageMs === 0 ? '' : `, and it lacks the writes of the last ${readableDuration(ageMs)}`;
     remarks.push(`the archive has a problem${lack}: ${error}`);
     remarks.push('  writes go on, and the primary tries again by itself');
-  } else if (position === null) {
+  } else if (position === null && archive.isListed !== false) {
     remarks.push(`nothing can be restored from ${url} yet: its first snapshot is under way`);
   }
   if (gapCount > 0) {

@@ -24,7 +24,11 @@ export function archiveNoteOf(archive: ArchiveStatus | null): ArchiveNote {
   return { text, tone: restorableSince === null ? '' : 'good' };
 }
 
-function reachOf({ restorableSince, ageMs }: ArchiveStatus): string {
+function reachOf({ isListed, position, restorableSince, ageMs }: ArchiveStatus): string {
+  if (isListed === false) return 'The primary has not listed it yet.';
+  if (restorableSince === null && position !== null) {
+    return `It reaches to ${position}, and waits for a new snapshot.`;
+  }
   if (restorableSince === null) return 'It has no complete snapshot yet.';
   const end = ageMs === 0 ? 'now' : `${readableAge(ageMs)} ago`;
   return `It reaches from ${new Date(restorableSince).toLocaleString()} to ${end}.`;

@@ -7,6 +7,7 @@ import { crc32 } from 'node:zlib';
 import * as v from 'valibot';
 import { CLOCK_CORRECTIONS, type ClockCorrections } from '../../protocol/clock-correction.ts';
 import { ACK_BOUND, type AckBound } from '../../protocol/ack-bound.ts';
+import type { ArchiveAnnouncement } from '../../protocol/archive-document.ts';
 import type { DigestPoint } from '../../protocol/digest-point.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { ShiplogError, assert } from '../../base/errors.ts';
@@ -87,6 +88,8 @@ export interface HeartbeatFrame {
    * receiving replica must keep that part.
    */
   readonly neededAfterLsn?: number;
+  /** It is absent if the primary has no archive, or is of an earlier release. */
+  readonly archive?: ArchiveAnnouncement;
   /**
    * The LSN through which every holder in the arbiter's record has the log, or -1 if that is not known. It is
    * absent if no other replica could take over. A replica does not relay it.
@@ -130,6 +133,17 @@ const DIGESTS = v.pipe(
   ),
 );
 
+const ARCHIVE_TEXT_LENGTH_MAX = 1_024;
+const ARCHIVE_TEXT = v.pipe(
+  v.string(),
+  v.transform((text) => text.slice(0, ARCHIVE_TEXT_LENGTH_MAX).replaceAll(/[^ -~]/g, '?')),
+);
+const ARCHIVE = v.object({
+  url: ARCHIVE_TEXT,
+  storedName: v.exactOptional(ARCHIVE_TEXT),
+  gapBeforeLsn: v.exactOptional(INTEGER),
+});
+
 type PayloadOf<Kind extends ControlKind> = Omit<Extract<ControlFrame, { kind: Kind }>, 'kind'>;
 
 /**
@@ -149,6 +163,7 @@ const PAYLOADS: { readonly [Kind in ControlKind]: v.GenericSchema<unknown, Paylo
     isAwaited: v.exactOptional(v.boolean()),
     keepsStep: v.exactOptional(v.boolean()),
     neededAfterLsn: v.exactOptional(INTEGER),
+    archive: v.exactOptional(ARCHIVE),
     heldLsn: v.exactOptional(INTEGER),
     sentMs: v.exactOptional(INTEGER),
   }),

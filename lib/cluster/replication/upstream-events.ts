@@ -35,6 +35,7 @@ export interface UpstreamEventsOptions {
   readonly idChange: NodeIdChange;
   readonly fullDisk: FullDiskPolicy;
   readonly failover: Pick<Failover, 'peers' | 'wake' | 'changeUnderWay' | 'exclusively'>;
+  readonly onHeartbeat: (heartbeat: HeartbeatFrame) => void;
 }
 
 export class UpstreamEvents implements UpstreamListener {
@@ -70,6 +71,7 @@ export class UpstreamEvents implements UpstreamListener {
     const { book, time, role, generation, upstreamAddress } = this.#options;
     const { epoch, lsn, path } = heartbeat;
     upstreamAddress.noteHeartbeat(heartbeat);
+    this.#options.onHeartbeat(heartbeat);
     // `path` lists the nodes that the heartbeat has passed through, starting with the primary. An empty path
     // means that the heartbeat does not come from a primary, so its time is ignored.
     if (path.length > 0) {

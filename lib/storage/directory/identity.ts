@@ -74,6 +74,8 @@ export interface Identity {
    * that the file was restored from a backup. Older releases did not write this field.
    */
   readonly tableFile?: string | undefined;
+  /** The cluster's id and the archive's URL, once this node knows that the archive has the cluster's history. */
+  readonly archivedIn?: string | undefined;
 }
 
 /** The initial content of node.json for a new node. Only the node id is missing. */
@@ -129,7 +131,8 @@ type NotedField =
   | 'clockAheadMs'
   | 'clockCorrections'
   | 'closedTable'
-  | 'tableFile';
+  | 'tableFile'
+  | 'archivedIn';
 
 export function changedFields(identity: Identity, change: IdentityChange): Partial<Identity> {
   const termBeganIn = identity.reignBeganIn ?? identity.reignEpochId ?? undefined;

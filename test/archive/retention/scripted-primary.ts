@@ -11,6 +11,7 @@ import { type EncodedObject, markName } from '../../../lib/archive/format/object
 import { encodeSnapshot } from '../../../lib/archive/format/snapshot-encoder.ts';
 import { loadCatalog } from '../../../lib/archive/load-catalog.ts';
 import { ArchiveCleaner, type CleanerOptions } from '../../../lib/archive/retention/archive-cleaner.ts';
+import { ObjectChecker } from '../../../lib/archive/retention/object-checker.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { EpochHistory, type EpochRef } from '../../../lib/protocol/epoch-history.ts';
 import type { Moment } from '../../../lib/protocol/moment.ts';
@@ -172,6 +173,7 @@ export class ScriptedPrimary {
       clock,
       nowMs: () => clock.wallMs(),
       logger: SILENT_LOGGER,
+      checker: new ObjectChecker(options.store ?? store, clock, SILENT_LOGGER),
     };
   }
 

@@ -71,6 +71,16 @@ describe('an archive in an odd bucket', () => {
     expect(queryOf(requests[2]!.target).get('continuation-token')).to.equal('second');
   });
 
+  it('blames the object, not the store, if it is in cold storage', async () => {
+    const error = await rejectionOf(storeWith(refusal(403, 'InvalidObjectState')).get('a', NO_ABORT));
+    expect(error).to.deep.include({ code: 'archive-damaged', extra: { object: 'a' } });
+  });
+
+  it('tells from one page whether it looks empty', async () => {
+    const store = storeWith(page([]), page(['shop/a']), page([], 'next'));
+    for (const isEmpty of [true, false, false]) expect(await store.looksEmpty(NO_ABORT)).to.equal(isEmpty);
+  });
+
   const BAD_LISTINGS: Readonly<Record<string, readonly [TransportHandler, string]>> = {
     'is a web page': [answer(200, '<html></html>'), 'not a complete listing'],
     'is cut short': [answer(200, '<ListBucketResult><Contents>'), 'not a complete listing'],

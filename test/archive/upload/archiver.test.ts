@@ -85,7 +85,7 @@ describe('the archiver', () => {
       requests.length = 0;
       await cluster.clock.advance(30 * 60_000);
 
-      const puts = requests.filter(({ method }) => method === 'put');
+      const puts = requests.filter(({ method, name }) => method === 'put' && !name.endsWith('/probe'));
       expect(puts.filter(({ name }) => !name.includes('/marks/'))).to.deep.equal([]);
       expect(puts.length).to.be.within(5, 10);
       expect((await cluster.catalog()).spans[0]!.throughMs).to.be.above(cluster.clock.wallMs() - 11 * 60_000);
@@ -322,11 +322,44 @@ describe('the archiver', () => {
       const a = await startPrimary({}, { intervalMs: 3_600_000 });
       await a.fill(100);
       await cluster.clock.advance(3_000);
+      cluster.objectStore.fault = 'refusing';
       const b = await cluster.start('b', { follow: a.url }, { intervalMs: 3_600_000 });
+      await cluster.until(() => statusOf(a).error !== null);
+      cluster.objectStore.fault = undefined;
       expect(firstLsnOf(b)).to.be.above(100);
       await cluster.promote(b);
       await cluster.untilArchived(b);
       await cluster.expectArchive({ keyCount: 100, gapCount: 0 });
+    });
+
+    it('uploads at once what a new replica has only as a snapshot', async () => {
+      const a = await startPrimary({}, { intervalMs: 3_600_000 });
+      await a.fill(100);
+      await cluster.clock.advance(3_000);
+      await cluster.start('b', { follow: a.url });
+      await cluster.clock.advance(100);
+      await cluster.expectArchive({ keyCount: 100, gapCount: 0 });
+    });
+
+    it('has the former primary close the gap that its successor had to leave', async () => {
+      const a = await startPrimary();
+      cluster.objectStore.fault = 'refusing';
+      await a.fill(100);
+      await cluster.clock.advance(3_000);
+      const b = await cluster.start('b', { follow: a.url });
+      await cluster.clock.advance(1_000);
+      a.losePower();
+      cluster.objectStore.fault = undefined;
+      await cluster.clock.advance(4_000);
+      await cluster.promote(b);
+      await cluster.untilArchived(b);
+      await cluster.expectArchive({ keyCount: 100, gapCount: 1 });
+
+      await a.start();
+      await cluster.until(() => statusOf(b).gapCount === 0);
+      await cluster.expectArchive({ keyCount: 100, gapCount: 0 });
+      const position = (await cluster.catalog()).history.positionOf(51);
+      expect(await cluster.restoredKeys({ kind: 'position', position })).to.have.length(50);
     });
 
     it('leaves the tail of a primary that was cut off out of the history', async () => {
@@ -348,7 +381,8 @@ describe('the archiver', () => {
       await cluster.untilCaughtUp(a, b);
       cluster.objectStore.requests.length = 0;
       await cluster.clock.advance(10_000);
-      expect(cluster.objectStore.requests.filter(({ caller }) => caller === 'a')).to.deep.equal([]);
+      const requests = cluster.objectStore.requests.filter(({ name }) => !name.includes('/probe-'));
+      expect(requests.filter(({ caller, method }) => caller === 'a' && method !== 'get')).to.deep.equal([]);
     });
 
     it('archives nothing that an automatic failover can discard', async () => {

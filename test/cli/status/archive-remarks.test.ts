@@ -39,6 +39,12 @@ describe('shiplog status about the archive', () => {
     expect(remarks).to.include('nothing can be restored').and.not.include('✓');
   });
 
+  it('neither warns nor ticks before a new primary has listed the archive', async () => {
+    expect(await remarksOn({ ...SOUND, isListed: false, position: null, restorableSince: null })).to.equal(
+      '',
+    );
+  });
+
   it('warns of gaps, and names the command that shows them', async () => {
     const remarks = await remarksOn({ ...SOUND, gapCount: 2 });
     expect(remarks).to.include('2 gaps').and.include('shiplog archive list file:///backup');

@@ -30,7 +30,9 @@ describe("the console's note on the archive", () => {
     [{ ageMs: 4_200 }, 'to 5 s ago', 'good'],
     [{ ageMs: 360_000 }, 'to 6 min ago', 'bad'],
     [{ ageMs: 10_800_000 }, 'to 3 h ago', 'bad'],
-    [{ restorableSince: null }, 'no complete snapshot yet', ''],
+    [{ restorableSince: null, position: null }, 'no complete snapshot yet', ''],
+    [{ restorableSince: null }, 'reaches to 1.c04d-42', ''],
+    [{ restorableSince: null, position: null, isListed: false }, 'not listed it yet', ''],
     [{ gapCount: 1 }, 'run shiplog archive list', 'bad'],
     [{ error: 'the bucket does not exist' }, 'the bucket does not exist', 'bad'],
   ];
