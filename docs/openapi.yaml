@@ -1417,7 +1417,20 @@ components:
         upstream: { oneOf: [{ $ref: '#/components/schemas/Upstream' }, { type: 'null' }] }
         members: { type: array, items: { $ref: '#/components/schemas/Member' } }
         keyCount: { type: [integer, 'null'], description: The number of keys. It may be minutes old. }
+        checks:
+          description: The node's own checks. A token with prefixes does not get them.
+          type: array
+          items: { $ref: '#/components/schemas/Check' }
         token: { $ref: '#/components/schemas/LimitedToken' }
+    Check:
+      type: object
+      required: [name, verdict, ageMs, cause, remedy]
+      properties:
+        name: { type: string, examples: [disk-space] }
+        verdict: { type: string, enum: [ok, failed, unknown] }
+        ageMs: { type: [integer, 'null'], format: int64, description: The time since the last trial. }
+        cause: { type: [string, 'null'], description: Why the check does not hold. The wording may change. }
+        remedy: { type: [string, 'null'], description: What to do about a failed check. }
     Positions:
       type: object
       required: [durable, visible]

@@ -188,3 +188,30 @@ tests:
         exp_alerts:
           - exp_labels: { job: shiplog, instance: b, severity: warning }
             exp_annotations: { summary: 'The primary b has no archive, but its cluster had one. Set archive on every node.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_check{job="shiplog", instance="a", check="disk-space", verdict="failed"}', values: 1 1 stale _ 1x10 }
+      - { series: 'shiplog_check{job="shiplog", instance="a", check="disk-speed", verdict="ok"}', values: 1x70 }
+      - { series: 'shiplog_check{job="shiplog", instance="a", check="failover", verdict="failed"}', values: 1x70 }
+      - { series: 'shiplog_check{job="shiplog", instance="a", check="versions", verdict="failed"}', values: 1x70 }
+      - { series: 'shiplog_check{job="shiplog", instance="b", check="arbiter", verdict="unknown"}', values: 1x70 }
+    alert_rule_test:
+      - { alertname: ShiplogCheckFailed, eval_time: 7m }
+      - alertname: ShiplogCheckFailed
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, check: disk-space, verdict: failed, severity: warning }
+            exp_annotations: { summary: 'The check disk-space fails on a. Run shiplog status.' }
+      - { alertname: ShiplogCheckPending, eval_time: 50m }
+      - alertname: ShiplogCheckPending
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: b, check: arbiter, verdict: unknown, severity: warning }
+            exp_annotations: { summary: 'The check arbiter has had no verdict on b for an hour. Run shiplog status.' }
+      - { alertname: ShiplogMixedVersions, eval_time: 50m }
+      - alertname: ShiplogMixedVersions
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { job: shiplog, severity: warning }
+            exp_annotations: { summary: 'The nodes of shiplog have run different releases for an hour. Finish the upgrade.' }

@@ -120,3 +120,25 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'A failover left writes behind on {{ $labels.instance }}. Run shiplog salvage show there.'
+
+      # The checks that are left out have alerts of their own.
+      - alert: ShiplogCheckFailed
+        expr: shiplog_check{verdict="failed", check!~"failover|arbiter|table|salvage|versions"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The check {{ $labels.check }} fails on {{ $labels.instance }}. Run shiplog status.'
+
+      - alert: ShiplogCheckPending
+        expr: shiplog_check{verdict="unknown"} == 1
+        for: 60m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The check {{ $labels.check }} has had no verdict on {{ $labels.instance }} for an hour. Run shiplog status.'
+
+      - alert: ShiplogMixedVersions
+        expr: group by (job) (shiplog_check{verdict="failed", check="versions"} == 1)
+        for: 60m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The nodes of {{ $labels.job }} have run different releases for an hour. Finish the upgrade.'

@@ -29,6 +29,11 @@ export interface ArbiterEntry {
   compareAndSwap(expectedVersion: string | null, text: string, signal: AbortSignal): Promise<SwapResult>;
 }
 
+/** Returns the failures among a store's checks of itself, or undefined if it does not show them. */
+export type FailedChecks = (
+  signal: AbortSignal,
+) => Promise<readonly { readonly cause: string; readonly remedy: string }[] | undefined>;
+
 export interface Arbiter extends ArbiterEntry {
   /** The arbiter's URL in a normal form, without secrets. All nodes of a cluster must name the same arbiter. */
   readonly url: string;
@@ -43,6 +48,8 @@ export interface Arbiter extends ArbiterEntry {
    * @throws Error if the arbiter gives no answer. The caller tries again later.
    */
   verify(signal: AbortSignal): Promise<void>;
+  /** Only a witness checks itself. */
+  readonly failedChecks?: FailedChecks | undefined;
   close(): Promise<void>;
 }
 

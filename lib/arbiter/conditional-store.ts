@@ -2,6 +2,7 @@
  * What each kind of arbiter has to provide: a consistent read, and a write under a condition. `StoreArbiter`
  * builds an `Arbiter` from these two calls. The folder `stores` has one file for each kind.
  */
+import type { FailedChecks } from './arbiter.ts';
 
 export interface Entry<Tag> {
   /** It is null if the entry exists but holds no text, like a Lease that an operator has created. */
@@ -24,4 +25,5 @@ export interface ConditionalStore<Tag> {
    * @throws UnfitArbiterError if the store lacks it.
    */
   checkFitness?(signal: AbortSignal): Promise<void>;
+  readonly failedChecks?: FailedChecks;
 }

@@ -14,6 +14,7 @@ import { unlessAborted } from '../base/async/unless-aborted.ts';
 import { type Random, randomId } from '../env/random.ts';
 import {
   type Arbiter,
+  type FailedChecks,
   type StoredText,
   type SwapResult,
   UnfitArbiterError,
@@ -41,10 +42,12 @@ export class StoreArbiter<Tag> implements Arbiter {
     compareAndSwap: (expectedVersion, text, signal) =>
       this.#swap(this.#probeKey, expectedVersion, text, signal),
   };
+  readonly failedChecks: FailedChecks | undefined;
   readonly #options: StoreArbiterOptions<Tag>;
 
   constructor(options: StoreArbiterOptions<Tag>) {
     this.url = options.url;
+    this.failedChecks = options.store.failedChecks?.bind(options.store);
     this.#options = options;
   }
 

@@ -13,6 +13,7 @@ export interface ClusterOptions {
   readonly metrics: Metrics;
   readonly stores: StoreProvider;
   readonly name: string;
+  readonly version: string;
   /** Other nodes reach this node at this URL. */
   readonly advertiseUrl: string;
   /** A replica, or a node without data, follows the node at this URL. */

@@ -50,6 +50,8 @@ export interface AssemblyOptions {
    * Otherwise the node might have to delete log segments that replicas still need.
    */
   readonly freeBytes: () => Promise<number>;
+  /** The control loop calls this once a second. */
+  readonly sampleChecks: () => void;
 }
 
 /**
@@ -303,6 +305,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     upkeep: () => {
       deferredSaves.retry();
       generation.current?.ackBoundKeeper.beginPause();
+      options.sampleChecks();
     },
   });
 

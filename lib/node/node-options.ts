@@ -4,7 +4,6 @@ import type { CheckSource } from '../protocol/check-document.ts';
 import type { ClusterOptions } from '../cluster/cluster-options.ts';
 
 export interface NodeOptions extends ClusterOptions {
-  readonly version: string;
   readonly dataDirectory: string;
   readonly isNewCluster: boolean;
   readonly replicaWrites: 'forward' | 'redirect' | 'reject';
@@ -34,6 +33,8 @@ export interface NodeOptions extends ClusterOptions {
    * peers require no token.
    */
   readonly peerTokens?: () => readonly string[];
+  /** If true, the node tries its disk every few seconds, and has the checks `disk-space` and `disk-speed`. */
+  readonly triesDisk?: boolean;
   /** The checks of the parts around the node, such as its certificates. */
   readonly checkSources?: readonly CheckSource[];
   /** Holds the initial values of the options that can be reloaded while the node runs. */

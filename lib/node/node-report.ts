@@ -234,6 +234,7 @@ export class NodeReport {
       lagBytes: engine.wal.bytesAfter(follower.durableLsn),
       lagMs: Math.round(downstream.followers.lagMs(follower)),
       table: this.#tableStatus(follower.table),
+      ...(follower.neverTakesOver === true && { neverTakesOver: true }),
     }));
   }
 
@@ -295,7 +296,7 @@ export class NodeReport {
     const { engine } = generation;
     const upstream = this.#upstreamStatus();
     const disk = this.#diskStatus();
-    const { failover, archive } = this.status();
+    const { failover, archive, checks } = this.status();
     const endLsn = engine?.wal.end.lsn ?? 0;
     return {
       isPrimary: this.role === 'primary',
@@ -320,6 +321,7 @@ export class NodeReport {
       isInStep: keepsStep(live()) ? step.isInStep : null,
       failover,
       archive,
+      checks,
       requestBodyBytes: node.requestBodyBytes?.() ?? 0,
       upstreamLagOperations: upstream?.lagOperations ?? null,
       upstreamLagSeconds: upstream?.lagMs == null ? null : upstream.lagMs / 1000,

@@ -7,6 +7,7 @@
  *   admin-service      executes an operator's commands
  *   recovery           opens the data directory and determines the first role
  *   restored-primary   resolves the case of one backup restored on two machines
+ *   checks/            try the disk, and judge the node's state
  *   node-report        produces status, health and metrics
  */
 import { closeInOrder } from '../base/async/close-in-order.ts';
@@ -31,6 +32,8 @@ import { SnapshotService } from '../storage/snapshot/snapshot-service.ts';
 import { WriteProbe } from '../storage/write-probe.ts';
 import { AdminService } from './admin-service.ts';
 import { type ClusterParts, assembleCluster } from './assemble-cluster.ts';
+import { DiskChecks } from './checks/disk-checks.ts';
+import { StateChecks } from './checks/state-checks.ts';
 import { dataHostOf } from './data-host.ts';
 import type { AdminApi, NodeApi, PeerApi } from './node-api.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
@@ -115,6 +118,10 @@ export class Node implements NodeApi {
       // replica that has just installed a snapshot needs the log records that are newer than the snapshot.
       // Without those records, the replica would have to start over.
       freeBytes: () => this.#snapshots.reclaimSpace(LIMITS.diskFreeBytesMin),
+      sampleChecks: () => {
+        stateChecks.sample();
+        diskChecks?.sample();
+      },
     });
     const { role, generation, upstream, upstreamAddress, readGate, step, acknowledgements } = this.#cluster;
     const { replacement, idChange, facts, fencing, epochs, failover, arbitration, fullDisk } = this.#cluster;
@@ -191,6 +198,17 @@ export class Node implements NodeApi {
       idChange,
       failover,
     });
+    const stateChecks = new StateChecks({ ...this.#cluster, node: options, directory, members });
+    const diskChecks =
+      options.triesDisk === true
+        ? new DiskChecks({
+            environment,
+            path: directory.path,
+            generation,
+            writeProbe: this.#writeProbe,
+            ailment: () => arbitration?.ailment,
+          })
+        : undefined;
     this.report = new NodeReport({
       node: options,
       live,
@@ -213,6 +231,9 @@ export class Node implements NodeApi {
         // The status lists the checks in this order.
         clockCheck(this.#cluster.time),
         generation.current,
+        stateChecks,
+        diskChecks,
+        arbitration,
         ...(options.checkSources ?? []),
       ],
     });

@@ -166,6 +166,8 @@ export interface FollowerStatus {
   readonly lagMs: number;
   /** The state of the follower's table, as the follower reports it. */
   readonly table: TableStatus;
+  /** This is present for a replica within a program. */
+  readonly neverTakesOver?: boolean;
 }
 
 export interface TaskStatus {

@@ -61,6 +61,10 @@ export class ServiceTransport implements Transport {
     };
   }
 
+  get credentials(): TlsCredentials {
+    return this.#credentials;
+  }
+
   /** @throws ShiplogError `bad-config` if a file is unreadable or invalid. */
   async readCertificates(): Promise<void> {
     const texts = new Map<string, string>();

@@ -4,6 +4,7 @@ import type { AccessToken } from '../protocol/access-token.ts';
 import { LIMITS } from '../base/limits.ts';
 import { openConfiguredArbiter } from './arbiter/configured-arbiter.ts';
 import { openConfiguredArchive } from './archive/configured-archive.ts';
+import { CertificateCheck } from './certificate-check.ts';
 import { type Config, urlOf } from './config/schema.ts';
 import { expiryOf } from './config/tls-files.ts';
 import { DataCalls } from '../http/data/data-calls.ts';
@@ -34,8 +35,11 @@ export async function startServedNode({
   onWaitForCluster,
 }: ServeInput): Promise<ServedNode & { readonly node: Node }> {
   const { clock } = environment;
+  let tlsInUse = tls;
+  const certificateCheck = new CertificateCheck(clock, config.certificateMargin);
+  certificateCheck.watch(config, () => tlsInUse);
   // Arbiter and archive open no connection before the node uses them, so a failed start has nothing to close.
-  const arbiter = await openConfiguredArbiter(config, environment, variables);
+  const arbiter = await openConfiguredArbiter(config, environment, variables, certificateCheck);
   const archive = await openConfiguredArchive(config, environment, variables, logger);
   // Determine and check the port before opening the data directory, for two reasons:
   // - Opening an empty directory can create a new cluster. That must not happen if the port is taken.
@@ -84,6 +88,8 @@ export async function startServedNode({
     archive: archive?.options,
     requestBodyBytes: () => requestBodies.usedBytes,
     peerTokens: () => peerTokens,
+    triesDisk: true,
+    checkSources: [certificateCheck],
     live: liveOptions(config),
   });
   const calls = new DataCalls({ node, clock, logger, requestBodies, metrics });
@@ -127,8 +133,7 @@ export async function startServedNode({
     fast: { calls, guard: () => guard, access: () => access },
   });
   metrics.readRequestsFrom(() => listener.counts);
-  let identity = tls.identity;
-  metrics.readCertificateExpiryFrom(() => (identity === undefined ? undefined : expiryOf(identity)));
+  metrics.readCertificateExpiryFrom(() => tlsInUse.identity && expiryOf(tlsInUse.identity));
   const stopNode = async (): Promise<void> => {
     try {
       await node.stop();
@@ -165,7 +170,7 @@ export async function startServedNode({
       listener.cutUnless((request) => access.allowsStill(request));
     },
     applyTls: (changed) => {
-      identity = changed.identity;
+      tlsInUse = changed;
       listener.replaceCredentials(changed);
     },
     stop: async () => {

@@ -34,6 +34,7 @@ describe('a table that somebody has changed behind the back of its node', () => 
     await eventually(async () => (await primary.status()).followers[0]?.table.verdict === 'damaged');
     expect((await replica.request('GET', '/readyz')).status).to.equal(200);
     expect((await replica.request('GET', '/metrics')).body).to.include('\nshiplog_table_sound 0\n');
+    expect((await replica.request('GET', '/metrics')).body).to.include('{check="table",verdict="failed"} 1');
 
     expect(shiplog('rejoin', replica.url, '--yes')).to.include({ status: 0 });
     await eventually(
@@ -41,6 +42,7 @@ describe('a table that somebody has changed behind the back of its node', () => 
         (await replica.request('GET', '/readyz')).status === 200 && (await verdictOf(replica)) === 'sound',
       20_000,
     );
+    expect((await replica.request('GET', '/metrics')).body).to.include('{check="table",verdict="ok"} 1');
     expect(await replica.get('key77')).to.equal('77');
     expect(shiplog('verify', primary.url, replica.url)).to.include({ status: 0 });
   });

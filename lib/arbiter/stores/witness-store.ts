@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { validated } from '../../base/schema.ts';
 import type { Transport, TransportRequest } from '../../env/network/transport.ts';
 import { type WholeResponse, jsonOf, quoteService, requestWhole } from '../../env/network/whole-response.ts';
-import { UnfitArbiterError } from '../arbiter.ts';
+import { type FailedChecks, UnfitArbiterError } from '../arbiter.ts';
 import type { ConditionalStore, Entry } from '../conditional-store.ts';
 
 export interface WitnessStoreOptions {
@@ -13,6 +13,12 @@ export interface WitnessStoreOptions {
   readonly token: () => Promise<string | undefined>;
 }
 
+/** A swap does not depend on the other checks of a witness, such as that of its clock. */
+const RELEVANT_CHECKS = /^(certificates|table|disk-.+)$/;
+const CHECK_TEXT = v.nullable(v.string(), '');
+const CHECKS = v.object({
+  checks: v.array(v.object({ name: v.string(), verdict: v.string(), cause: CHECK_TEXT, remedy: CHECK_TEXT })),
+});
 const STATUS = v.object({
   role: v.string(),
   nodeId: v.string(),
@@ -65,6 +71,17 @@ export class WitnessStore implements ConditionalStore<string> {
           'start a witness without follow, peers, arbiter or replicas',
       );
     }
+  }
+
+  async failedChecks(signal: AbortSignal): ReturnType<FailedChecks> {
+    const response = (await this.#call({ method: 'GET', target: '/status', headers: {}, signal }))!;
+    const secrets = [await this.#options.token()];
+    return validated(CHECKS, jsonOf(response))
+      ?.checks.filter(({ name, verdict }) => verdict === 'failed' && RELEVANT_CHECKS.test(name))
+      .map(({ cause, remedy }) => ({
+        cause: quoteService(cause, secrets),
+        remedy: quoteService(remedy, secrets),
+      }));
   }
 
   /** Returns a successful response, or null if the witness answers with the error `expectedCode`. */

@@ -1,9 +1,11 @@
-import { type Command, InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { CommandContext } from '../command-context.ts';
 import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION, parseUrl } from '../arguments/common-options.ts';
 import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { reasonToWithholdToken } from '../connection/withheld-token.ts';
+import { CHECKS_HEADING, checkRow } from '../status/check-remarks.ts';
+import { ClusterChecks } from '../status/cluster-checks.ts';
 import { SlowNodes } from '../status/slow-nodes.ts';
 import { StatusReport } from '../status/status-report.ts';
 import {
@@ -32,6 +34,9 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
     ])
     .option(...URL_OPTION)
     .option('--watch [seconds]', 'repeat every second, or at this interval, until Ctrl-C', parseInterval)
+    .addOption(
+      new Option('--check', 'list all checks, and fail unless they hold on every member').conflicts('watch'),
+    )
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
     .option(...JSON_OPTION)
@@ -42,18 +47,20 @@ Examples:
   $ shiplog status
   $ shiplog status http://10.0.0.1:4455
   $ shiplog status http://10.0.0.1:4455 http://10.0.0.2:4455
+  $ shiplog status --check
   $ shiplog status --watch
   $ shiplog status http://10.0.0.1:4455 --watch 5 >> status.log
   $ shiplog status --json | jq '.[].status.positions.visible'
 
 If a node takes more than a second, the command shows the others and waits up to 15 s for it.
 With --watch, --json prints one document a line for each time: {"time", "nodes"}.
-Exit code 4: at least one node did not answer; 77: one refuses the access token, or requires a client certificate (neither with --watch).`,
+Exit code 4: at least one node did not answer; 77: one refuses the access token, or requires a client certificate (neither with --watch).
+With --check also 1: a check fails; 9: a check is pending, or a member's checks are unknown.`,
     )
     .action(
       async (
         named: string[],
-        { url, json, watch }: { url?: string; json?: boolean; watch?: number | true },
+        { url, json, watch, check }: { url?: string; check?: boolean; json?: boolean; watch?: number | true },
       ) => {
         const urls = [...new Set(url === undefined ? named : [url, ...named])];
         const asJson = json === true;
@@ -67,15 +74,25 @@ Exit code 4: at least one node did not answer; 77: one refuses the access token,
         }
         const report = new StatusReport(context);
         const nodes = new SlowNodes(context, (known, slowUrls) => {
-          if (!asJson) report.showKnown(known, slowUrls);
+          if (!asJson && check !== true) report.showKnown(known, slowUrls);
         });
         const answers = await survey(context, urls, nodes);
+        const checks = new ClusterChecks(answers);
+        if (check === true && !asJson) context.terminal.table(CHECKS_HEADING, checks.all.map(checkRow));
         if (asJson) context.terminal.json(answers);
         else report.show(answers, urls.length <= 1);
         if (answers.some(lacksAccess)) context.exitWith('noPermission');
         else if (answers.some(({ status }) => status === null)) context.exitWith('unreachable');
+        else if (check === true) exitByVerdict(context, checks);
       },
     );
+}
+
+function exitByVerdict(context: CommandContext, { verdict }: ClusterChecks): void {
+  if (verdict === 'ok') return;
+  if (verdict === 'failed') return context.exitWith('failed');
+  context.terminal.warn('no check fails, but not every member has passed its checks');
+  context.exitWith('notChecked');
 }
 
 async function survey(

@@ -7,9 +7,9 @@ import { sleep } from '../../env/time/clock.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
 import { sparkline } from '../terminal/sparkline.ts';
-import { failoverReadiness } from './failover-remarks.ts';
+import { remarksOnChecks } from './check-remarks.ts';
 import type { NodeAnswer, StatusSurvey } from './status-survey.ts';
-import { STATUS_HEADING, STATUS_SPARE, assurancesOn, remarksOn, statusRow } from './status-table.ts';
+import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
 import { readableDuration } from '../../base/readable-units.ts';
 
 export interface LiveStatusOptions {
@@ -78,7 +78,8 @@ export class LiveStatus {
       ),
       [...STATUS_SPARE, 'role'],
     );
-    const remarks = [...remarksOn(answers, this.#options.isWhole), ...assurancesOn(answers)].map(printable);
+    const { warnings, assurances } = remarksOnChecks(answers);
+    const remarks = [...remarksOn(answers, this.#options.isWhole), ...warnings, ...assurances].map(printable);
     return [
       `${this.#time()}, every ${readableDuration(this.#options.intervalMs)}; Ctrl-C ends`,
       table.trimEnd(),
@@ -106,11 +107,8 @@ export class LiveStatus {
     this.#hasHeading = true;
     terminal.write([...heading, ...lines].map((row) => `${row.map(printable).join('\t')}\n`).join(''));
     // The archive's summary is left out: it changes with every refresh, and would repeat all remarks.
-    const readiness = failoverReadiness(answers);
-    const remarks = [
-      ...remarksOn(answers, this.#options.isWhole),
-      ...(readiness === undefined ? [] : [readiness]),
-    ];
+    const { warnings, assurances } = remarksOnChecks(answers, ['failover']);
+    const remarks = [...remarksOn(answers, this.#options.isWhole), ...warnings, ...assurances];
     // Print the remarks only if they have changed since the last refresh.
     if (remarks.join('\n') !== this.#lastRemarks) for (const remark of remarks) terminal.warn(remark);
     this.#lastRemarks = remarks.join('\n');

@@ -1,6 +1,7 @@
 import type { CommandContext } from '../command-context.ts';
+import { remarksOnChecks } from './check-remarks.ts';
 import type { NodeAnswer } from './status-survey.ts';
-import { STATUS_HEADING, STATUS_SPARE, assurancesOn, remarksOn, statusRow } from './status-table.ts';
+import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
 /** Prints the status table and the remarks below it. Rows for nodes that answer late are added later. */
@@ -32,7 +33,9 @@ export class StatusReport {
    */
   show(answers: readonly NodeAnswer[], isWhole: boolean): void {
     this.#showRowsAndRemarks(answers, isWhole);
-    for (const line of assurancesOn(answers)) this.#terminal.success(line);
+    const { warnings, assurances } = remarksOnChecks(answers);
+    for (const line of warnings) this.#terminal.warn(line);
+    for (const line of assurances) this.#terminal.success(line);
   }
 
   #showRowsAndRemarks(answers: readonly NodeAnswer[], isWhole: boolean): void {

@@ -4,8 +4,8 @@ import { epochTagOf } from '../../protocol/position.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
 import { commandLine } from '../terminal/command-line.ts';
-import { archiveSummary, remarksOnArchive } from './archive-remarks.ts';
-import { expectsFailover, failoverReadiness, remarksOnFailover } from './failover-remarks.ts';
+import { remarksOnArchive } from './archive-remarks.ts';
+import { expectsFailover, remarksOnFailover } from './failover-remarks.ts';
 import { type NodeAnswer, lacksAccess, waitsForCluster } from './status-survey.ts';
 import { readableDuration } from '../../base/readable-units.ts';
 
@@ -53,11 +53,6 @@ export function remarksOn(answers: readonly NodeAnswer[], isWhole: boolean): rea
     ...remarksOnArchive(answers),
     ...remarksOnPrimaries(answers, isWhole),
   ];
-}
-
-/** Returns one line for each safeguard that is configured and works. */
-export function assurancesOn(answers: readonly NodeAnswer[]): readonly string[] {
-  return [failoverReadiness(answers), archiveSummary(answers)].filter((line) => line !== undefined);
 }
 
 function remarksOf(url: string, status: StatusDocument): string[] {

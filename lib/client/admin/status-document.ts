@@ -52,6 +52,7 @@ export interface StatusDocument {
     readonly name: string;
     readonly connected: boolean;
     readonly lagOperations: number;
+    readonly neverTakesOver?: boolean;
   }[];
   readonly tasks: readonly {
     readonly name: string;

@@ -1,7 +1,9 @@
+import { supports } from '../../protocol/safeguards.ts';
 import type { NodeStatus } from '../../protocol/status-document.ts';
 import type { Access, ShownStatus } from './access.ts';
 import { archiveNoteOf } from './archive-note.ts';
 import { Chart } from './chart.ts';
+import { showChecks } from './check-list.ts';
 import { type MemberRow, failoverReadinessOf, lagMsOf, memberRows, warningsOf } from './members.ts';
 import { byId, element, say } from './page.ts';
 
@@ -34,9 +36,13 @@ export class ClusterView {
         ? this.#members.map((member) => ({ ...member, role: 'unknown', lag: '–', tone: '' }))
         : memberRows(status),
     );
-    say(byId('p', 'failover'), status === undefined ? '' : failoverReadinessOf(status), 'good');
+    const checks = whole?.checks ?? [];
+    showChecks(checks);
+    const readiness = status !== undefined && supports(checks, 'failover') ? failoverReadinessOf(status) : '';
+    say(byId('p', 'failover'), readiness, whole === undefined ? '' : 'good');
     const archive = archiveNoteOf(whole?.archive ?? null);
-    say(byId('p', 'archive'), archive.text, archive.tone);
+    const isUnproven = archive.tone === 'good' && !supports(checks, 'archive');
+    say(byId('p', 'archive'), archive.text, isUnproven ? '' : archive.tone);
     this.#last = whole;
     if (status === undefined) return undefined;
     byId('figure', 'load').hidden = whole === undefined;

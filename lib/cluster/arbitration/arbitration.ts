@@ -8,6 +8,7 @@
  *   HandOver          on the primary: gives the role to a holder, before a stop or when it is sick
  *   proof/            keeps a process from leading whose disk is a clone or was rolled back
  *   EpochClaims       on any node: puts an epoch into the record before the node opens it
+ *   ArbiterCheck      tries whether the arbiter takes this node's writes
  *   FailoverMonitor   says whether a failover could happen now
  *
  * The control loop calls `sample`, which never waits, and the duties, which wait for the arbiter.
@@ -16,7 +17,9 @@ import type { Arbiter } from '../../arbiter/arbiter.ts';
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
+import type { Check } from '../../protocol/check-document.ts';
 import type { FailoverPauseOutcome, FailoverStatus } from '../../protocol/failover-document.ts';
+import { LastingFailure } from '../../protocol/lasting-failure.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
@@ -38,11 +41,13 @@ import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import type { StepReadsApi } from '../step/step-reads-api.ts';
+import { ArbiterCheck } from './arbiter-check.ts';
 import { AwaitedHolders } from './awaited-holders.ts';
 import { DiskWatch, type DiskWatchParts, TICK_MS } from './disk-watch.ts';
 import { FailoverMonitor } from './failover-monitor.ts';
 import { HandOver } from './hand-over.ts';
 import { MemberReports } from './member-reports.ts';
+import { failureAmong } from './obstacle-remedies.ts';
 import { switchPause } from './pause-switch.ts';
 import { Objector } from './proof/objector.ts';
 import { PrimaryRestart } from './proof/primary-restart.ts';
@@ -50,6 +55,7 @@ import { Proof, type ProofParts } from './proof/proof.ts';
 import { RecordKeeper } from './record-keeper.ts';
 import { surveyReplicas } from './replica-survey.ts';
 import { Takeover } from './takeover.ts';
+import { WitnessCheck } from './witness-check.ts';
 import { WriteStall } from './write-stall.ts';
 
 export interface ArbitrationParts {
@@ -79,12 +85,15 @@ export class Arbitration {
   readonly restart: PrimaryRestart;
   readonly objector: Objector;
   readonly handOver: HandOver;
+  readonly arbiterCheck: ArbiterCheck;
+  readonly witnessCheck: WitnessCheck;
   /** Fires when something has happened that a duty may have to act on. */
   readonly news = new Broadcast();
   readonly #parts: ArbitrationParts & SharedParts;
   readonly #keeper: RecordKeeper;
   readonly #takeover: Takeover;
   readonly #monitor: FailoverMonitor;
+  readonly #readiness: LastingFailure;
   readonly #disk: DiskWatch;
   readonly #stall: WriteStall;
   readonly #stopping = new AbortController();
@@ -134,8 +143,16 @@ export class Arbitration {
     this.objector = new Objector(parts);
     this.handOver = new HandOver({ ...parts, claims });
     this.#takeover = takeover;
+    this.arbiterCheck = new ArbiterCheck(parts);
+    this.witnessCheck = new WitnessCheck(parts);
+    this.#readiness = new LastingFailure({
+      name: 'failover',
+      clock,
+      failure: () => failureAmong(this.status().obstacles),
+    });
     this.#monitor = new FailoverMonitor({
       ...parts,
+      arbiterCheck: this.arbiterCheck,
       keeper,
       takeover,
       stall: this.#stall,
@@ -170,6 +187,10 @@ export class Arbitration {
     return this.#monitor.status();
   }
 
+  checks(): readonly Check[] {
+    return [this.#readiness.sample(), this.arbiterCheck.sample(), ...this.witnessCheck.checks()];
+  }
+
   report(): FailoverReport {
     const { arbiter, node, facts, register, file } = this.#parts;
     const { slowShare, freeBytes } = this.#disk;
@@ -183,6 +204,7 @@ export class Arbitration {
       isProven: this.proof.isProven,
       priority: node.failoverPriority ?? LIMITS.failoverPriority,
       fitness: { ailment: this.ailment ?? null, slowShare, freeBytes },
+      isWriteRefused: this.arbiterCheck.writeFailure !== undefined,
     };
   }
 
@@ -226,6 +248,8 @@ export class Arbitration {
     this.#reportToPrimary();
     this.#saveInBackground();
     this.#monitor.logChange();
+    this.#readiness.sample();
+    this.arbiterCheck.sample();
   }
 
   #sampleStall(): void {

@@ -9,6 +9,7 @@ import { isSuccessor } from '../record/failover-report.ts';
 import { AILMENTS, type Ailment } from '../record/fitness.ts';
 import type { RecordRegister } from '../record/record-register.ts';
 import { commitsWrites } from '../role-machine.ts';
+import type { ArbiterCheck } from './arbiter-check.ts';
 import {
   type PrimaryView,
   type ReplicaView,
@@ -30,6 +31,7 @@ export interface FailoverMonitorParts extends ReplicaSurveyParts {
   readonly facts: NodeFacts;
   readonly file: FailoverFile;
   readonly register: RecordRegister;
+  readonly arbiterCheck: Pick<ArbiterCheck, 'writeFailure'>;
   readonly keeper: Pick<RecordKeeper, 'waitReason'>;
   readonly takeover: Pick<Takeover, 'barrier'>;
   readonly proof: Pick<Proof, 'isProven' | 'reason'>;
@@ -50,8 +52,9 @@ export class FailoverMonitor {
   }
 
   status(): FailoverStatus {
-    const { arbiterUrl, file, register } = this.#parts;
-    const { reading, known, swapFailure } = register;
+    const { arbiterUrl, file, register, arbiterCheck } = this.#parts;
+    const { reading, known } = register;
+    const swapFailure = register.swapFailure ?? arbiterCheck.writeFailure;
     const view = this.#view();
     const ailment = this.#parts.ailment();
     const obstacles = findObstacles({ reading, known, swapFailure, pause: file.pause, view });

@@ -101,7 +101,11 @@ function obstaclesOnPrimary(view: PrimaryView, reading: Reading): readonly Obsta
     ({ nodeId, hasLease, report }) =>
       reading.record.holders.includes(nodeId) && hasLease && isSuccessor(report),
   );
-  if (successors.some(({ report }) => report?.reading === 'current')) return [];
+  const readers = successors.filter(({ report }) => report?.reading === 'current');
+  if (readers.some(({ report }) => report?.isWriteRefused !== true)) return [];
+  if (readers.length > 0) {
+    return [{ kind: 'arbiter-down', reason: `${namesOf(readers)} can't write to the arbiter` }];
+  }
   if (successors.length > 0) {
     return [{ kind: 'arbiter-down', reason: `${namesOf(successors)} can't read the record in the arbiter` }];
   }

@@ -137,6 +137,10 @@ export class ControlLoop {
         return arbitration!.proof.challenge();
       case 'check-archive':
         return arbitration!.proof.checkArchive();
+      case 'check-arbiter':
+        return arbitration!.arbiterCheck.tryWrite();
+      case 'check-witness':
+        return arbitration!.witnessCheck.ask();
       case 'object':
         return arbitration!.objector.poll();
     }

@@ -3,7 +3,7 @@ import type { Ailment } from '../record/fitness.ts';
 import { type RoleState, commitsWrites } from '../role-machine.ts';
 
 export type Duty =
-  /** Saves what a full disk has held up, and renews the ack bound. */
+  /** Saves what a full disk has held up, renews the ack bound, and samples the node's checks. */
   | 'upkeep'
   /** Asks the peers for their states. A primary looks for a rival, and any other node for the primary. */
   | 'poll'
@@ -19,6 +19,10 @@ export type Duty =
   | 'challenge'
   /** Looks whether the archive has more than this node. */
   | 'check-archive'
+  /** Tries whether the arbiter takes a write. */
+  | 'check-arbiter'
+  /** Asks a witness for its own checks. */
+  | 'check-witness'
   /** Answers the challenge of another process. */
   | 'object';
 
@@ -43,7 +47,9 @@ const SWAPPING: readonly Duty[] = ['keep-record', 'take-over'];
 /** Returns the duties that the node may begin now. */
 export function planDuties({ state, running, arbitration }: DutyFacts): readonly Duty[] {
   const duties: Duty[] = ['upkeep', 'poll'];
-  if (arbitration !== undefined) duties.push(...dutiesWithArbiter(state, arbitration));
+  if (arbitration !== undefined) {
+    duties.push(...dutiesWithArbiter(state, arbitration), 'check-arbiter', 'check-witness');
+  }
   const isSwapping = SWAPPING.some((duty) => running.has(duty));
   return duties.filter((duty) => !running.has(duty) && !(isSwapping && SWAPPING.includes(duty)));
 }

@@ -25,6 +25,8 @@ export interface FailoverReport {
   readonly priority: number;
   /** Releases up to 0.19 do not report their fitness. */
   readonly fitness?: Fitness | undefined;
+  /** True if the arbiter refuses the node's trial writes. Releases up to 0.20 make none. */
+  readonly isWriteRefused?: boolean | undefined;
 }
 
 export const FAILOVER_REPORT: v.GenericSchema<unknown, FailoverReport> = v.object({
@@ -38,6 +40,7 @@ export const FAILOVER_REPORT: v.GenericSchema<unknown, FailoverReport> = v.objec
   isProven: v.optional(v.boolean(), true),
   priority: v.optional(WHOLE_NUMBER, LIMITS.failoverPriority),
   fitness: v.optional(FITNESS),
+  isWriteRefused: v.optional(v.boolean()),
 });
 
 /** Returns true if the node would take over by itself, provided that it is a holder. */

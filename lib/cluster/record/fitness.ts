@@ -30,12 +30,14 @@ export const FITNESS = v.object({
 export const SLOW_SHARE_MIN = 0.6;
 /** A disk that has refused a write counts as full while it has less free space than this. */
 export const LOW_SPACE_BYTES = 64 * MIB;
+/** A node that may have to take over should have this much free space. */
+export const AMPLE_SPACE_BYTES = 2 * LOW_SPACE_BYTES;
 
 /** A clearly fit node is far from each threshold, so that nodes which are equally sick never swap roles. */
 export function isClearlyFit(fitness: Fitness | undefined): boolean {
   return (
     fitness?.ailment === null &&
     fitness.slowShare <= SLOW_SHARE_MIN / 4 &&
-    (fitness.freeBytes ?? 0) >= 2 * LOW_SPACE_BYTES
+    (fitness.freeBytes ?? 0) >= AMPLE_SPACE_BYTES
   );
 }

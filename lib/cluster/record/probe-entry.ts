@@ -46,6 +46,8 @@ export interface ProbeReading {
 
 export class ProbeEntry {
   readonly #options: Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'stopping'>;
+  /** The latest challenge, and when this node first read it. */
+  #seen: { readonly nonce: string; readonly seenMs: number } | undefined;
 
   constructor(options: Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'stopping'>) {
     this.#options = options;
@@ -54,6 +56,9 @@ export class ProbeEntry {
   async read(): Promise<ProbeReading> {
     const stored = await this.#call((signal) => this.#options.arbiter.probe.read(signal));
     const message = validated(v.pipe(v.string(), v.parseJson(), MESSAGE), stored?.text);
+    if (message?.kind === 'challenge' && message.nonce !== this.#seen?.nonce) {
+      this.#seen = { nonce: message.nonce, seenMs: this.#options.environment.clock.monotonicMs() };
+    }
     return { version: stored?.version ?? null, message };
   }
 
@@ -73,6 +78,23 @@ export class ProbeEntry {
       if (await this.replace(await this.read(), { kind: 'test', nonce })) return;
     }
     throw new Error('its probe entry keeps changing');
+  }
+
+  /**
+   * Writes the entry again, with the message that it holds. It leaves a challenge alone for `quietMs`, because
+   * the write could win a race against an objection, and so delay that until the challenge has passed.
+   * @returns false if it has left the entry alone, or has lost a race.
+   */
+  async rewrite(quietMs: number): Promise<boolean> {
+    const { clock, random } = this.#options.environment;
+    const entry = await this.read();
+    if (entry.message?.kind === 'challenge' && clock.monotonicMs() - this.#seen!.seenMs < quietMs) {
+      return false;
+    }
+    // Readers ignore the field `probe`. It makes the text new, because equal texts have equal versions.
+    const nonce = randomId(random);
+    const message = { ...(entry.message ?? { kind: 'test' as const, nonce }), probe: nonce };
+    return this.replace(entry, message);
   }
 
   #call<Result>(call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {

@@ -15,6 +15,8 @@ export interface FollowerIdentity {
   readonly writeLevel: number;
   /** True if the follower never becomes the primary by an automatic failover, and so needs no arbiter. */
   readonly neverTakesOver?: boolean | undefined;
+  /** The follower's release. Releases up to 0.20 do not state it. */
+  readonly version?: string | undefined;
 }
 
 export interface Follower extends FollowerIdentity {
@@ -61,6 +63,7 @@ export function connected(
     url: claim.url,
     writeLevel: claim.writeLevel,
     neverTakesOver: claim.neverTakesOver,
+    version: claim.version,
     streamId: claim.streamId,
     sentLsn: claim.afterLsn,
     durableLsn: claim.afterLsn,

@@ -16,7 +16,7 @@ import { LEASE_RENEWAL_MS } from '../step/step-lease.ts';
 import type { ControlFrame, HeartbeatFrame } from './stream-protocol.ts';
 import { SilenceTimer } from './silence-timer.ts';
 import { SinkFailure, StreamSession, type StreamSessionOptions, refuseOutOfReach } from './stream-session.ts';
-import { NEVER_TAKES_OVER_HEADERS } from './wal-request.ts';
+import { NEVER_TAKES_OVER_HEADERS, VERSION_HEADER } from './wal-request.ts';
 
 export interface LogReceiverOptions extends StreamSessionOptions {
   readonly random: Random;
@@ -25,6 +25,7 @@ export interface LogReceiverOptions extends StreamSessionOptions {
   readonly nodeId: string;
   readonly nodeName: string;
   readonly advertiseUrl: string;
+  readonly version?: string;
   readonly neverTakesOver?: boolean | undefined;
   readonly onMembers: (members: readonly Member[]) => void;
   /** Is called when the primary reports how far all replicas with a read lease have applied the log. */
@@ -270,6 +271,7 @@ export class LogReceiver {
         target: this.#target(),
         headers: {
           ...OWN_LEVEL_HEADERS,
+          ...(this.#options.version !== undefined && { [VERSION_HEADER]: this.#options.version }),
           ...(this.#options.neverTakesOver === true && NEVER_TAKES_OVER_HEADERS),
         },
         signal: connection.signal,

@@ -77,6 +77,7 @@ export class UpstreamLink {
       nodeId: nodeId(),
       nodeName: name,
       advertiseUrl,
+      version: node.version,
       neverTakesOver: node.neverTakesOver,
       longLeases: this.#options.longLeases,
       onGrant: () => (this.#grantedMs = this.#nowMs()),

@@ -27,6 +27,10 @@ const KNOWN_PARAMETERS = new Set(['after', 'epoch', 'chain', 'cluster', 'node', 
 const TAKEOVER_HEADER = 'shiplog-takeover';
 export const NEVER_TAKES_OVER_HEADERS = { [TAKEOVER_HEADER]: 'never' } as const;
 
+/** A follower names its release in this header. */
+export const VERSION_HEADER = 'shiplog-release';
+const VERSION = /^[\w.+-]{1,64}$/;
+
 /** @throws ShiplogError `unknown-parameter` or `bad-request`. */
 export function parseWalRequest({ target, headers }: TransportRequest): WalRequest {
   const parameters = queryOf(target);
@@ -65,6 +69,7 @@ export function parseWalRequest({ target, headers }: TransportRequest): WalReque
             url: text('advertise', MEMBER_URL) ?? '',
             writeLevel: writeLevelIn(headers) ?? FIRST_WRITE_LEVEL,
             neverTakesOver: headers[TAKEOVER_HEADER] === 'never',
+            version: headers[VERSION_HEADER]?.match(VERSION)?.[0],
           },
   };
 }

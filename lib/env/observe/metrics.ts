@@ -107,6 +107,12 @@ export interface NodeGauges {
   readonly failover: FailoverGauges | null;
   /** The state of the archive, or null if the node has no archive or is not the primary. */
   readonly archive: ArchiveGauges | null;
+  /** Names and verdicts are safe to use as metric labels, because there are only a few of them. */
+  readonly checks: readonly {
+    readonly name: string;
+    readonly verdict: string;
+    readonly ageMs: number | null;
+  }[];
   /** How many operations this replica lags behind the primary, as of the primary's last heartbeat. */
   readonly upstreamLagOperations: number | null;
   readonly upstreamLagSeconds: number | null;

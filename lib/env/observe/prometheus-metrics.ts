@@ -243,6 +243,7 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
     'On a replica: seconds behind the primary, as its last heartbeat told. Absent while unknown.',
   );
   const fillFollowers = followerGauges(registry);
+  const fillChecks = checkGauges(registry);
   const fillFailover = failoverGauges(registry);
   const fillArchive = archiveGauges(registry);
 
@@ -271,6 +272,7 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
     setOrRemove(upstreamLagOperations, node.upstreamLagOperations);
     setOrRemove(upstreamLagSeconds, node.upstreamLagSeconds);
     fillFollowers(node.followers);
+    fillChecks(node.checks);
     fillFailover(node.failover);
     fillArchive(node.archive);
   };
@@ -341,6 +343,30 @@ function followerGauges(registry: Registry): (followers: NodeGauges['followers']
       if (follower.lagBytes !== null) lagBytes.set(labels, follower.lagBytes);
       if (follower.lagSeconds !== null) lagSeconds.set(labels, follower.lagSeconds);
       if (follower.isTableSound !== null) tableSound.set(labels, Number(follower.isTableSound));
+    }
+  };
+}
+
+function checkGauges(registry: Registry): (checks: NodeGauges['checks']) => void {
+  const verdicts = new Gauge({
+    name: 'shiplog_check',
+    help: "1 for the verdict of each of this node's checks: ok, failed or unknown.",
+    labelNames: ['check', 'verdict'],
+    registers: [registry],
+  });
+  const ages = new Gauge({
+    name: 'shiplog_check_age_seconds',
+    help: 'Seconds since each check was last tried.',
+    labelNames: ['check'],
+    registers: [registry],
+  });
+
+  return (checks) => {
+    verdicts.reset();
+    ages.reset();
+    for (const { name, verdict, ageMs } of checks) {
+      verdicts.set({ check: name, verdict }, 1);
+      if (ageMs !== null) ages.set({ check: name }, ageMs / 1000);
     }
   };
 }

@@ -5,6 +5,7 @@ import { SERVICE_ACCOUNT_DIRECTORY, openArbiter } from '../../arbiter/open-arbit
 import { ShiplogError, assert } from '../../base/errors.ts';
 import type { Environment } from '../../env/environment.ts';
 import { type Variables, variable } from '../../env/variables.ts';
+import type { CertificateCheck } from '../certificate-check.ts';
 import type { Config } from '../config/schema.ts';
 import type { TlsFiles } from '../config/tls-files.ts';
 import { ServiceTransport, type TlsAdvice } from '../service-transport.ts';
@@ -22,6 +23,7 @@ export async function openConfiguredArbiter(
   config: Config,
   environment: Environment,
   variables: Variables,
+  certificateCheck?: CertificateCheck,
 ): Promise<Arbiter | undefined> {
   if (config.arbiter === undefined) return undefined;
   const location = parseArbiterUrl(config.arbiter);
@@ -34,6 +36,7 @@ export async function openConfiguredArbiter(
     credentialsFile: config.arbiterCredentialsFile,
   });
   await transport.readCertificates();
+  certificateCheck?.watch(tlsFiles, () => transport.credentials);
   return arbiter;
 }
 

@@ -107,6 +107,12 @@ export const OPTIONS = {
       'CAs of client certificates; with it, a connection may do only what the certificate of its ' +
       'client is for',
   }),
+  certificateMargin: option({
+    type: duration(60_000, 365 * DAY_MS),
+    fallback: 14 * DAY_MS,
+    group: 'node',
+    description: 'the check of certificates fails this long before one ends',
+  }),
   insecure: option({
     type: flag(),
     fallback: false,

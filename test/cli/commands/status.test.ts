@@ -4,6 +4,7 @@ import { PassThrough } from 'node:stream';
 import { sparkline } from '../../../lib/cli/terminal/sparkline.ts';
 import { addStatusCommand } from '../../../lib/cli/commands/status.ts';
 import { Screen, Terminal } from '../../../lib/cli/terminal/terminal.ts';
+import { triedCheck } from '../../../lib/protocol/check-document.ts';
 import { type FakeNode, type FakeRoute, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
 import { failoverStatus } from '../../support/failover-status.ts';
 import { shiplog, spawnShiplog } from '../shiplog-process.ts';
@@ -102,17 +103,20 @@ describe('status', () => {
   describe('with an arbiter', () => {
     const DOWN = { kind: 'arbiter-down', reason: 'the arbiter refuses connections' } as const;
     const PAUSED = { kind: 'paused', reason: 'an operator has paused it' } as const;
-    const primary = (failover: object): Promise<string> => {
+    const primary = (failover: object, more = {}): Promise<string> => {
       const members = ['p', 'r', 'late'].map((name) => ({ nodeId: name, name, url: name, isSettled: true }));
-      return start(tableRoute({ name: 'p', status: { members, failover } }));
+      const followers = [{ nodeId: 'late', name: 'late', connected: true, neverTakesOver: true }];
+      return start(tableRoute({ name: 'p', status: { members, followers, failover, ...more } }));
     };
-    const replica = (failover: object | undefined): Promise<string> =>
-      start(tableRoute({ name: 'r', status: { ...FOLLOWING, failover } }));
+    const replica = (failover: object | undefined, more = {}): Promise<string> =>
+      start(tableRoute({ name: 'r', status: { ...FOLLOWING, failover, ...more } }));
 
     it('says that a failover could happen, and which nodes have every write', async () => {
-      await run(await primary(failoverStatus()), await replica(failoverStatus()));
+      const checks = [triedCheck('failover', undefined)];
+      await run(await primary(failoverStatus(), { checks }), await replica(failoverStatus(), { checks }));
       expect(context.said.stderr).to.equal(
-        '✓ automatic failover is ready: every acknowledged write is on p, r; the arbiter is etcd://arbiter/shop\n',
+        'the checks of late are unknown: it has not answered, or was not asked\n' +
+          '✓ automatic failover is ready: every acknowledged write is on p, r; the arbiter is etcd://arbiter/shop\n',
       );
     });
 

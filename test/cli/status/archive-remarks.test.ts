@@ -52,7 +52,7 @@ describe('shiplog status about the archive', () => {
 });
 
 async function remarksOn(archive: ArchiveStatus | null): Promise<string> {
-  const node = await startFakeNode(tableRoute({ status: { archive } }));
+  const node = await startFakeNode(tableRoute({ status: { archive, checks: [] } }));
   const context = createTestContext();
   try {
     const program = new Command('shiplog').exitOverride();

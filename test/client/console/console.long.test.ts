@@ -482,6 +482,11 @@ describe('the console', () => {
     await sees('Stopped.');
   });
 
+  it("lists the node's checks", async () => {
+    await visit(replica);
+    await sees(/(\d+) of \1 checks hold on this node/);
+  });
+
   it('shows how far the archive reaches', async () => {
     await visit(primary);
     await sees(/It reaches from .+ to (now|\d+ s ago)/);

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { checkOf } from '../../node/checks/verdicts.ts';
 import type { SalvageHeader } from '../../../lib/cluster/salvage/salvage-file.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
@@ -95,9 +96,11 @@ describe('a change of the primary', () => {
     const { id, number } = b.node.report.status().epoch!;
     expect(header.openedEpoch).to.deep.equal({ number, id });
     expect(header.reason).to.match(/^. \(http:\/\/.\) (holds|has opened) epoch 2/);
+    expect(checkOf(a, 'salvage')).to.include({ verdict: 'failed' });
     await a.disk.makeDirectory('/data/node/salvage/done');
     await a.disk.rename(`/data/node/salvage/${name}`, `/data/node/salvage/done/${name}`);
     expect((await cluster.clock.until(a.node.report.freshStatus())).salvage).to.deep.equal([]);
+    expect(checkOf(a, 'salvage')).to.include({ verdict: 'ok' });
     await cluster.stopAll();
   });
 

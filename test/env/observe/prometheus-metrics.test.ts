@@ -4,6 +4,7 @@ import { createMetrics, type PrometheusMetrics } from '../../../lib/env/observe/
 
 const GAUGES: NodeGauges = {
   isPrimary: true,
+  checks: [{ name: 'arbiter', verdict: 'failed', ageMs: 1_500 }],
   epochNumber: 3,
   appendedLsn: 105,
   durableLsn: 104,
@@ -82,6 +83,12 @@ describe('createMetrics', () => {
 
   it("shows the offset of the cluster's time in seconds", async () => {
     expect(await valueOf(create({ clockOffsetMs: -1_500 }), 'shiplog_clock_offset_seconds')).to.equal(-1.5);
+  });
+
+  it('shows the verdict and the age of each check', async () => {
+    expect(await create({}).text())
+      .to.include('shiplog_check{check="arbiter",verdict="failed"} 1\n')
+      .and.include('shiplog_check_age_seconds{check="arbiter"} 1.5\n');
   });
 
   it('shows the archive only on a primary that has one', async () => {

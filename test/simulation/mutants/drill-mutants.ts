@@ -170,7 +170,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/record/fitness.ts',
-        from: '>= 2 * LOW_SPACE_BYTES',
+        from: '>= AMPLE_SPACE_BYTES',
         to: '>= 0',
       },
     ],

@@ -1,0 +1,98 @@
+/**
+ * Tries now and then whether the arbiter takes a write of this node. A store that is full, or whose
+ * permissions have changed, goes on serving reads, and would show its fault only in a failover.
+ */
+import { messageOf } from '../../base/errors.ts';
+import type { Environment } from '../../env/environment.ts';
+import type { Check } from '../../protocol/check-document.ts';
+import { LastTrial } from '../../protocol/last-trial.ts';
+import { LastingFailure } from '../../protocol/lasting-failure.ts';
+import type { ProbeEntry } from '../record/probe-entry.ts';
+import { describeReading, hasVersion } from '../record/reading.ts';
+import type { RecordRegister } from '../record/record-register.ts';
+import { TICK_MS } from './disk-watch.ts';
+import { OBJECTION_WINDOW_MS_MAX } from './proof/challenger.ts';
+
+const NAME = 'arbiter';
+const INTERVAL_MS = 25_000;
+/** Some stores take one write a second for a key. A retry waits longer than that, and a random time more. */
+const RETRY_MS = 1_200;
+/** The check fails after this many errors in a row. */
+const ERROR_COUNT_MIN = 3;
+const FAILED_INTERVAL_MS = 5_000;
+
+export interface ArbiterCheckParts {
+  readonly environment: Pick<Environment, 'clock' | 'random'>;
+  readonly register: Pick<RecordRegister, 'reading'>;
+  readonly probe: Pick<ProbeEntry, 'rewrite'>;
+}
+
+export class ArbiterCheck {
+  readonly #parts: ArbiterCheckParts;
+  readonly #reads: LastingFailure;
+  readonly #writes: LastTrial;
+  #errorCount = 0;
+  #writeFailure: string | undefined;
+
+  constructor(parts: ArbiterCheckParts) {
+    const { environment, register } = parts;
+    const { clock } = environment;
+    this.#parts = parts;
+    this.#writes = new LastTrial({ name: NAME, clock, validMs: 3 * INTERVAL_MS });
+    this.#reads = new LastingFailure({
+      name: NAME,
+      clock,
+      failure: () =>
+        hasVersion(register.reading)
+          ? undefined
+          : {
+              cause: describeReading(register.reading),
+              remedy: "mend the arbiter, or this node's access to it",
+            },
+    });
+  }
+
+  /** Says why the arbiter refuses this node's writes, or is undefined if it took the last one. */
+  get writeFailure(): string | undefined {
+    return this.#writeFailure;
+  }
+
+  sample(): Check {
+    const reads = this.#reads.sample();
+    return reads.verdict === 'ok' ? this.#writes.check : reads;
+  }
+
+  /** Returns the time until the next trial is due. */
+  async tryWrite(): Promise<number> {
+    const { environment, register, probe } = this.#parts;
+    if (!hasVersion(register.reading)) {
+      this.#errorCount = 0;
+      return TICK_MS;
+    }
+    // The register verifies the arbiter before its first read. Those writes count as the first trial.
+    if (this.#writes.check.ageMs === null) return this.#pass();
+    try {
+      if (await probe.rewrite(OBJECTION_WINDOW_MS_MAX)) return this.#pass();
+    } catch (error) {
+      this.#errorCount += 1;
+      if (this.#errorCount >= ERROR_COUNT_MIN) return this.#fail(messageOf(error));
+    }
+    return RETRY_MS * (1 + environment.random.uniform());
+  }
+
+  #pass(): number {
+    this.#errorCount = 0;
+    this.#writeFailure = undefined;
+    this.#writes.pass();
+    return INTERVAL_MS;
+  }
+
+  #fail(reason: string): number {
+    this.#writeFailure = reason;
+    this.#writes.fail({
+      cause: `the arbiter answers reads, but stores nothing: ${reason}`,
+      remedy: 'make room in the arbiter, or let this node write the record and its .probe entry',
+    });
+    return FAILED_INTERVAL_MS;
+  }
+}

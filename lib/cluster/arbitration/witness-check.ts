@@ -1,0 +1,61 @@
+/** Passes on the failed checks of a witness. It is no member, so `shiplog status` does not ask it. */
+import { messageOf } from '../../base/errors.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Check, CheckSource } from '../../protocol/check-document.ts';
+import { LastTrial } from '../../protocol/last-trial.ts';
+import { callArbiter } from '../record/call-arbiter.ts';
+import { CALL_TIMEOUT_MS, REST_INTERVAL_MS, type RecordRegisterOptions } from '../record/record-register.ts';
+
+const INTERVAL_MS = 25_000;
+
+export interface WitnessCheckParts extends Pick<
+  RecordRegisterOptions,
+  'arbiter' | 'environment' | 'stopping'
+> {
+  readonly logger: Logger;
+}
+
+export class WitnessCheck implements CheckSource {
+  readonly #parts: WitnessCheckParts;
+  readonly #trial: LastTrial;
+  /** This is false if the arbiter is no witness, or does not show its checks to this node. */
+  #isVisible: boolean;
+
+  constructor(parts: WitnessCheckParts) {
+    this.#parts = parts;
+    this.#trial = new LastTrial({
+      name: 'witness',
+      clock: parts.environment.clock,
+      validMs: 3 * INTERVAL_MS,
+    });
+    this.#isVisible = parts.arbiter.failedChecks !== undefined;
+  }
+
+  checks(): readonly Check[] {
+    return this.#isVisible ? [this.#trial.check] : [];
+  }
+
+  /** Returns the time until the next call is due. */
+  async ask(): Promise<number> {
+    const { arbiter, environment, logger, stopping } = this.#parts;
+    if (arbiter.failedChecks === undefined) return Number.POSITIVE_INFINITY;
+    try {
+      const failures = await callArbiter(environment.clock, CALL_TIMEOUT_MS, arbiter.failedChecks, stopping);
+      this.#isVisible = failures !== undefined;
+      const first = failures?.[0];
+      if (first === undefined) {
+        this.#trial.pass();
+      } else {
+        this.#trial.fail({
+          cause: `on the witness, ${first.cause}`,
+          remedy: `on the witness, ${first.remedy}`,
+        });
+      }
+      return INTERVAL_MS;
+    } catch (error) {
+      // The check `arbiter` reports a witness that is down.
+      logger.debug('the witness has not told its checks', { reason: messageOf(error) });
+      return REST_INTERVAL_MS;
+    }
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * Tries the room and the speed of this node's disk, also while nothing is written. Speed is judged by a small
+ * write to a file of its own and not by commits, because load is no sickness. Time is counted in samples, so
+ * that a stall of the process is not held against the disk.
+ */
+import { messageOf } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { readableBytes } from '../../base/readable-units.ts';
+import { AILMENTS, type Ailment, AMPLE_SPACE_BYTES } from '../../cluster/record/fitness.ts';
+import type { Environment } from '../../env/environment.ts';
+import { type Check, type CheckSource, triedCheck } from '../../protocol/check-document.ts';
+import { LastTrial } from '../../protocol/last-trial.ts';
+import type { WriteProbe } from '../../storage/write-probe.ts';
+import type { GenerationSlot } from '../generation-slot.ts';
+
+const INTERVAL_SAMPLES = 10;
+const VALID_MS = 60_000;
+const SLOW_MS = 500;
+/** The disk is slow after this many slow writes in a row. */
+const SLOW_COUNT_MIN = 10;
+const SPACE_REMEDY = 'make room on the disk, or enlarge it';
+const SPEED_REMEDY = 'stop what else keeps the disk busy, or replace the disk';
+
+export interface DiskChecksParts {
+  readonly environment: Pick<Environment, 'clock' | 'disk'>;
+  readonly path: string;
+  readonly generation: Pick<GenerationSlot, 'engine'>;
+  readonly writeProbe: Pick<WriteProbe, 'write'>;
+  /** Returns what the closer watch of a node with an arbiter has found. */
+  readonly ailment: () => Ailment | undefined;
+}
+
+export class DiskChecks implements CheckSource {
+  readonly #parts: DiskChecksParts;
+  readonly #space: LastTrial;
+  readonly #speed: LastTrial;
+  /** The number of samples since the latest trial began. */
+  #sampleCount = INTERVAL_SAMPLES;
+  #isTrying = false;
+  #slowCount = 0;
+  #refusalCount = 0;
+
+  constructor(parts: DiskChecksParts) {
+    const { clock } = parts.environment;
+    this.#parts = parts;
+    this.#space = new LastTrial({ name: 'disk-space', clock, validMs: VALID_MS });
+    this.#speed = new LastTrial({ name: 'disk-speed', clock, validMs: VALID_MS });
+  }
+
+  checks(): readonly Check[] {
+    const ailment = this.#parts.ailment();
+    return [
+      ailment === 'disk-full'
+        ? triedCheck('disk-space', { cause: AILMENTS[ailment], remedy: SPACE_REMEDY })
+        : this.#space.check,
+      ailment === 'disk-hung' || ailment === 'disk-slow'
+        ? triedCheck('disk-speed', { cause: AILMENTS[ailment], remedy: SPEED_REMEDY })
+        : this.#speed.check,
+    ];
+  }
+
+  /** Call this once a second. */
+  sample(): void {
+    this.#sampleCount += 1;
+    const isDue = this.#sampleCount >= INTERVAL_SAMPLES;
+    const isSuspect = this.#slowCount > 0 && this.#slowCount < SLOW_COUNT_MIN;
+    if (this.#isTrying) {
+      if (isDue) this.#speed.fail({ cause: AILMENTS['disk-hung'], remedy: SPEED_REMEDY });
+    } else if (isDue || isSuspect) {
+      void this.#try();
+    }
+  }
+
+  async #try(): Promise<void> {
+    const failOn = (trial: LastTrial) => (error: unknown) =>
+      trial.fail({
+        cause: `its disk can't be tested: ${messageOf(error)}`,
+        remedy: 'mend or replace the disk',
+      });
+    this.#sampleCount = 0;
+    this.#isTrying = true;
+    await Promise.all([
+      this.#trySpace().catch(failOn(this.#space)),
+      this.#trySpeed().catch(failOn(this.#speed)),
+    ]);
+    this.#isTrying = false;
+  }
+
+  async #trySpace(): Promise<void> {
+    const { environment, path, generation } = this.#parts;
+    const freeBytes = await environment.disk.freeBytes(path);
+    const { engine } = generation;
+    // A small table on a small disk needs no more room than a second copy of itself.
+    const tableBytes = engine?.store.sizeBytes() ?? 0;
+    const neededBytes = Math.max(AMPLE_SPACE_BYTES, Math.min(tableBytes, LIMITS.diskFreeBytesMin));
+    const refusalCount = engine?.diskFullCount ?? 0;
+    if (freeBytes < neededBytes) {
+      const cause = `its disk has less than ${readableBytes(neededBytes)} free`;
+      this.#space.fail({ cause, remedy: SPACE_REMEDY });
+    } else if (refusalCount > this.#refusalCount) {
+      const cause = 'its disk has refused writes for want of space';
+      this.#space.fail({ cause, remedy: 'make room on the disk, or raise its quota' });
+    } else {
+      this.#space.pass();
+    }
+    this.#refusalCount = refusalCount;
+  }
+
+  async #trySpeed(): Promise<void> {
+    const { environment, writeProbe } = this.#parts;
+    const startMs = environment.clock.monotonicMs();
+    await writeProbe.write();
+    if (environment.clock.monotonicMs() - startMs < SLOW_MS) {
+      this.#slowCount = 0;
+      return this.#speed.pass();
+    }
+    this.#slowCount += 1;
+    if (this.#slowCount >= SLOW_COUNT_MIN) {
+      this.#speed.fail({ cause: AILMENTS['disk-slow'], remedy: SPEED_REMEDY });
+    }
+  }
+}

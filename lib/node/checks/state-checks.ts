@@ -1,0 +1,125 @@
+/** The checks that need no trial, because the node learns their facts in its daily work. */
+import type { MemberList } from '../../cluster/membership/member-list.ts';
+import type { Follower } from '../../cluster/replication/follower.ts';
+import type { UpstreamLink } from '../../cluster/replication/upstream-link.ts';
+import { commitsWrites } from '../../cluster/role-machine.ts';
+import type { Role } from '../../cluster/role.ts';
+import type { SalvageKeeper } from '../../cluster/salvage/salvage-keeper.ts';
+import {
+  type Check,
+  type CheckFailure,
+  type CheckSource,
+  triedCheck,
+} from '../../protocol/check-document.ts';
+import { LastingFailure } from '../../protocol/lasting-failure.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { GenerationSlot } from '../generation-slot.ts';
+import type { NodeOptions } from '../node-options.ts';
+
+export interface StateChecksParts {
+  readonly node: Pick<NodeOptions, 'environment' | 'version'>;
+  readonly directory: Pick<DataDirectory, 'identity'>;
+  readonly members: Pick<MemberList, 'all'>;
+  readonly role: Pick<Role, 'state'>;
+  readonly generation: Pick<GenerationSlot, 'engine' | 'downstream'>;
+  readonly upstream: Pick<UpstreamLink, 'status' | 'isFollowingPrimary'>;
+  readonly salvage: Pick<SalvageKeeper, 'pending'>;
+}
+
+export class StateChecks implements CheckSource {
+  readonly #parts: StateChecksParts;
+  readonly #replication: LastingFailure;
+
+  constructor(parts: StateChecksParts) {
+    this.#parts = parts;
+    this.#replication = new LastingFailure({
+      name: 'replication',
+      clock: parts.node.environment.clock,
+      failure: () => (commitsWrites(parts.role.state) ? this.#absentMembers() : this.#lostPrimary()),
+    });
+  }
+
+  checks(): readonly Check[] {
+    return [
+      this.#replication.sample(),
+      triedCheck('versions', this.#otherVersions()),
+      triedCheck('table', this.#damage()),
+      triedCheck('salvage', this.#waitingSalvage()),
+    ];
+  }
+
+  /** Call this once a second. */
+  sample(): void {
+    this.#replication.sample();
+  }
+
+  #absentMembers(): CheckFailure | undefined {
+    const { members, directory } = this.#parts;
+    const presentIds = new Set([directory.identity, ...this.#connected()].map(({ nodeId }) => nodeId));
+    const absent = members.all.filter(({ nodeId }) => !presentIds.has(nodeId));
+    if (absent.length === 0) return undefined;
+    return {
+      cause: `it has no connection to ${absent.map(({ name }) => name).join(', ')}`,
+      remedy: 'start that node, or mend the network; if it is gone for good, run shiplog forget',
+    };
+  }
+
+  #lostPrimary(): CheckFailure | undefined {
+    const { directory, role, upstream } = this.#parts;
+    const { fence } = directory.identity;
+    if (fence !== null) {
+      const mayRejoin = fence.kind === 'diverged' && fence.isForeign !== true;
+      return {
+        cause: fence.reason,
+        remedy: mayRejoin
+          ? 'run shiplog rejoin'
+          : 'let it reach the primary of its cluster, or promote a node',
+      };
+    }
+    if (role.state === 'bootstrapping') {
+      return {
+        cause: 'it has not fetched its data yet',
+        remedy: 'wait for its snapshot, or read its messages',
+      };
+    }
+    const error = upstream.status?.lastError ?? null;
+    if (upstream.isFollowingPrimary && error === null) return undefined;
+    return {
+      cause: error ?? 'it hears no primary',
+      remedy: 'mend that cause; if the primary is gone for good, promote a node',
+    };
+  }
+
+  #otherVersions(): CheckFailure | undefined {
+    const own = this.#parts.node.version;
+    const others = this.#connected()
+      .filter(({ version }) => version !== own)
+      .map(({ name, version }) => `${name} runs ${version ?? 'an earlier release'}`);
+    if (others.length === 0) return undefined;
+    return {
+      cause: `it runs ${own}, but ${others.join(', ')}`,
+      remedy: 'bring all nodes to the same release',
+    };
+  }
+
+  #damage(): CheckFailure | undefined {
+    const finding = this.#parts.generation.engine?.tableHealth.finding;
+    if (finding?.isSound !== false) return undefined;
+    return {
+      cause: finding.reason ?? 'its table is damaged',
+      remedy: 'run shiplog rejoin on this node; if it is the primary, promote a sound replica first',
+    };
+  }
+
+  #waitingSalvage(): CheckFailure | undefined {
+    if (this.#parts.salvage.pending.length === 0) return undefined;
+    return {
+      cause: 'it keeps operations that a failover left behind',
+      remedy: 'decide about them with shiplog salvage, on its machine',
+    };
+  }
+
+  #connected(): readonly Follower[] {
+    return this.#parts.generation.downstream?.followers.all.filter(({ streamId }) => streamId !== null) ?? [];
+  }
+}

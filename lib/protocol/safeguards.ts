@@ -1,0 +1,15 @@
+/** Says on which checks automatic failover and the archive rest. */
+import type { Check } from './check-document.ts';
+
+export type Safeguard = 'failover' | 'archive';
+
+/** Mixed versions are in neither list, because a rolling upgrade waits for a ready failover at each step. */
+const CHECK_NAMES: Readonly<Record<Safeguard, RegExp>> = {
+  failover: /^(failover|arbiter|witness|replication|certificates|table|disk-.+)$/,
+  archive: /^(archive.*|clock|table|disk-.+)$/,
+};
+
+/** Returns true if each of a node's checks holds on which the safeguard rests. */
+export function supports(checks: readonly Check[], safeguard: Safeguard): boolean {
+  return checks.every(({ name, verdict }) => verdict === 'ok' || !CHECK_NAMES[safeguard].test(name));
+}
