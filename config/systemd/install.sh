@@ -46,6 +46,21 @@ for file in ca.pem "$name.key"; do
   fi
 done
 
+# A folder from `shiplog init --restore` has to replace the configuration of an earlier installation.
+restored_id=$(sed -n 's/^ *"newClusterId": "\(.*\)".*/\1/p' "$name.json")
+data=$(sed -n 's/^ *"dataDir": "\(.*\)".*/\1/p' "$name.json")
+if [ -n "$restored_id" ] && ! grep -qs "$restored_id" "$data/CURRENT"; then
+  [ ! -e "$data/CURRENT" ] ||
+    fail "this folder restores a cluster, but $data holds the data of another one. To give that up, run" \
+      "'systemctl stop $unit && mv -T $data $data.old', and this script again"
+  if [ -e "/etc/shiplog/$name.json" ] && ! grep -q "$restored_id" "/etc/shiplog/$name.json"; then
+    [ ! -e "$drop_in" ] || systemctl stop "$unit"
+    mv "/etc/shiplog/$name.json" "/etc/shiplog/$name.json.old"
+    echo "The former configuration is now /etc/shiplog/$name.json.old."
+  fi
+  echo "The first node restores the data once all nodes run. 'journalctl -u $unit' says what this one does."
+fi
+
 # The program
 if [ ! -e $program ]; then
   [ -e shiplog.tgz ] || fail "$program is missing: install Shiplog there, and run this again"

@@ -5,6 +5,7 @@ import { type Clock, nextTurn } from '../env/time/clock.ts';
 import { EpochHistory, type EpochRef } from '../protocol/epoch-history.ts';
 import type { Moment } from '../protocol/moment.ts';
 import { buildCatalog, type Catalog, type CatalogSource } from './catalog.ts';
+import { countKeys, describeKeys } from './count-keys.ts';
 import { decodeEpochObject } from './format/epoch-object.ts';
 import { decodeManifest, type Manifest } from './format/manifest.ts';
 import { missingObject } from './format/object-errors.ts';
@@ -87,7 +88,7 @@ export async function findCatalog(
     readonly signal: AbortSignal;
   },
 ): Promise<Catalog> {
-  const { cluster, moment } = options;
+  const { cluster, moment, signal } = options;
   const catalogs = await loadCatalogs(store, options);
   if (catalogs.length === 0) {
     const ofCluster = cluster === undefined ? '' : ` of cluster ${cluster}`;
@@ -95,7 +96,11 @@ export async function findCatalog(
   }
   const meant = catalogs.length === 1 ? catalogs : catalogs.filter((each) => canBeMeant(each, moment));
   if (meant.length === 1) return meant[0]!;
-  const lines = catalogs.map((each) => `\n  ${each.clusterId} can restore ${describeSpans(each)}`);
+  const lines: string[] = [];
+  for (const catalog of catalogs) {
+    const keys = describeKeys(await countKeys({ store, catalog, signal }));
+    lines.push(`\n  ${catalog.clusterId} can restore ${describeSpans(catalog)}, and has ${keys}`);
+  }
   throw new ShiplogError(
     'bad-flag',
     `${store.url} holds ${catalogs.length} clusters: choose one with --cluster ID${lines.join('')}`,

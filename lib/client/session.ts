@@ -80,10 +80,18 @@ export class Session {
   /** Sends a call within an existing deadline. */
   send<Result>(call: Call<Result>, deadline: Deadline): Promise<Result> {
     if (this.#former === undefined || call.isWrite) return this.#send(call, deadline, this.position);
-    return this.#send(call, deadline, this.#former).then(() => {
-      this.#former = undefined;
-      return this.send(call, deadline);
-    });
+    return this.#send(call, deadline, this.#former).then(
+      () => {
+        this.#former = undefined;
+        return this.send(call, deadline);
+      },
+      async (error: unknown) => {
+        // A restore may have discarded the latest position too. A second read finds that out, so that the
+        // program gets one error for both. Whatever that read meets, the first error is the one to report.
+        if (error instanceof PositionLost) await this.#send(call, deadline, this.position).catch(() => {});
+        throw error;
+      },
+    );
   }
 
   /**
@@ -124,8 +132,14 @@ export class Session {
    */
   readonly #fail = (error: unknown): never => {
     const lost = error instanceof PositionLost && error.extra['position'];
-    if (lost === this.position) this.position = undefined;
-    if (lost === this.#former) this.#former = undefined;
+    if (isLostWith(this.position, lost)) this.position = undefined;
+    if (isLostWith(this.#former, lost)) this.#former = undefined;
     throw error;
   };
+}
+
+/** Returns true if `position` is the position `lost`, or follows it in the same epoch. */
+function isLostWith(position: string | undefined, lost: unknown): boolean {
+  if (position === undefined || typeof lost !== 'string') return false;
+  return position.split('-')[0] === lost.split('-')[0] && comparePositions(position, lost) >= 0;
 }

@@ -1,4 +1,6 @@
 import type { ArchiveOptions } from '../archive/archive-options.ts';
+import type { restoreTable } from '../archive/restore/restore-archive.ts';
+import type { RestoreOrder } from '../archive/restore/restore-order.ts';
 import type { AckLevel } from '../protocol/ack-level.ts';
 import type { CheckSource } from '../protocol/check-document.ts';
 import type { ClusterOptions } from '../cluster/cluster-options.ts';
@@ -24,6 +26,8 @@ export interface NodeOptions extends ClusterOptions {
   };
   /** Where and how this node archives while it is the primary. Without it, the node archives nothing. */
   readonly archive?: ArchiveOptions | undefined;
+  /** What to restore instead of founding an empty cluster, and the function that writes a table for `stores`. */
+  readonly restore?: { readonly order: RestoreOrder; readonly restoreTable: typeof restoreTable } | undefined;
   /** The memory for the keys and values of one undo or history. Default: `LIMITS.pastBytesMax`. */
   readonly pastBytesMax?: number | undefined;
   /** Returns the memory that request bodies currently use. The HTTP server supplies it for the metrics. */

@@ -44,6 +44,7 @@ export interface NodeReportOptions {
   readonly members: Pick<MemberList, 'all'>;
   readonly time: Pick<ClusterTime, 'isKnown' | 'clockAheadMs'>;
   readonly book: VoteBook;
+  readonly recovery: { readonly foundingWarning: string | undefined };
   readonly role: Pick<Role, 'state' | 'failure'>;
   readonly generation: Pick<GenerationSlot, 'engine' | 'downstream' | 'groupCommit' | 'current'>;
   readonly upstream: Pick<UpstreamLink, 'status' | 'lagMs'>;
@@ -173,7 +174,7 @@ export class NodeReport {
       promise: book.latest,
       fence: directory.identity.fence,
       failover: this.#options.arbitration?.status() ?? null,
-      archive: this.role === 'primary' ? (archiving?.status() ?? null) : null,
+      archive: this.role === 'primary' ? this.#withFoundingWarning(archiving?.status() ?? null) : null,
       checks: this.#options.checkSources().flatMap((source) => source?.checks() ?? []),
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
       salvage: this.#options.salvage.pending,
@@ -271,6 +272,11 @@ export class NodeReport {
   #tableStatus(finding: TableFinding | undefined): TableStatus {
     if (finding === undefined) return { verdict: 'unchecked', position: null };
     return { verdict: finding.isSound ? 'sound' : 'damaged', position: this.#position(finding.lsn) };
+  }
+
+  #withFoundingWarning(archive: NodeStatus['archive']): NodeStatus['archive'] {
+    const { foundingWarning } = this.#options.recovery;
+    return archive === null || foundingWarning === undefined ? archive : { ...archive, foundingWarning };
   }
 
   #position(lsn: number | undefined): string {

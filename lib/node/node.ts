@@ -175,6 +175,7 @@ export class Node implements NodeApi {
     });
     this.admin = new AdminService({ ...this.#cluster, node: options, directory, members });
     this.#recovery = new Recovery({
+      time: this.#cluster.time,
       node: options,
       directory,
       members,
@@ -210,6 +211,7 @@ export class Node implements NodeApi {
           })
         : undefined;
     this.report = new NodeReport({
+      recovery: this.#recovery,
       node: options,
       live,
       directory,
@@ -409,6 +411,7 @@ export class Node implements NodeApi {
   }
 
   async #shutDown(): Promise<void> {
+    this.#recovery.stop();
     this.#directoryMonitor.stop();
     await closeInOrder([
       // First abort any commit that is waiting for disk space, so that it cannot block the stop.

@@ -24,15 +24,21 @@ import { OWN_WRITE_LEVEL } from '../protocol/write-level.ts';
 import { DAMAGE_REMEDY } from '../storage/damage-remedy.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { LossMark } from '../storage/directory/loss-mark.ts';
+import type { ClusterTime } from '../storage/table/cluster-time.ts';
+import { warningOfEmptyFounding } from './empty-founding.ts';
 import type { NodeOptions } from './node-options.ts';
+import { OrderedRestore, RESTORE_ADVICE } from './ordered-restore.ts';
 import { isRestoredWithFollow } from './restored-primary.ts';
 import { type StartPlan, planStart } from './start-plan.ts';
+
+const START_EMPTY_ADVICE = 'If all have lost their data, delete the record to found a new, empty cluster';
 
 export interface RecoveryOptions {
   readonly node: NodeOptions;
   readonly directory: DataDirectory;
   readonly members: MemberList;
   readonly book: VoteBook;
+  readonly time: Pick<ClusterTime, 'inherit'>;
   readonly role: Pick<Role, 'state' | 'failure' | 'failed'>;
   readonly generation: Pick<CurrentGeneration, 'engine' | 'open'>;
   readonly upstreamAddress: UpstreamAddress;
@@ -47,6 +53,8 @@ export interface RecoveryOptions {
 export class Recovery {
   readonly #options: RecoveryOptions;
   readonly #lossMark: LossMark;
+  readonly #stopping = new AbortController();
+  #foundingWarning: string | undefined;
 
   constructor(options: RecoveryOptions) {
     this.#options = options;
@@ -70,6 +78,16 @@ export class Recovery {
       );
     }
     return begin;
+  }
+
+  /** This is set if this process has founded an empty cluster beside an archived one. */
+  get foundingWarning(): string | undefined {
+    return this.#foundingWarning;
+  }
+
+  /** Aborts the calls to the archive and the arbiter that are under way. */
+  stop(): void {
+    this.#stopping.abort(new ShiplogError('stopping', 'the node is stopping'));
   }
 
   async #begin(): Promise<RoleEvent> {
@@ -259,7 +277,15 @@ export class Recovery {
    */
   async #found(): Promise<RoleEvent> {
     const { node, directory } = this.#options;
-    const knownUrl = node.arbiter && !node.isNewCluster ? await findCluster(node, node.arbiter) : undefined;
+    if (node.restore !== undefined) {
+      const runningUrl = await new OrderedRestore(node, directory, this.#stopping.signal).run();
+      if (runningUrl !== undefined) return this.#join(runningUrl, true);
+      this.#options.time.inherit(directory.identity.clockAheadMs, directory.identity.clockCorrections);
+      return this.#openAsPrimary();
+    }
+    const advice = node.archive === undefined ? START_EMPTY_ADVICE : RESTORE_ADVICE;
+    const knownUrl =
+      node.arbiter && !node.isNewCluster ? await findCluster(node, node.arbiter, advice) : undefined;
     if (knownUrl !== undefined) return this.#join(knownUrl, true);
     if (!node.isNewCluster) await this.#lossMark.refuseEmptyPlace();
     const clusterId = randomId(node.environment.random);
@@ -273,7 +299,21 @@ export class Recovery {
       kept: [],
     });
     node.logger.info('founded a cluster', { clusterId });
+    // An archive that is slow or down must not hold up the start.
+    void this.#warnOfArchivedClusters(clusterId);
     return this.#openAsPrimary();
+  }
+
+  async #warnOfArchivedClusters(clusterId: string): Promise<void> {
+    const { archive, logger } = this.#options.node;
+    if (archive === undefined) return;
+    try {
+      this.#foundingWarning = await warningOfEmptyFounding(archive.store, clusterId, this.#stopping.signal);
+      if (this.#foundingWarning !== undefined) logger.warn(this.#foundingWarning);
+    } catch (error) {
+      // The archiver reports an archive that fails.
+      logger.info('the archive could not be searched for other clusters', { reason: messageOf(error) });
+    }
   }
 
   async #openAsPrimary(): Promise<RoleEvent> {
@@ -313,15 +353,12 @@ export class Recovery {
 
   /** Opens the first epoch of a cluster that is new or was restored from a snapshot. */
   async #openFirstEpoch(): Promise<void> {
-    const { node, generation, role, epochs } = this.#options;
+    const { node, directory, generation, role, epochs } = this.#options;
     const { engine } = generation;
     const { failed } = role;
     const { wal, table } = engine!;
-    await epochs.commitEpochBegin(
-      'first',
-      { number: (wal.history.current?.number ?? 0) + 1, id: randomId(node.environment.random) },
-      0,
-    );
+    const number = directory.current!.firstEpochNumber ?? (wal.history.current?.number ?? 0) + 1;
+    await epochs.commitEpochBegin('first', { number, id: randomId(node.environment.random) }, 0);
     // Wait until SQLite has applied the log record that begins the epoch. Snapshots are copies of the SQLite
     // database, so one taken earlier would not include this epoch.
     await Promise.race([table.appliedThrough(wal.end.lsn), failed]);

@@ -3,6 +3,8 @@
 export interface ArchiveStatus {
   /** The archive's URL, without secrets. */
   readonly url: string;
+  /** This is present if the node's process has founded an empty cluster beside an archived one with keys. */
+  readonly foundingWarning?: string;
   /**
    * False until a new primary has listed the archive. The other fields do not say what can be restored before
    * that. Earlier releases omit this field.

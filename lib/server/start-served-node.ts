@@ -1,6 +1,7 @@
 /** Wires a node to its HTTP listener. Both `shiplog serve` and the embedded replica start their node here. */
 import { resolve } from 'node:path';
 import type { AccessToken } from '../protocol/access-token.ts';
+import { restoreTable } from '../archive/restore/restore-archive.ts';
 import { LIMITS } from '../base/limits.ts';
 import { openConfiguredArbiter } from './arbiter/configured-arbiter.ts';
 import { openConfiguredArchive } from './archive/configured-archive.ts';
@@ -68,6 +69,7 @@ export async function startServedNode({
     firstPrimary: config.firstPrimary,
     onWaitForCluster,
     isNewCluster: config.newCluster,
+    restore: config.restore && { order: config.restore, restoreTable },
     arbiter,
     failoverAfterMs: config.failoverAfterMs,
     failoverPriority: config.failoverPriority,

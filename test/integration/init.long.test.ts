@@ -11,12 +11,14 @@ import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { expect } from 'chai';
 import type { StatusDocument } from '../../lib/client/admin/status-document.ts';
+import { rejectionOf } from '../env/rejection.ts';
 import { requires } from '../support/requires.ts';
 import { linesUnder, withSiteBucket } from './init/production-page.ts';
 import { startBucket } from './init/site-bucket.ts';
 import { SITE_REQUIREMENTS, Site } from './init/site.ts';
 
 const [FIRST, SECOND, THIRD] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
+const [NEW_FIRST, NEW_SECOND] = ['10.0.0.4', '10.0.0.5'] as const;
 const CURL = 'curl -sS --max-time 10 --cacert shiplog-cluster/ca.pem';
 const AS_ADMIN = '-H "Authorization: Bearer $(cat shiplog-cluster/admin.token)"';
 const [PACK, ...SET_UP] = linesUnder('Set up the nodes');
@@ -92,20 +94,34 @@ describe('a cluster that shiplog init has made', function () {
     await expectAllWritesOn(FIRST);
   });
 
-  it('comes back from the bucket on new machines, and is ready to fail over again', async () => {
+  it('survives the worst day: it comes back from the bucket on new machines, and fences the old ones', async () => {
+    const restore = linesUnder('Restore from the bucket');
+    expect((await rejectionOf(type(restore))).message).to.include('still runs, so nothing is restored');
     await eventually(async () => {
       const statuses = await Promise.all([FIRST, SECOND, THIRD].map(statusOf));
       return statuses.find(({ role }) => role === 'primary')?.archive?.ageMs === 0;
     });
-    for (const address of [FIRST, THIRD, SECOND]) await site.destroy(address);
-    await Promise.all([site.boot(FIRST), site.boot(SECOND)]);
+    for (const address of [FIRST, THIRD, SECOND]) await site.kill(address);
+    await Promise.all([site.boot(NEW_FIRST), site.boot(NEW_SECOND)]);
 
-    await type(SET_UP.filter((line) => line.includes(`root@${FIRST}`)));
-    await type(linesUnder('Restore from the bucket'));
-    await type(SET_UP.filter((line) => line.includes(`root@${SECOND}`)));
-    await untilReadyToFailOver(FIRST);
-    await expectAllWritesOn(SECOND);
-  });
+    // The operator has lost the folder too, and first installs without --restore.
+    await site.type('mv shiplog-cluster lost');
+    await type(restore.map((line) => line.replace(' --restore', '')));
+    await eventually(() => site.journals().includes('run `shiplog init` again with --restore'));
+    await type(restore);
+    await untilReadyToFailOver(NEW_FIRST);
+    await expectAllWritesOn(NEW_SECOND);
+
+    await Promise.all([site.boot(FIRST), site.boot(SECOND)]);
+    const oldCurl = `${CURL} ${AS_ADMIN}`.replaceAll('shiplog-cluster', 'lost');
+    await eventually(async () =>
+      /"state": ?"fenced"/.test(await site.type(`${oldCurl} https://${SECOND}:4455/status`)),
+    );
+    const write = `${oldCurl} -o /dev/null -w '%{http_code}' -d red https://${SECOND}:4455/set/color`;
+    expect(await site.type(write)).to.equal('503');
+    await untilReadyToFailOver(NEW_FIRST);
+    await expectAllWritesOn(NEW_FIRST);
+  }).timeout(180_000);
 
   /** Types lines of the page into one shell, which stops at the first failure. */
   function type(lines: readonly string[]): Promise<string> {

@@ -72,8 +72,11 @@ export class MemoryStore implements Store {
   /** Another one: one row in forty is not there, though everything else of its transaction is. */
   losesRows = false;
 
-  static create(options: MemoryStoreOptions & { readonly clusterId: string }): MemoryStore {
-    const applied = { clusterId: options.clusterId, lsn: 0, chain: 0, history: EpochHistory.EMPTY };
+  static create(
+    options: MemoryStoreOptions & { readonly clusterId: string },
+    start = { lsn: 0, chain: 0, history: EpochHistory.EMPTY },
+  ): MemoryStore {
+    const applied = { clusterId: options.clusterId, ...start };
     return new MemoryStore(options, [
       { applied, rows: new Map(), digestChange: 0, answers: new Map(), writeLevel: FIRST_WRITE_LEVEL },
     ]);

@@ -6,7 +6,7 @@ import type { Position } from '../../protocol/position.ts';
 import { type RestoreEnvironment, type RestoredState, restoreInto } from '../../storage/directory/restore.ts';
 import { ArchiveReader } from '../archive-reader.ts';
 import { buildCatalog, type Catalog } from '../catalog.ts';
-import { snapshotFolder } from '../format/object-names.ts';
+import { parseListing, snapshotFolder } from '../format/object-names.ts';
 import type { ObjectStore } from '../object-store.ts';
 import { ambiguityOf, planRestore, type RestorePlan, spanOf } from '../restore-plan.ts';
 import { byteProgress, type ProgressListener } from './byte-progress.ts';
@@ -14,17 +14,27 @@ import { translateMoment } from './resolve-moment.ts';
 import { applyLog, openSnapshotTable } from './restored-table.ts';
 import type { Environment } from '../../env/environment.ts';
 
-export interface RestoreOptions extends RestoreEnvironment {
+export interface RestoreSource {
   readonly environment: Pick<Environment, 'clock' | 'disk' | 'random'>;
   readonly store: ObjectStore;
   readonly catalog: Catalog;
   /** By default, the archive's last write is restored. */
   readonly moment?: Moment | undefined;
-  /** The data directory. It must be empty or absent. */
-  readonly path: string;
   readonly signal: AbortSignal;
   readonly onProgress?: ProgressListener | undefined;
 }
+
+export interface RestoreOptions extends RestoreSource, Pick<RestoreEnvironment, 'logger'> {
+  /** The data directory. It must be empty or absent. */
+  readonly path: string;
+}
+
+export interface RestoredTable extends RestoredState, Pick<RestoredArchive, 'wallMs' | 'rowCount'> {}
+
+/** Provides an empty place for a database, and has `write` fill it. Each attempt of a restore calls it. */
+export type TablePlace = (
+  write: (target: { readonly databasePath: string; readonly clusterId: string }) => Promise<RestoredTable>,
+) => Promise<RestoredTable>;
 
 export interface RestoredArchive {
   /** The id of the new cluster. */
@@ -39,20 +49,31 @@ export interface RestoredArchive {
   readonly warnings: readonly string[];
 }
 
+/** Restores a moment as a data directory: see `restoreTable` and `restoreInto`. */
+export async function restoreArchive(options: RestoreOptions): Promise<RestoredArchive> {
+  const { clusterId, history, lsn, wallMs, rowCount, warnings } = await restoreTable(options, (write) =>
+    restoreInto(options.path, options, write),
+  );
+  return { clusterId, position: history.positionOf(lsn), wallMs, rowCount, warnings };
+}
+
 /**
- * Restores a moment (see `restoreInto`). If its snapshot turns out to be damaged, the restore begins again
+ * Restores the table of a moment. If its snapshot turns out to be damaged, the restore begins again
  * with an earlier one that leads to the same moment.
  * @throws ShiplogError `not-archived`, `archive-damaged`, `data-directory-invalid`, `disk-full`; the object
  * store's errors; the signal's reason.
  */
-export async function restoreArchive(options: RestoreOptions): Promise<RestoredArchive> {
+export async function restoreTable(
+  options: RestoreSource,
+  place: TablePlace,
+): Promise<RestoredTable & Pick<RestoredArchive, 'warnings'>> {
   const moment = await translateMoment(options);
   const warnings: string[] = [];
   // Each round has one snapshot less than the previous one.
   for (let { catalog } = options; ;) {
     const plan = planRestore(catalog, moment);
     try {
-      const restored = await restorePlan(plan, options);
+      const restored = await restorePlan(plan, options, place);
       const ambiguity = ambiguityOf(catalog, plan);
       return { ...restored, warnings: ambiguity === undefined ? warnings : [...warnings, ambiguity] };
     } catch (error) {
@@ -71,16 +92,18 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoredA
 
 async function restorePlan(
   plan: RestorePlan,
-  options: RestoreOptions,
-): Promise<Omit<RestoredArchive, 'warnings'>> {
-  const { store, catalog, path, signal, onProgress } = options;
+  options: RestoreSource,
+  place: TablePlace,
+): Promise<RestoredTable> {
+  const { store, catalog, signal, onProgress } = options;
+  const usedEpochNumber = await highestEpochNumber(store, signal);
   const reader = new ArchiveReader({
     store,
     catalog,
     signal,
     onRead: byteProgress(plan.sizeBytes, onProgress),
   });
-  const { clusterId, lsn, history, wallMs, rowCount } = await restoreInto(path, options, async (target) => {
+  const restored = await place(async (target) => {
     const table = await openSnapshotTable(reader, plan.snapshot, target);
     try {
       const lastWallMs = await applyLog(table, reader.replay(plan));
@@ -88,18 +111,19 @@ async function restorePlan(
       signal.throwIfAborted();
       const restoredMs = lastWallMs ?? plan.snapshot.wallMs;
       const time = inheritedTime(options, restoredMs);
-      return { ...table.applied, wallMs: restoredMs, rowCount: counted, time };
+      return { ...table.applied, wallMs: restoredMs, rowCount: counted, time, usedEpochNumber };
     } finally {
       await table.close();
     }
   });
   onProgress?.(plan.sizeBytes, plan.sizeBytes);
-  return {
-    clusterId,
-    position: history.positionOf(lsn),
-    wallMs: toTimeOfDay(catalog.corrections, wallMs),
-    rowCount,
-  };
+  return { ...restored, wallMs: toTimeOfDay(catalog.corrections, restored.wallMs) };
+}
+
+/** All clusters in the store count, because clients may have used an earlier restore of the same backup. */
+async function highestEpochNumber(store: ObjectStore, signal: AbortSignal): Promise<number> {
+  const objects = parseListing(await store.list('', signal));
+  return objects.reduce((highest, { epoch }) => Math.max(highest, epoch.number), 0);
 }
 
 /**
@@ -107,7 +131,7 @@ async function restorePlan(
  * moment before a correction leaves that correction behind.
  */
 function inheritedTime(
-  { catalog, moment, environment }: RestoreOptions,
+  { catalog, moment, environment }: RestoreSource,
   restoredMs: number,
 ): RestoredState['time'] {
   const clockCorrections = catalog.corrections.filter(

@@ -79,6 +79,7 @@ export function configInput(
 /** Formats an option's value as a user would write it, such as `64MiB`. */
 export function shownValue(name: OptionName, value: Config[OptionName]): string {
   if (value === undefined) return '-';
+  if (typeof value === 'object' && 'newClusterId' in value) return JSON.stringify(value);
   if (typeof value === 'object') return value.length === 0 ? '-' : value.join(',');
   if (typeof value === 'number' && placeholderOf(name) === 'size') return formatSize(value);
   if (typeof value === 'number' && placeholderOf(name) === 'duration') return formatDuration(value);

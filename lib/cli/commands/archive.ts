@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import type { Catalog } from '../../archive/catalog.ts';
+import { type KeyCount, countKeys, describeKeys } from '../../archive/count-keys.ts';
 import { loadCatalogs } from '../../archive/load-catalog.ts';
 import type { ObjectStore } from '../../archive/object-store.ts';
 import type { ArchiveVerification } from '../../archive/restore/verify-archive.ts';
@@ -63,18 +64,21 @@ Examples:
     )
     .action((url: string, { cluster, json }: ListFlags) =>
       withArchive(context, url, async (store, signal) => {
-        const clusters = (await catalogsIn(store, cluster, signal)).map(summarize);
+        const clusters: (CatalogSummary & KeyCount)[] = [];
+        for (const catalog of await catalogsIn(store, cluster, signal)) {
+          clusters.push({ ...summarize(catalog), ...(await countKeys({ store, catalog, signal })) });
+        }
         if (json === true) context.terminal.json({ url: store.url, clusters });
         else showRanges(context.terminal, clusters);
       }),
     );
 }
 
-function showRanges(terminal: Terminal, clusters: readonly CatalogSummary[]): void {
+function showRanges(terminal: Terminal, clusters: readonly (CatalogSummary & KeyCount)[]): void {
   const rows = clusters.flatMap((summary) => rangeRows(summary, terminal.isInteractive));
   terminal.table(RANGES_HEADING, rows, RANGES_SPARE);
   for (const summary of clusters) {
-    terminal.note(describeSize(summary));
+    terminal.note(`${describeSize(summary)}, ${describeKeys(summary)}`);
     for (const warning of [...faultsOf(summary), rivalryOf(summary)]) {
       if (warning !== undefined) terminal.warn(warning);
     }

@@ -1,14 +1,24 @@
 /** `shiplog init` writes all that the machines of a cluster need, into one folder for each. */
 import { normalize } from 'node:path';
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { ShiplogError } from '../../base/errors.ts';
 import { integerIn } from '../arguments/common-options.ts';
+import { momentParser } from '../arguments/moment-argument.ts';
+import { CLUSTER_OPTION } from '../archive/archive-access.ts';
 import type { CommandContext } from '../command-context.ts';
 import { isNetwork } from '../init/allowed-networks.ts';
 import { CA_DAYS } from '../init/certificate-authority.ts';
-import { type NewClusterFlags, addMachines, renewCertificates, setUpCluster } from '../init/init-actions.ts';
+import {
+  type NewClusterFlags,
+  addMachines,
+  renewCertificates,
+  restoreCluster,
+  setUpCluster,
+} from '../init/init-actions.ts';
 import { isAddress, parseHost } from '../init/machine.ts';
+import type { RestoreFlags } from '../init/order-restore.ts';
 
-interface InitFlags extends NewClusterFlags {
+interface InitFlags extends NewClusterFlags, RestoreFlags {
   readonly add?: boolean;
   readonly renew?: boolean;
   readonly dir: string;
@@ -24,12 +34,21 @@ export function addInitCommand(program: Command, context: CommandContext, system
     .description(
       'Writes a folder for each machine, with its configuration, access tokens, certificate, systemd unit ' +
         'and install.sh, and one for clients. Run it on a machine that is no node. It needs openssl, ' +
-        'and contacts nothing.',
+        'and contacts nothing, except the bucket or archive for --restore.',
     )
     .argument('[machines...]', 'each as [NAME=]HOST[:PORT]; the first founds the cluster')
     .option('--dir <directory>', "the cluster's folder", parseDirectory, 'shiplog-cluster')
     .addOption(new Option('--add', 'add the machines to the cluster in that folder').conflicts('renew'))
     .option('--renew', 'renew the certificates of all machines, or of those whose names follow')
+    .addOption(
+      new Option(
+        '--restore [moment]',
+        "bring a lost cluster back from its archive (default: the archive's last write)",
+      )
+        .argParser(momentParser(context.environment.clock))
+        .conflicts(['add', 'renew']),
+    )
+    .option(...CLUSTER_OPTION)
     .option('--days <days>', 'how long the certificates are valid', integerIn(1, CA_DAYS), 365)
     .addOption(
       new Option('--listen <address>', 'address to listen on (default: HOST, or 0.0.0.0 if that is a name)')
@@ -47,6 +66,7 @@ Examples:
   $ shiplog init db1.internal db2.internal --bucket 's3://backups/shop?region=eu-west-1'
   $ shiplog init --add 'berlin=[fd00::4]:5000'
   $ shiplog init --renew
+  $ shiplog init 10.0.1.1 10.0.1.2 --bucket 's3://backups/shop?region=eu-west-1' --restore
 
 No key is ever overwritten. For a new key, delete the old one from the machine's folder, and renew.`,
     )
@@ -57,7 +77,11 @@ No key is ever overwritten. For a new key, delete the old one from the machine's
         days: flags.days,
         listenAddress: flags.listen,
       };
-      if (flags.add === true) await addMachines(context, options, machines);
+      if (flags.cluster !== undefined && flags.restore === undefined) {
+        throw new ShiplogError('bad-flag', '--cluster names the cluster to restore: add --restore');
+      }
+      if (flags.restore !== undefined) await restoreCluster(context, options, machines, flags);
+      else if (flags.add === true) await addMachines(context, options, machines);
       else if (flags.renew === true) await renewCertificates(context, options, machines);
       else await setUpCluster(context, options, machines, flags);
     });

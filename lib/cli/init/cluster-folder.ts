@@ -11,14 +11,17 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import type { RestoreOrder } from '../../archive/restore/restore-order.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { type AccessToken, SCOPES, type Scope } from '../../protocol/access-token.ts';
+import { parseOptions } from '../../server/config/parse-options.ts';
 import { formatToken, newToken, readTokens } from '../../server/config/token-file.ts';
 import type { CommandContext } from '../command-context.ts';
 import { CertificateAuthority, newPrivateKey } from './certificate-authority.ts';
 import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
 import { type MachineFacts, configurationOf, dropInOf, isWitness } from './machine-settings.ts';
-import { type Machine, urlOfMachine } from './machine.ts';
+import { type Machine, isAddress, urlOfMachine } from './machine.ts';
 import { type Files, createFiles, createFolder, jsonText, replaceFiles } from './private-files.ts';
 import { SHARED_FILES } from './shared-files.ts';
 import { needsBucketKey } from './store-urls.ts';
@@ -31,6 +34,8 @@ export interface FolderOptions {
   readonly days: number;
   /** New nodes listen on this address instead of their own. */
   readonly listenAddress: string | undefined;
+  /** The nodes get this as their option `restore`. */
+  readonly restore?: RestoreOrder | undefined;
 }
 
 export interface Renewal {
@@ -40,6 +45,8 @@ export interface Renewal {
 
 const SYSTEMD_FILES = ['install.sh', 'shiplog@.service', 'shiplog.sysusers.conf'];
 const DROP_IN_FILE = 'init.conf';
+/** These options decide how a node without data finds its cluster, so a restore keeps none of their old values. */
+const FOUNDING_OPTIONS = ['peers', 'firstPrimary', 'follow', 'newCluster', 'restore'];
 
 export class ClusterFolder {
   readonly #context: CommandContext;
@@ -104,6 +111,39 @@ export class ClusterFolder {
       const dropIn = dropInOf({ cluster, machine, sharedNames: Object.keys(shared) });
       await this.#update(machine.name, { [DROP_IN_FILE]: dropIn });
     }
+  }
+
+  /**
+   * Brings the folders in line with `cluster`, for a restore. Keys, tokens and the operator's own options stay.
+   * The description changes last, so that an interrupted call can be repeated.
+   */
+  async rewrite(before: ClusterDescription, cluster: ClusterDescription, userFiles: Files): Promise<void> {
+    if (cluster.witness !== undefined) await this.checkRenewable(cluster.witness);
+    await replaceFiles(this.#path('shared'), userFiles);
+    const shared = await this.#readSharedFiles(cluster);
+    for (const machine of machinesOf(cluster)) {
+      const { name } = machine;
+      if (!(await this.#context.environment.disk.exists(this.#path(name)))) {
+        await this.#createMachine(cluster, machine, shared);
+        continue;
+      }
+      const facts = { cluster, machine, sharedNames: Object.keys(shared) };
+      await replaceFiles(this.#path(name), {
+        ...(isWitness(facts) ? packageIn(userFiles) : userFiles),
+        [DROP_IN_FILE]: dropInOf(facts),
+        [`${name}.json`]: jsonText(await this.#mergedConfiguration(before, facts)),
+      });
+      await this.renew(cluster, machine);
+    }
+    await this.#update('client', { urls: urlsOf(cluster) });
+    await replaceFiles(this.#path(), { [DESCRIPTION_FILE]: jsonText(cluster) });
+  }
+
+  /** Removes the option `restore`. If it was never carried out, install.sh would refuse the running machine. */
+  async dropRestoreOrder({ name }: Machine): Promise<void> {
+    const path = this.#path(name, `${name}.json`);
+    const { restore, ...others } = parseOptions(path, await readFile(path, 'utf8')).options;
+    if (restore !== undefined) await replaceFiles(this.#path(name), { [`${name}.json`]: jsonText(others) });
   }
 
   /** @throws ShiplogError `bad-config` if the machine's folder lacks what install.sh needs. */
@@ -175,10 +215,9 @@ export class ClusterFolder {
   async #createWitness(cluster: ClusterDescription, userFiles: Files): Promise<Files> {
     if (cluster.witness === undefined) return {};
     const tokens = this.#newTokens();
-    const packageFile = userFiles[SHARED_FILES.package];
     await this.#createMachine(cluster, cluster.witness, {
       [SHARED_FILES.tokens]: tokenFileOf(tokens),
-      ...(packageFile !== undefined && { [SHARED_FILES.package]: packageFile }),
+      ...packageIn(userFiles),
     });
     return { [SHARED_FILES.arbiterCredentials]: secretOf(tokens, 'client-write') };
   }
@@ -192,11 +231,44 @@ export class ClusterFolder {
         ...shared,
         ...(await this.#systemdFiles()),
         [DROP_IN_FILE]: dropInOf(facts),
-        [`${name}.json`]: jsonText(configurationOf(facts, this.#options.listenAddress)),
+        [`${name}.json`]: jsonText(this.#configurationOf(facts)),
         [`${name}.pem`]: await this.#certify(facts, join(directory, `${name}.key`)),
         'ca.pem': this.#authority.certificate,
       });
     });
+  }
+
+  #configurationOf(facts: MachineFacts): Record<string, unknown> {
+    const { listenAddress, restore } = this.#options;
+    return { ...configurationOf(facts, listenAddress), ...(!isWitness(facts) && { restore }) };
+  }
+
+  /** Returns a machine's new configuration, with the options that the operator has changed in its old one. */
+  async #mergedConfiguration(before: ClusterDescription, facts: MachineFacts): Promise<object> {
+    const fresh = this.#configurationOf(facts);
+    const machine = machinesOf(before).find(({ name }) => name === facts.machine.name);
+    if (machine === undefined) return fresh;
+    const former: Record<string, unknown> = configurationOf(
+      { ...facts, cluster: before, machine },
+      undefined,
+    );
+    const stored = await this.#readConfiguration(machine.name);
+    const isKept = ([option, value]: [string, unknown]): boolean => {
+      if (FOUNDING_OPTIONS.includes(option)) return false;
+      const isEveryAddress =
+        option === 'host' && isAddress(machine.host) && (value === '0.0.0.0' || value === '::');
+      return isEveryAddress
+        ? this.#options.listenAddress === undefined
+        : isDeepStrictEqual(former[option], fresh[option]);
+    };
+    return { ...fresh, ...Object.fromEntries(Object.entries(stored).filter(isKept)) };
+  }
+
+  async #readConfiguration(name: string): Promise<Readonly<Record<string, unknown>>> {
+    const path = this.#path(name, `${name}.json`);
+    const { options, problems } = parseOptions(path, await readFile(path, 'utf8'));
+    if (problems.length > 0) throw new ShiplogError('bad-config', problems.join('; '));
+    return options;
   }
 
   #certify(facts: Pick<MachineFacts, 'cluster' | 'machine'>, keyFile: string): Promise<string> {
@@ -231,6 +303,11 @@ async function readFiles(directory: string, names: readonly string[]): Promise<F
   const files: Record<string, Uint8Array> = {};
   for (const name of names) files[name] = await readFile(join(directory, name));
   return files;
+}
+
+function packageIn(files: Files): Files {
+  const packageFile = files[SHARED_FILES.package];
+  return packageFile === undefined ? {} : { [SHARED_FILES.package]: packageFile };
 }
 
 function tokenFileOf(tokens: readonly AccessToken[]): string {

@@ -1,4 +1,4 @@
-/** The three things that `shiplog init` does: set up a cluster, add machines, and renew certificates. */
+/** What `shiplog init` does: set up a cluster, restore one, add machines, and renew certificates. */
 import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
@@ -9,6 +9,7 @@ import { type ClusterDescription, machinesOf, readDescription } from './cluster-
 import { ClusterFolder, type FolderOptions } from './cluster-folder.ts';
 import { type Machine, WITNESS_NAME, parseHost, parseMachine } from './machine.ts';
 import { installCommands, statusCommand } from './next-commands.ts';
+import { type RestoreFlags, bucketFlagsOf, orderRestore } from './order-restore.ts';
 import { type FileFlags, collectSharedFiles } from './shared-files.ts';
 import { type StoreFlags, isBucketUrl, storeUrlsFrom } from './store-urls.ts';
 
@@ -22,7 +23,7 @@ export async function setUpCluster(
   context: CommandContext,
   options: FolderOptions,
   machineTexts: readonly string[],
-  flags: NewClusterFlags,
+  flags: NewClusterFlags & RestoreFlags,
 ): Promise<void> {
   const { terminal } = context;
   const { directory } = options;
@@ -32,7 +33,9 @@ export async function setUpCluster(
   const cluster = { nodes, witness, ...stores, aliases: flags.alias ?? [], networks: flags.allow ?? [] };
   checkPlaceOfWitness(cluster);
   checkListenAddress(options.listenAddress, machinesOf(cluster));
-  await ClusterFolder.create(context, options, cluster, await collectSharedFiles(context, flags, stores));
+  const userFiles = await collectSharedFiles(context, flags, stores);
+  const restore = flags.restore && (await orderRestore(context, stores, flags));
+  await ClusterFolder.create(context, { ...options, restore }, cluster, userFiles);
 
   terminal.success(`wrote ${directory}, with a folder for each machine and one for clients`);
   terminal.note(
@@ -50,6 +53,62 @@ export async function setUpCluster(
   warnOfPublicNames(context, cluster);
   // The first node comes last. It founds the cluster when the others answer, so it then need not wait.
   suggestInstalling(context, directory, cluster, machinesOf(cluster).toReversed());
+}
+
+/** Prepares a restore. If the lost cluster's folder exists, its CA and tokens stay, so clients can go on. */
+export async function restoreCluster(
+  context: CommandContext,
+  options: FolderOptions,
+  machineTexts: readonly string[],
+  flags: NewClusterFlags & RestoreFlags,
+): Promise<void> {
+  const { terminal, environment } = context;
+  const { directory } = options;
+  if (!(await environment.disk.exists(directory))) return setUpCluster(context, options, machineTexts, flags);
+  const before = await readDescription(environment.disk, directory);
+  const cluster = describeRestored(context, before, machineTexts, flags);
+  checkPlaceOfWitness(cluster);
+  checkListenAddress(options.listenAddress, machinesOf(cluster));
+  const allFlags = { ...(await bucketFlagsOf(context, directory)), ...flags };
+  const userFiles = await collectSharedFiles(context, allFlags, cluster);
+  const restore = await orderRestore(context, cluster, allFlags);
+  const folder = await ClusterFolder.open(context, { ...options, restore });
+  await folder.rewrite(before, cluster, userFiles);
+
+  terminal.success(`prepared ${directory} for the restore; clients keep their tokens and the CA`);
+  warnOfPublicNames(context, cluster);
+  suggestInstalling(context, directory, cluster, machinesOf(cluster).toReversed());
+}
+
+/** What the command line leaves out stays as it was. Machines may move, but the stores may not. */
+function describeRestored(
+  { variables }: CommandContext,
+  before: ClusterDescription,
+  machineTexts: readonly string[],
+  flags: NewClusterFlags,
+): ClusterDescription {
+  const nodes = machineTexts.length === 0 ? before.nodes : parseNodes(machineTexts, []);
+  const witness =
+    flags.witness === undefined
+      ? before.witness
+      : parseMachine(flags.witness, nodes, before.witness?.name ?? WITNESS_NAME);
+  const named = storeUrlsFrom(flags, undefined, variables);
+  const isMoved = (store: 'arbiter' | 'archive'): boolean =>
+    named[store] !== undefined && named[store] !== before[store];
+  if (isMoved('arbiter') || isMoved('archive') || witness?.name !== before.witness?.name) {
+    throw new ShiplogError(
+      'bad-flag',
+      'the cluster in this folder has another arbiter or archive: leave out their flags, or name a new folder with --dir',
+    );
+  }
+  return {
+    nodes,
+    witness,
+    arbiter: storeUrlsFrom({}, witness, variables).arbiter ?? before.arbiter,
+    archive: before.archive,
+    aliases: flags.alias ?? before.aliases,
+    networks: flags.allow ?? before.networks,
+  };
 }
 
 export async function addMachines(
@@ -98,6 +157,7 @@ export async function renewCertificates(
   const folder = await ClusterFolder.open(context, options);
   for (const machine of machines) await folder.checkRenewable(machine);
   for (const machine of machines) {
+    await folder.dropRestoreOrder(machine);
     const { until, hasNewKey } = await folder.renew(cluster, machine);
     terminal.success(`the new certificate of ${machine.name} is valid until ${until.toISOString()}`);
     if (hasNewKey) terminal.warn(`${machine.name} has a new key. Run its install.sh with --replace.`);

@@ -13,6 +13,7 @@ export function remarksOnArchive(answers: readonly NodeAnswer[]): readonly strin
   if (archive === undefined) return [];
   const { url, error, ageMs, position, gapCount } = archive;
   const remarks: string[] = [];
+  if (archive.foundingWarning !== undefined) remarks.push(archive.foundingWarning);
   if (error !== null) {
     const lack = ageMs === 0 ? '' : `, and it lacks the writes of the last ${readableDuration(ageMs)}`;
     remarks.push(`the archive has a problem${lack}: ${error}`);

@@ -8,7 +8,7 @@ import { sleep } from '../../env/time/clock.ts';
 import { findUpstream } from '../bootstrap/peer-search.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import { callArbiter } from '../record/call-arbiter.ts';
-import { parseRecord } from '../record/failover-record.ts';
+import { type FailoverRecord, parseRecord } from '../record/failover-record.ts';
 
 /** The arbiter may be starting together with the nodes, so a node waits this long for it. */
 const WAIT_MS = 15_000;
@@ -17,21 +17,17 @@ const RETRY_MS = 500;
 
 /**
  * Returns the URL of a node to follow, or undefined if this node may found a cluster.
+ * @param adviceAfterLoss tells the operator what to do if all nodes of the cluster are lost.
  * @throws ShiplogError `no-primary` if the arbiter does not answer, if this node can't read its entry, or if
  * no node of its cluster answers.
  */
-export async function findCluster(node: ClusterOptions, arbiter: Arbiter): Promise<string | undefined> {
-  const stored = await readPatiently(node, arbiter);
-  if (stored === null) return undefined;
-  const record = parseRecord(stored.text);
-  if (typeof record === 'string') {
-    throw new ShiplogError(
-      'no-primary',
-      `this node has no data, and can't tell whether its cluster exists: the arbiter ${arbiter.url} holds ` +
-        `${record}; run the release that wrote it, give this cluster a place of its own there, ` +
-        'or delete the entry if no cluster uses it',
-    );
-  }
+export async function findCluster(
+  node: ClusterOptions,
+  arbiter: Arbiter,
+  adviceAfterLoss: string,
+): Promise<string | undefined> {
+  const record = (await readRecord(node, arbiter))?.record;
+  if (record === undefined) return undefined;
   const urls = record.urls.filter((url) => url !== node.advertiseUrl);
   try {
     return await findUpstream(urls, { ...node.environment, logger: node.logger });
@@ -40,8 +36,8 @@ export async function findCluster(node: ClusterOptions, arbiter: Arbiter): Promi
     throw new ShiplogError(
       'no-primary',
       `this node has no data, and the arbiter ${arbiter.url} holds the record of cluster ${record.clusterId}, ` +
-        `whose nodes (${record.urls.join(', ')}) do not answer: start one that has its data, ` +
-        'or delete the record to found a new cluster',
+        `whose nodes (${record.urls.join(', ')}) do not answer: start one that has its data. ` +
+        adviceAfterLoss,
       { cause: error },
     );
   }
@@ -67,6 +63,28 @@ export async function findFormerCluster(node: ClusterOptions): Promise<string | 
     logger.warn("the arbiter's record leads to no node either", { reason: messageOf(error) });
     return undefined;
   }
+}
+
+/**
+ * Reads the record for a node without data. Returns undefined if there is none.
+ * @throws ShiplogError `no-primary` if the arbiter does not answer, or holds some other text.
+ */
+export async function readRecord(
+  node: ClusterOptions,
+  arbiter: Arbiter,
+): Promise<{ readonly record: FailoverRecord; readonly version: string } | undefined> {
+  const stored = await readPatiently(node, arbiter);
+  if (stored === null) return undefined;
+  const record = parseRecord(stored.text);
+  if (typeof record === 'string') {
+    throw new ShiplogError(
+      'no-primary',
+      `this node has no data, and can't tell whether its cluster exists: the arbiter ${arbiter.url} holds ` +
+        `${record}; run the release that wrote it, give this cluster a place of its own there, ` +
+        'or delete the entry if no cluster uses it',
+    );
+  }
+  return { record, version: stored.version };
 }
 
 async function readPatiently({ environment }: ClusterOptions, arbiter: Arbiter): Promise<StoredText | null> {

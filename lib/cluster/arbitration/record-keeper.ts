@@ -15,7 +15,7 @@ import type { Fencing } from '../failover/fencing.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import { type FailoverRecord, isNewer } from '../record/failover-record.ts';
-import { type VersionedReading, hasVersion } from '../record/reading.ts';
+import { type VersionedReading, describeReading, hasVersion } from '../record/reading.ts';
 import type { RecordRegister } from '../record/record-register.ts';
 import { commitsWrites } from '../role-machine.ts';
 import { planHolders, replicasToAwait } from './holder-plan.ts';
@@ -150,7 +150,11 @@ export class RecordKeeper {
   stepDownIfReplaced(): boolean {
     const epoch = this.#epoch!;
     const { register, members, fencing, failover } = this.#parts;
-    const { known } = register;
+    const { known, reading } = register;
+    if (reading.kind === 'foreign' && reading.isReplacement) {
+      fencing.fence('conflict', describeReading(reading));
+      return true;
+    }
     if (known === null) return false;
     const isSuperseded = known.epoch.id !== epoch.id && known.epoch.number >= epoch.number;
     const isCloned = this.#knowledge.kind === 'certain' && isNewer(known, this.#knowledge.record);

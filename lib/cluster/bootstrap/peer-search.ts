@@ -1,10 +1,11 @@
 /** Finds a cluster for a node that has no data, by asking the node's peers for their status. */
 import * as v from 'valibot';
-import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { errorFromProblem } from '../../protocol/problem.ts';
 import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
-import { type Transport, readBody } from '../../env/network/transport.ts';
+import { isUnknownCa } from '../../env/network/tls-client.ts';
+import { type Transport, TransportError, readBody } from '../../env/network/transport.ts';
 import { type Logger, SILENT_LOGGER } from '../../env/observe/logger.ts';
 
 const ANSWER_TIMEOUT_MS = 3_000;
@@ -123,6 +124,9 @@ export interface PeerAnswer {
   readonly upstreamUrl: string | null;
   /** Says why the peer could not be asked. */
   readonly failure?: string;
+  /** Is true if a server runs at the URL, but has another CA or other tokens than this node. */
+  readonly hasOtherCredentials?: boolean;
+  readonly clusterId?: string | null;
 }
 
 export function askPeers(urls: readonly string[], env: SearchEnvironment): Promise<readonly PeerAnswer[]> {
@@ -153,6 +157,7 @@ async function askPeer(url: string, env: SearchEnvironment): Promise<PeerAnswer>
     return {
       url,
       nodeId: nodeId ?? undefined,
+      clusterId,
       isMember,
       // A missing cluster id does not prove that the peer is new. A member also reports none while it
       // replaces its data with a snapshot. So require an empty member list too.
@@ -171,6 +176,9 @@ async function askPeer(url: string, env: SearchEnvironment): Promise<PeerAnswer>
       isPrimary: false,
       upstreamUrl: null,
       failure,
+      hasOtherCredentials:
+        isShiplogError(error, 'token-required') ||
+        (error instanceof TransportError && isUnknownCa(error.cause)),
     };
   } finally {
     deadline.cancel();

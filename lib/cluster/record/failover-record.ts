@@ -24,10 +24,13 @@ export interface FailoverRecord {
   readonly pause: Pause;
   /** The URLs of some members. A node that has lost its data finds its cluster through them. */
   readonly urls: readonly string[];
+  /** The ids of the clusters whose place this one has taken by restores. Their primaries fence themselves. */
+  readonly replaces?: readonly string[] | undefined;
 }
 
 const FORMAT = 1;
 export const RECORD_URLS_MAX = 16;
+export const REPLACED_CLUSTERS_MAX = 16;
 
 export const FAILOVER_RECORD: v.GenericSchema<unknown, FailoverRecord> = v.pipe(
   v.object({
@@ -39,6 +42,7 @@ export const FAILOVER_RECORD: v.GenericSchema<unknown, FailoverRecord> = v.pipe(
     holders: v.pipe(v.array(ID), v.maxLength(LIMITS.membersMax)),
     pause: PAUSE,
     urls: v.pipe(v.array(v.pipe(v.string(), v.regex(MEMBER_URL))), v.maxLength(RECORD_URLS_MAX)),
+    replaces: v.optional(v.pipe(v.array(ID), v.maxLength(REPLACED_CLUSTERS_MAX))),
   }),
   v.check(({ primary, holders }) => holders.includes(primary) && new Set(holders).size === holders.length),
 );

@@ -14,8 +14,8 @@ export type Reading =
   | { readonly kind: 'down'; readonly reason: string }
   /** The arbiter ignores the condition of a swap. */
   | { readonly kind: 'unfit'; readonly reason: string }
-  /** The arbiter holds a text that is not a record of this cluster. No node ever overwrites such a text. */
-  | { readonly kind: 'foreign'; readonly reason: string };
+  /** The arbiter holds a text that is not a record of this cluster. Only a restore overwrites such a text. */
+  | { readonly kind: 'foreign'; readonly reason: string; readonly isReplacement?: true };
 
 /** @param known the latest record that this node knew before it began to read. */
 export function judgeStored(
@@ -26,6 +26,10 @@ export function judgeStored(
   if (stored === null) return { kind: 'absent', version: null };
   const record = parseRecord(stored.text);
   if (typeof record === 'string') return { kind: 'foreign', reason: record };
+  if (record.replaces?.includes(clusterId)) {
+    const reason = `the record of cluster ${record.clusterId}, which was restored in place of this one`;
+    return { kind: 'foreign', reason, isReplacement: true };
+  }
   if (record.clusterId !== clusterId) {
     return { kind: 'foreign', reason: `the record of another cluster (${record.clusterId})` };
   }
@@ -45,6 +49,9 @@ export function describeReading(reading: Exclude<Reading, { kind: 'current' }>):
     case 'unfit':
       return `the arbiter is unfit, choose another one: ${reading.reason}`;
     case 'foreign':
+      if (reading.isReplacement) {
+        return `the arbiter holds ${reading.reason}: stop this node, and move its data directory aside`;
+      }
       return (
         `the arbiter holds ${reading.reason}: give this cluster a place of its own there, ` +
         'or delete the entry if no cluster uses it'

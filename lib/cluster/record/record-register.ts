@@ -137,6 +137,7 @@ export class RecordRegister {
       holders,
       pause: file.pause,
       urls: holdersFirst.slice(0, RECORD_URLS_MAX).map(({ url }) => url),
+      ...(this.known?.replaces && { replaces: this.known.replaces }),
     };
   }
 

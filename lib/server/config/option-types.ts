@@ -3,6 +3,9 @@
  * environment variables, so that one schema validates all three. A type also describes what it expects, for
  * error messages.
  */
+import * as v from 'valibot';
+import { RESTORE_ORDER, type RestoreOrder } from '../../archive/restore/restore-order.ts';
+import { validated } from '../../base/schema.ts';
 import { formatArbiterUrl, parseArbiterUrl, withoutSecrets } from '../../arbiter/arbiter-location.ts';
 import { formatArchiveUrl, parseArchiveUrl } from '../../archive/stores/archive-location.ts';
 import { ACK_LEVEL_EXPECTED, type AckLevel, parseAckLevel } from '../../protocol/ack-level.ts';
@@ -58,6 +61,14 @@ export function duration(from: number, through: number): OptionType<number> {
   return optionType(
     `a duration, e.g. "500ms" or "10m", from ${formatDuration(from)} to ${formatDuration(through)}`,
     (raw) => within(withUnit(raw, OPTION_UNITS), from, through),
+  );
+}
+
+export function restoreOrder(): OptionType<RestoreOrder> {
+  const objectOrText = v.union([RESTORE_ORDER, v.pipe(v.string(), v.parseJson(), RESTORE_ORDER)]);
+  return optionType(
+    'the JSON object that `shiplog init --restore` writes',
+    (raw) => validated(objectOrText, raw) ?? REFUSED,
   );
 }
 

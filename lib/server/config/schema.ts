@@ -19,6 +19,7 @@ import {
   nodeUrl,
   oneOf,
   path,
+  restoreOrder,
   size,
   text,
 } from './option-types.ts';
@@ -243,6 +244,12 @@ export const OPTIONS = {
     group: 'archive',
     description: 'size of the archive above which its oldest history goes early (default: no limit)',
   }),
+  restore: optional({
+    type: restoreOrder(),
+    group: 'archive',
+    description:
+      'what to restore, once, instead of founding an empty cluster; `shiplog init --restore` writes it',
+  }),
 
   segmentBytes: option({
     type: size(LIMITS.segmentBytesMin, 1 * GIB),
@@ -421,6 +428,12 @@ export function contradictions(config: Config): readonly (readonly [OptionName, 
     ]);
   }
   found.push(...firstPrimaryContradictions(config), ...arbiterContradictions(config));
+  if (config.restore !== undefined && (config.archive === undefined || config.newCluster)) {
+    found.push([
+      'restore',
+      'it needs the option archive, and excludes newCluster: correct those, or remove it',
+    ]);
+  }
   if (config.retentionBytesMin > config.retentionBytesMax) {
     found.push([
       'retentionBytesMin',

@@ -52,6 +52,8 @@ export interface Current {
    * until an operator removes them.
    */
   readonly kept: readonly string[];
+  /** A restore sets the number of the new cluster's first epoch here. */
+  readonly firstEpochNumber?: number;
 }
 
 export class DataDirectory {
@@ -255,6 +257,7 @@ export class DataDirectory {
       firstSegment: current.base.lsn + 1,
       history: current.history.toJSON(),
       kept: current.kept,
+      firstEpochNumber: current.firstEpochNumber,
     });
     this.#current = current;
     await this.#removeOtherGenerations('info');
@@ -446,6 +449,7 @@ const STORED_CURRENT = v.object({
   chain: v.number(),
   history: v.custom<readonly Epoch[]>(Array.isArray),
   kept: v.fallback(v.array(v.unknown()), []),
+  firstEpochNumber: v.optional(v.number()),
 });
 
 function parseCurrent(path: string, stored: unknown): Current | undefined {
@@ -457,12 +461,13 @@ function parseCurrent(path: string, stored: unknown): Current | undefined {
       `${path}/${CURRENT_FILE} lacks a generation, cluster id or position`,
     );
   }
-  const { generation, clusterId, lsn, chain, history, kept } = current;
+  const { generation, clusterId, lsn, chain, history, kept, firstEpochNumber } = current;
   return {
     generation: generationNamed(path, generation),
     clusterId,
     base: { lsn, chain },
     history: new EpochHistory(history),
     kept: kept.filter((name) => typeof name === 'string'),
+    ...(firstEpochNumber !== undefined && { firstEpochNumber }),
   };
 }

@@ -7,8 +7,15 @@ import type { Logger } from '../../env/observe/logger.ts';
 import { restoreSnapshot, verifySnapshot } from '../snapshot/install.ts';
 import { markOfClosedTable } from '../sqlite/closed-table.ts';
 import type { AppliedState } from '../table/store.ts';
-import { DataDirectory, type Generation, RESTORE_MARK_FILE } from './data-directory.ts';
+import { type Current, DataDirectory, type Generation, RESTORE_MARK_FILE } from './data-directory.ts';
 import type { Identity } from './identity.ts';
+
+/**
+ * A restored cluster skips this many epoch numbers, because the old cluster may have opened epochs that the
+ * backup does not know. So nodes can tell a client that its position is lost, instead of waiting for it, and
+ * the fencing tokens of locks keep rising.
+ */
+const SKIPPED_EPOCH_COUNT = 1_000;
 
 export interface RestoredDirectory {
   readonly clusterId: string;
@@ -17,6 +24,8 @@ export interface RestoredDirectory {
 }
 
 export interface RestoredState extends AppliedState {
+  /** The highest epoch number that clients are known to have seen. By default it is the table's last. */
+  readonly usedEpochNumber?: number;
   /** The new cluster goes on with this time, by which the table's deadlines count. */
   readonly time?: Pick<Identity, 'clockAheadMs' | 'clockCorrections'> | undefined;
 }
@@ -87,6 +96,13 @@ export async function restoreInto<State extends RestoredState>(
   }
 }
 
+/** Returns the content of the file CURRENT for a table that was just restored. */
+export function restoredCurrent(generation: Generation, state: RestoredState): Current {
+  const { clusterId, lsn, chain, history, usedEpochNumber = history.current?.number ?? 0 } = state;
+  const firstEpochNumber = usedEpochNumber + SKIPPED_EPOCH_COUNT;
+  return { generation, clusterId, base: { lsn, chain }, history, kept: [], firstEpochNumber };
+}
+
 async function setMark(disk: Disk, path: string): Promise<void> {
   const markPath = `${path}/${RESTORE_MARK_FILE}`;
   if (await disk.exists(markPath)) return;
@@ -95,19 +111,15 @@ async function setMark(disk: Disk, path: string): Promise<void> {
   await disk.syncDirectory(path);
 }
 
-async function adopt(
-  directory: DataDirectory,
-  generation: Generation,
-  { clusterId, lsn, chain, history, time }: RestoredState,
-): Promise<void> {
+async function adopt(directory: DataDirectory, generation: Generation, state: RestoredState): Promise<void> {
   // First point the CURRENT file at the restored data, and only then save the role `primary`. A crash
   // between the two steps leaves data without a role, and such a node starts as a primary. The opposite
   // order could leave a role without data, and such a node refuses to start.
-  await directory.setCurrent({ generation, clusterId, base: { lsn, chain }, history, kept: [] });
+  await directory.setCurrent(restoredCurrent(generation, state));
   // Record the database file's size and modification time (`closedTable`), as a clean shutdown does.
   // Someone may copy the directory before a node has run on it. If the copied file still has this size and
   // time, the node knows that the copy is consistent.
   const closedTable = markOfClosedTable(generation.databasePath);
-  await directory.changeIdentity({ kind: 'note', facts: { closedTable, ...time } });
+  await directory.changeIdentity({ kind: 'note', facts: { closedTable, ...state.time } });
   await directory.changeIdentity({ kind: 'founded' });
 }

@@ -101,6 +101,13 @@ export class ClusterTime {
     this.#aheadMs = 0;
   }
 
+  /** Takes on the time of a cluster that this node has just restored. Call it before the table opens. */
+  inherit(clockAheadMs = 0, corrections: ClockCorrections = []): void {
+    this.#advance();
+    this.#ms = this.#options.clock.wallMs() - clockAheadMs;
+    this.ofDay.inherit(corrections);
+  }
+
   /** Moves cluster time forward to a timestamp from the log, if that is later. */
   advanceTo(ms: number): void {
     this.#advance();

@@ -95,6 +95,11 @@ export class TimeOfDay {
     };
   }
 
+  /** Takes on the corrections of a cluster that this node has just restored. */
+  inherit(corrections: ClockCorrections): void {
+    this.#corrections = corrections;
+  }
+
   /** Is called when another node has told this one the cluster time. */
   follow(corrections = this.#corrections): void {
     const { clock, clusterMs } = this.#options;

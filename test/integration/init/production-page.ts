@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROJECT } from '../../package/user-machine.ts';
-import { BUCKET_ORIGIN, bucketRequest } from './site-bucket.ts';
+import { BUCKET_ORIGIN } from './site-bucket.ts';
 
 const SECTIONS = readFileSync(join(PROJECT, 'docs/production.md'), 'utf8').split(/^#{2,} /m);
 
@@ -14,10 +14,7 @@ export function linesUnder(heading: string): readonly string[] {
   return lines;
 }
 
-/** Replaces Amazon S3 by the site's MinIO, whose CA is private, and Amazon's command by a request. */
+/** Replaces Amazon S3 by the site's MinIO. */
 export function withSiteBucket(line: string): string {
-  return line
-    .replace('region=eu-west-1', `endpoint=${BUCKET_ORIGIN}`)
-    .replace('shiplog restore', 'AWS_CA_BUNDLE=/etc/shiplog/bucket-ca.pem $&')
-    .replace(/^aws s3 rm s3:\/\/(.+)$/, (_, path: string) => bucketRequest('DELETE', path));
+  return line.replace('region=eu-west-1', `endpoint=${BUCKET_ORIGIN}`);
 }

@@ -112,14 +112,6 @@ export class Site {
     await once(machine, 'close');
   }
 
-  /** Ends a machine, and deletes all that was installed or stored on it. */
-  async destroy(address: string): Promise<void> {
-    await this.kill(address);
-    for (const folder of ['machines', 'layers']) {
-      rmSync(this.workbench.path(`${folder}/${address}`), { recursive: true });
-    }
-  }
-
   /** Returns the last messages of each unit, to explain a failure. */
   journals(): string {
     const lastLines = (file: string): string => readFileSync(file, 'utf8').split('\n').slice(-15).join('\n');

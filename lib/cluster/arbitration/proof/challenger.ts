@@ -16,11 +16,11 @@ import { CALL_TIMEOUT_MS, REST_INTERVAL_MS, type RecordRegister } from '../../re
 import type { Finding } from './proof-plan.ts';
 
 /** This covers two polls of the other nodes, and a heartbeat that a replica awaits before it objects. */
-const OBJECTION_WINDOW_MS = 2 * REST_INTERVAL_MS + 1.5 * LIMITS.heartbeatIntervalMs;
+export const OBJECTION_WINDOW_MS = 2 * REST_INTERVAL_MS + 1.5 * LIMITS.heartbeatIntervalMs;
 /** On a slow arbiter, the window grows by the time of this many writes. */
-const OBJECTOR_CALL_COUNT = 3;
+export const OBJECTOR_CALL_COUNT = 3;
 export const OBJECTION_WINDOW_MS_MAX = OBJECTION_WINDOW_MS + OBJECTOR_CALL_COUNT * CALL_TIMEOUT_MS;
-const READ_INTERVAL_MS = 500;
+export const READ_INTERVAL_MS = 500;
 
 export interface ChallengerParts {
   readonly environment: Pick<Environment, 'clock' | 'random'>;

@@ -1,0 +1,84 @@
+/** Keeps a restore from taking the place of a cluster that still runs. */
+import type { Arbiter } from '../../arbiter/arbiter.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import type { Environment } from '../../env/environment.ts';
+import { SILENT_LOGGER } from '../../env/observe/logger.ts';
+import { randomId } from '../../env/random.ts';
+import { sleep } from '../../env/time/clock.ts';
+import { askPeers } from '../bootstrap/peer-search.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { FailoverRecord } from '../record/failover-record.ts';
+import { type Challenge, ProbeEntry, type ProbeMessage } from '../record/probe-entry.ts';
+import { OBJECTION_WINDOW_MS, OBJECTOR_CALL_COUNT, READ_INTERVAL_MS } from './proof/challenger.ts';
+
+const CHALLENGES_MAX = 3;
+
+/**
+ * Posts a challenge with an empty log, to which the primary and every holder object. That needs no route to them.
+ * @throws ShiplogError `bad-config` if the cluster lives; the arbiter's errors.
+ */
+export async function refuseIfObjecting(
+  clusterId: string,
+  options: { readonly arbiter: Arbiter; readonly environment: Environment; readonly stopping: AbortSignal },
+): Promise<void> {
+  const { environment } = options;
+  const probe = new ProbeEntry(options);
+  for (let attempt = 0; attempt < CHALLENGES_MAX; attempt += 1) {
+    const nonce = randomId(environment.random);
+    const challenge: Challenge = {
+      kind: 'challenge',
+      nonce,
+      clusterId,
+      name: 'restore',
+      epochNumber: 0,
+      endLsn: 0,
+    };
+    const message = await postAndWatch(probe, challenge, environment);
+    if (message?.nonce !== nonce) continue;
+    if (message.kind === 'challenge') return;
+    throw stillRuns(clusterId, 'one of its nodes answers through the arbiter');
+  }
+  throw stillRuns(clusterId, 'a node keeps writing to the arbiter');
+}
+
+/**
+ * Asks the addresses in the record. That also finds nodes of releases up to 0.19, which answer no challenge.
+ * @throws ShiplogError `bad-config` if the cluster lives.
+ */
+export async function refuseIfAnswering(
+  { clusterId, urls }: FailoverRecord,
+  node: ClusterOptions,
+): Promise<void> {
+  const others = urls.filter((url) => url !== node.advertiseUrl);
+  const answers = await askPeers(others, { ...node.environment, logger: SILENT_LOGGER });
+  const living = answers.find((answer) => answer.clusterId === clusterId || answer.hasOtherCredentials);
+  if (living !== undefined) throw stillRuns(clusterId, `its address ${living.url} answers`);
+}
+
+/** Returns what has replaced the challenge, or the challenge itself once all nodes have had time to object. */
+async function postAndWatch(
+  probe: ProbeEntry,
+  challenge: Challenge,
+  { clock }: Environment,
+): Promise<ProbeMessage | undefined> {
+  const entry = await probe.read();
+  const sentMs = clock.monotonicMs();
+  if (!(await probe.replace(entry, challenge))) return undefined;
+  const postedMs = clock.monotonicMs();
+  const passesMs = postedMs + OBJECTION_WINDOW_MS + OBJECTOR_CALL_COUNT * (postedMs - sentMs);
+  for (;;) {
+    await sleep(clock, READ_INTERVAL_MS);
+    const isLastRead = clock.monotonicMs() >= passesMs;
+    const { message } = await probe.read();
+    if (isLastRead || message?.kind !== 'challenge' || message.nonce !== challenge.nonce) return message;
+  }
+}
+
+function stillRuns(clusterId: string, sign: string): ShiplogError {
+  return new ShiplogError(
+    'bad-config',
+    `cluster ${clusterId} still runs, so nothing is restored: ${sign}. ` +
+      'A node that has survived may have more than the archive: see `shiplog status`. ' +
+      'To restore all the same, stop all its nodes first',
+  );
+}
