@@ -27,6 +27,11 @@ export interface ArchiveStandbyOptions {
   readonly directory: Pick<DataDirectory, 'identity'>;
   /** Saves `Identity.archivedIn` in the background. */
   readonly saveArchivedIn: (archivedIn: string) => void;
+  /**
+   * Returns true while the arbiter has yet to store its record under the archive's own name. That record may
+   * hide the archive from listings, so an earlier probe would prove nothing.
+   */
+  readonly awaitsRecord: () => boolean;
 }
 
 /** Returns the check of a replica that has no archive, although its primary has one. */
@@ -69,7 +74,7 @@ export class ArchiveStandby {
   /** Call it repeatedly while this node is a primary that stores objects in the archive. */
   noteArchiving(): void {
     this.#remember();
-    this.#trial.startIfDue(() => this.#probe());
+    if (!this.#options.awaitsRecord()) this.#trial.startIfDue(() => this.#probe());
   }
 
   /** Call it for each heartbeat of the primary that this node follows. */

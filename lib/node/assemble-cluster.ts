@@ -154,6 +154,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     longLeases,
     isHandingOver: () => role.state === 'handing-over',
     fence: () => arbitration?.awaited,
+    hasRecord: () => arbitration?.status().record != null,
     mayArchive: () => arbitration === undefined || arbitration.proof.isProven,
     lastHeartbeat: () => upstream.lastHeartbeat,
     queueBytesMax: () => live().queueBytesMax,

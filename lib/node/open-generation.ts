@@ -49,6 +49,8 @@ export interface OpenGenerationOptions {
   readonly isHandingOver: () => boolean;
   /** Returns false while this process may be a clone, or may run on a disk that was rolled back. */
   readonly mayArchive: () => boolean;
+  /** Returns true once this node has seen a record in its arbiter. */
+  readonly hasRecord: () => boolean;
   /** Returns the last heartbeat that this node received from its upstream. */
   readonly lastHeartbeat: () => HeartbeatFrame | undefined;
   /** Returns true if this node may append writes to the log's current epoch. */
@@ -229,12 +231,14 @@ export class OpenGeneration {
   }
 
   #newArchiving(archive: ArchiveOptions): Archiving {
-    const { node, directory, time, mayArchive, saveArchivedIn } = this.#options;
+    const { node, directory, time, mayArchive, hasRecord, saveArchivedIn } = this.#options;
     const { clusterId, wal, store, table } = this.engine;
+    const sharesName = node.arbiter?.url.split('?')[0] === archive.store.url.split('?')[0];
     return new Archiving({
       archive,
       directory,
       saveArchivedIn,
+      awaitsRecord: () => sharesName && !hasRecord(),
       isToldWhatToKeep: () => this.#primaryNeededAfterLsn !== undefined,
       source: {
         environment: node.environment,

@@ -149,6 +149,20 @@ describe("the archive's checks", () => {
       expect(checksOf(b)).to.deep.equal([]);
     });
 
+    it("is not tried before the arbiter has stored a record under the archive's name", async () => {
+      const a = cluster.machine('a');
+      const { url } = cluster.arbiter.connect('test', cluster.clock);
+      const looksEmpty = async (): Promise<boolean> => a.node.report.status().failover!.record !== null;
+      a.usesArbiter = true;
+      a.archive = { intervalMs: 60_000, store: { ...store.connect('a', cluster.clock), url, looksEmpty } };
+      cluster.arbiter.fault = 'read-only';
+      await a.start();
+      await cluster.clock.advance(3_000);
+      expect(checksOf(a)[0]).to.include({ name: 'archive-access', verdict: 'unknown' });
+      cluster.arbiter.fault = undefined;
+      expect(await failureOf(a, 'archive-access')).to.include('a restore finds no archive');
+    });
+
     const FLAWS: Readonly<Record<string, Partial<ObjectStore>>> = {
       'does not return': {
         get: async (name, signal) => (name.endsWith('/probe') ? null : store.get(name, signal)),
