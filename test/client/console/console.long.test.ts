@@ -159,7 +159,9 @@ describe('the console', () => {
     await db.set('k/a', '');
     await visit(primary);
     await seesMember(/replica in step/);
-    await press('Tab', 'Tab', 'Tab', 'k', '/', 'Shift+Tab', 'Enter');
+    await press('Tab', 'Tab');
+    await focused('checks-summary');
+    await press('Tab', 'Tab', 'k', '/', 'Shift+Tab', 'Enter');
     await focused('key');
     await press('End', 'b', 'Tab', 'Tab', 'v', 'Tab', 'Enter');
     await entry('k/b').waitFor();
