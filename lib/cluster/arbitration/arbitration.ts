@@ -129,12 +129,13 @@ export class Arbitration {
     const proof = new Proof(sources);
     const parts = { ...sources, awaited: this.awaited, proof };
     const keeper = new RecordKeeper(parts);
+    const takeover = new Takeover(parts);
     const claims = new EpochClaims({
       ...parts,
+      takeover,
       keeper,
       doubtOf: (peers) => (proof.attempt(peers).kind === 'proven' ? undefined : proof.reason),
     });
-    const takeover = new Takeover(parts);
     this.#parts = parts;
     this.#keeper = keeper;
     this.claims = claims;

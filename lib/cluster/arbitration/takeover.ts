@@ -71,6 +71,13 @@ export class Takeover {
     return state === 'following' || state === 'promised' || state === 'handed-over';
   }
 
+  /** True if this node is a holder, and the primary has been silent long enough for a takeover. */
+  get isDue(): boolean {
+    const { register, facts, file } = this.#parts;
+    const isHolder = register.known?.holders.includes(facts.nodeId) === true;
+    return isHolder && !file.pause.isPaused && this.#silence.measureMs() >= this.#failoverAfterMs;
+  }
+
   /** Says why this node does not take over although the primary is silent. */
   get barrier(): string | undefined {
     return this.#barrier?.reason;

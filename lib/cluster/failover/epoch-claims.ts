@@ -16,6 +16,7 @@ import type { PeerState } from './peer-state.ts';
 
 /** A swap that loses to the primary's change of the holders is judged anew, at most this often. */
 const ATTEMPTS_MAX = 3;
+const SILENCE_POLL_MS = 100;
 
 export interface EpochClaimsParts {
   readonly clock: Clock;
@@ -24,6 +25,7 @@ export interface EpochClaimsParts {
   readonly register: RecordRegister;
   readonly probe: Pick<ProbeEntry, 'testWrite'>;
   readonly proof: { readonly refutation: string | undefined };
+  readonly takeover: { readonly isDue: boolean };
   /** Tries to show that this node's disk is neither rolled back nor a clone. Returns why that has failed. */
   readonly doubtOf: (peers: readonly PeerState[]) => string | undefined;
   /** Is told which record binds this node in its new epoch. Null means that none does. */
@@ -78,6 +80,13 @@ export class EpochClaims {
         `the arbiter takes no writes, so it could not record the new primary: ${messageOf(error)}`,
       );
     });
+  }
+
+  /** Resolves when this node could take over from a silent primary. Rejects when the signal aborts. */
+  async untilTakeoverIsDue(signal: AbortSignal): Promise<void> {
+    const { clock, takeover } = this.#parts;
+    do await sleep(clock, SILENCE_POLL_MS, signal);
+    while (!takeover.isDue);
   }
 
   /**

@@ -75,6 +75,9 @@ const WORDS: Readonly<Record<PromotionKind, string>> = {
   forced: 'a forced failover',
 };
 
+/** How the wait for the end of the primary's epoch has ended. An error is the primary's refusal. */
+type HandoverOutcome = 'ended' | 'late' | 'silent' | ShiplogError;
+
 export interface PromotionParts {
   readonly environment: Environment;
   readonly logger: Logger;
@@ -308,43 +311,56 @@ export class Promotion {
     const vote = this.#newVote('switchover', answers, primary.promisedMax);
     await this.#failover.book.cast(vote);
     this.#step('stopping-writes', `${primary.name} finishes the writes it has taken and ends its epoch`);
+    const waiting = new AbortController();
+    const waits = [this.#awaitHandover(primary, vote, waiting.signal)];
+    // A primary that dies in the middle must not hold up the takeover, which needs this promotion to end.
+    const { claims } = this.#parts;
+    if (claims !== undefined) waits.push(claims.untilTakeoverIsDue(waiting.signal).then(() => 'silent'));
+    const outcome = await Promise.race(waits).finally(() => waiting.abort());
+    if (outcome === 'ended') return await this.#open('switchover', vote, asked, null, []);
+
+    await this.#giveUp(vote, outcome === 'late' ? members : []);
+    if (outcome instanceof Error) return this.#refuse(this.#refusalFrom(outcome));
+    this.#refuse({
+      code: 'promotion-refused',
+      message:
+        outcome === 'silent'
+          ? `${primary.name} has fallen silent: the switchover is cancelled, so that a holder can take over`
+          : `${primary.name} did not hand over within ${CATCH_UP_TIMEOUT_MS} ms: ` +
+            `the switchover is cancelled, and ${primary.name} takes writes again as soon as it hears of that`,
+      betterUrl: null,
+      command: `${COMMANDS.promote} ${this.#facts.peerState().url}`,
+    });
+  }
+
+  /** Asks the primary to end its epoch, and waits for that record in this node's log. */
+  async #awaitHandover(primary: PeerState, vote: Vote, signal: AbortSignal): Promise<HandoverOutcome> {
     try {
       await this.#failover.peers.askHandover(primary, vote.epoch);
     } catch (error) {
       // Give up only if the primary explicitly refused, which proves that it did not end its epoch. After any
       // other error the outcome is unknown, so wait and see whether the epoch-end record arrives.
       if (isShiplogError(error) && error.code !== 'peer-protocol' && error.code !== 'outcome-unknown') {
-        await this.#giveUp(vote, []);
-        return this.#refuse(this.#refusalFrom(error));
+        return error;
       }
+      signal.throwIfAborted();
       this.#parts.logger.warn('no answer to the handover; waiting for the end of the epoch in the log', {
         reason: messageOf(error),
       });
     }
+    signal.throwIfAborted();
     this.#step('catching-up', 'taking what is left of the log');
-    if (!(await this.#isEndedInTime(vote.epoch.id))) {
-      await this.#giveUp(vote, members);
-      return this.#refuse({
-        code: 'promotion-refused',
-        message:
-          `${primary.name} did not hand over within ${CATCH_UP_TIMEOUT_MS} ms: ` +
-          `the switchover is cancelled, and ${primary.name} takes writes again as soon as it hears of ` +
-          'that',
-        betterUrl: null,
-        command: `${COMMANDS.promote} ${this.#facts.peerState().url}`,
-      });
-    }
-    await this.#open('switchover', vote, asked, null, []);
+    return (await this.#isEndedInTime(vote.epoch.id, signal)) ? 'ended' : 'late';
   }
 
-  async #isEndedInTime(epochId: string): Promise<boolean> {
+  async #isEndedInTime(epochId: string, signal: AbortSignal): Promise<boolean> {
     const deadline = deadlineAfter(
       this.#parts.environment.clock,
       CATCH_UP_TIMEOUT_MS,
       () => new Error('the deadline'),
     );
     try {
-      await this.#parts.epochs.untilEnded(epochId, deadline.signal);
+      await this.#parts.epochs.untilEnded(epochId, AbortSignal.any([signal, deadline.signal]));
       return true;
     } catch {
       return false;

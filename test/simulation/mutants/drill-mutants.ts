@@ -100,6 +100,14 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     caughtAt: 1,
   },
   {
+    name: 'switchover-outwaits-a-dead-primary',
+    bug: 'B38',
+    story: 'the target of a switchover goes on waiting for a silent primary, and so does not take over',
+    edits: [{ file: 'cluster/failover/epoch-claims.ts', from: '(!takeover.isDue)', to: '(true)' }],
+    plan: { ...drillPlan('primary-fails-during-a-switchover'), nodeCount: 2 },
+    caughtAt: 1,
+  },
+  {
     name: 'stuck-primary-keeps-the-role',
     bug: 'B38',
     story: 'a primary whose writes wait for the arbiter does not hand over to a holder that reaches it',

@@ -28,6 +28,15 @@ export const SICKNESSES = {
     void scene.world.probe(scene.primary, 'local', RECOVERY_MS);
     return { ...scene.takeover(NOTICED_MS), end };
   },
+  'primary-fails-during-a-switchover': async (scene) => {
+    const { world, primary, replica } = scene;
+    const mendDisk = primary.hangDisk();
+    void scene.promote(replica);
+    await world.within(RECOVERY_MS, () => primary.node?.report.status().state === 'handing-over');
+    const fault = scene.random.pick(['none', 'kill', 'power-cut'] as const);
+    if (fault === 'none') return { ...scene.takeover(NOTICED_MS), end: mendDisk };
+    return { ...scene.takeover(), end: allOf(mendDisk, holdDown([primary], fault)) };
+  },
   'primary-stalls-and-dies': async (scene) => {
     const { world, arbiter } = scene;
     const { record } = arbiter;
