@@ -1,5 +1,5 @@
 /** What befalls machines, disks and the network, drawn from the seed. Every fault has an end of its own. */
-import type { ExchangeInfo, Fault } from '../support/memory-transport.ts';
+import type { ExchangeInfo, Fault, FlowFault } from '../support/memory-transport.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { ArbiterFaults } from './failover/arbiter-faults.ts';
 import { type ArbiterFaultName, type FaultName, pickWeighted } from './plan.ts';
@@ -14,6 +14,7 @@ export class Nemesis {
   readonly #random: SeededRandom;
   readonly #exchangeRandom: SeededRandom;
   readonly #arbiterFaults: ArbiterFaults | undefined;
+  readonly #trickles: { pieceBytes: number }[] = [];
   #badness = 0;
 
   constructor(world: World) {
@@ -34,6 +35,7 @@ export class Nemesis {
       lasting.push(this.#befall(pickWeighted(this.#random, faults)));
     }
     await Promise.all(lasting);
+    for (const trickle of this.#trickles) trickle.pieceBytes = Number.POSITIVE_INFINITY;
     if (this.#arbiterFaults !== undefined) await this.#arbiterFaults.finish();
   }
 
@@ -315,7 +317,14 @@ export class Nemesis {
       default:
         return exchange.target.startsWith('/peer/')
           ? { repeatAfterMs: random.below(5_000) }
-          : { responseBody: { pieceBytes: 1 + random.below(100) } };
+          : { responseBody: this.#trickle(1 + random.below(100)) };
     }
+  }
+
+  /** A stream that trickles never breaks, so this fault has to end together with the others. */
+  #trickle(pieceBytes: number): FlowFault {
+    const fault = { pieceBytes };
+    this.#trickles.push(fault);
+    return fault;
   }
 }

@@ -60,6 +60,7 @@ export class Drills {
 
   /** Runs the plan's drills. Returns false, with a violation noted, if the cluster does not heal. */
   async run(): Promise<boolean> {
+    await this.#arbiter.untilLateWritesLand();
     if (!(await this.#heals('the faults'))) return false;
     // One successor makes a failover possible. A second may learn only a report later that the primary is proven.
     if (this.#world.counters.faults > 0) await this.#world.sleep(RECOVERY_MS);

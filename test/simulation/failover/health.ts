@@ -7,6 +7,7 @@ export function isHealthy(world: World): boolean {
   const machines = world.machines.filter((machine) => !isChained(world, machine));
   const holders = world.arbiter?.record?.holders ?? [];
   return (
+    world.arbiter?.primary?.node?.role === 'primary' &&
     holders.length === machines.length &&
     machines.every(
       ({ node }) =>

@@ -46,6 +46,7 @@ export class SimulatedArbiter {
   #stored: StoredText | null = null;
   #probe: StoredText | null = null;
   #probeCount = 0;
+  #lastLateWriteMs = 0;
   #record: StoredRecord | undefined;
   /** True from a restore until the next swap. The record may be outdated then, through no fault of a node. */
   #isRestored = false;
@@ -125,6 +126,12 @@ export class SimulatedArbiter {
     this.#traps = [];
   }
 
+  /** Waits for the writes that have timed out and are still to be applied. */
+  async untilLateWritesLand(): Promise<void> {
+    const leftMs = this.#lastLateWriteMs - this.#world.clock.monotonicMs();
+    if (leftMs > 0) await this.#world.sleep(leftMs);
+  }
+
   async #call<Value>(
     { machine, clock }: { readonly machine: SimulatedMachine; readonly clock: Clock },
     signal: AbortSignal,
@@ -163,7 +170,9 @@ export class SimulatedArbiter {
     const isMishandled = this.#troubles.includes('flaky') && this.#random.chance(FLAKY_SHARE);
     if (isMishandled && isWrite && this.#random.chance(0.5)) {
       if (name === 'swap') this.#world.counters.lateSwaps += 1;
-      this.#world.clock.setTimer(this.#random.below(this.#random.pick(LATE_SWAP_MS)), execute);
+      const delayMs = this.#random.below(this.#random.pick(LATE_SWAP_MS));
+      this.#world.clock.setTimer(delayMs, execute);
+      this.#lastLateWriteMs = Math.max(this.#lastLateWriteMs, this.#world.clock.monotonicMs() + delayMs);
       throw new Error('the arbiter has timed out');
     }
     const value = execute();
