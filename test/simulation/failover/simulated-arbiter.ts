@@ -34,6 +34,7 @@ const SLOW_MS = [200, 800, 3_000] as const;
 const LATE_SWAP_MS = [300, 2_000, 8_000] as const;
 /** A flaky arbiter mishandles this share of the calls. */
 const FLAKY_SHARE = 0.6;
+const ONE_WAY_MS_MAX = 500;
 
 export class SimulatedArbiter {
   readonly holderJudge: HolderJudge;
@@ -92,8 +93,10 @@ export class SimulatedArbiter {
     };
   }
 
-  /** Returns true if a call of this machine would succeed now, without delay. */
+  /** Returns true if a call of this machine would succeed now, within about a second. */
   serves({ network, url }: SimulatedMachine): boolean {
+    const { plan, networkSlowness } = this.#world;
+    if (plan.networkMs * networkSlowness > ONE_WAY_MS_MAX) return false;
     return (
       this.#troubles.length === 0 && network.isOpen(url, ARBITER_URL) && network.isOpen(ARBITER_URL, url)
     );
