@@ -72,7 +72,7 @@ describe('data calls on a node', () => {
       });
 
       it('do not show what others may lack before they show it', async () => {
-        const { promise, resolve } = Promise.withResolvers<void>();
+        const { promise, resolve } = Promise.withResolvers<undefined>();
         server.node.step = {
           ...server.node.step,
           untilEverywhere: (lsn) => (lsn === 42 ? promise : undefined),
@@ -89,8 +89,14 @@ describe('data calls on a node', () => {
         expect(await reading, 'what was found').to.equal('value');
       });
 
+      it('keep the doubt with which their wait has ended, although they are in step again', async () => {
+        server.node.step = { ...server.node.step, untilEverywhere: () => Promise.resolve('alone') };
+        expect(stepOf(await server.fetch('/get/key'))).to.equal('alone');
+        await problemOf(await server.fetch('/get/key?read=step'), 503, 'not-in-step');
+      });
+
       it('name the position at which they read, though later writes came while they waited', async () => {
-        const untilEverywhere = async (): Promise<void> => {
+        const untilEverywhere = async (): Promise<undefined> => {
           await Promise.resolve();
           server.node.lsn += 1;
         };
@@ -150,7 +156,7 @@ describe('data calls on a node', () => {
 
       it('say so if the node fell out of step while they waited for the others', async () => {
         const { step } = server.node;
-        const untilEverywhere = async (): Promise<void> => {
+        const untilEverywhere = async (): Promise<undefined> => {
           await Promise.resolve();
           server.node.step = { ...step, doubt: 'alone', isSure: false };
         };

@@ -44,7 +44,7 @@ export class ReplicatedReads {
    * @param applying the wait for the replicas that are in step. Usually they include all holders.
    * @throws ShiplogError `not-ready` if this node learns meanwhile that another node has taken over.
    */
-  async untilReplicated(lsn: number, applying: Promise<void>): Promise<void> {
+  async untilReplicated(lsn: number, applying: Promise<unknown>): Promise<void> {
     const { node, role, generation } = this.#options;
     const position = generation.engine?.history.positionOf(lsn);
     await applying;

@@ -26,9 +26,13 @@ export interface StepReadsApi {
    * Delays the response to a read until the key's last write is applied on every node that serves
    * up-to-date reads. Otherwise a client could get the new value here, and then the old value elsewhere.
    * @param lsn the LSN of the key's last write, or undefined if the key does not exist.
-   * @returns undefined if no wait is needed.
+   * @returns undefined if no wait is needed. If the wait ends early because this node falls out of step, the
+   * promise gives that doubt. It holds for the read even if the node is back in step a moment later.
    */
-  untilEverywhere(lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined;
+  untilEverywhere(
+    lsn: number | undefined,
+    key: string | ByteRange,
+  ): Promise<StepDoubt | undefined> | undefined;
   /** The LSN through which no automatic failover discards the log. It is Infinity without an arbiter. */
   readonly replicatedLsn: number;
   /**

@@ -114,7 +114,10 @@ export class StepReads implements StepReadsApi {
     return expectedError('not-in-step', `${this.#options.node.name} ${why}`);
   }
 
-  untilEverywhere(lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined {
+  untilEverywhere(
+    lsn: number | undefined,
+    key: string | ByteRange,
+  ): Promise<StepDoubt | undefined> | undefined {
     const { minAppliedLsn } = this;
     if (lsn !== undefined && lsn <= minAppliedLsn) return undefined;
     const { engine } = this.#options.generation;
@@ -122,7 +125,10 @@ export class StepReads implements StepReadsApi {
     const restsOnLsn = this.restsOnLsn(lsn, key);
     // Only the primary waits while it is out of step. A replica goes on answering, with the warning `behind`.
     if (restsOnLsn > this.#replicated.replicatedLsn) {
-      return this.#replicated.untilReplicated(restsOnLsn, this.#untilApplied(restsOnLsn));
+      const applying = this.#untilApplied(restsOnLsn);
+      return this.#replicated
+        .untilReplicated(restsOnLsn, applying)
+        .then(async () => (restsOnLsn > this.minAppliedLsn ? await applying : undefined));
     }
     return restsOnLsn <= minAppliedLsn || !this.isInStep ? undefined : this.#untilApplied(restsOnLsn);
   }
@@ -132,7 +138,7 @@ export class StepReads implements StepReadsApi {
     return lsn ?? engine?.table.lastLsnOf(typeof key === 'string' ? key : textOf(key)) ?? 0;
   }
 
-  async #untilApplied(lsn: number): Promise<void> {
+  async #untilApplied(lsn: number): Promise<StepDoubt | undefined> {
     const deadline = deadlineAfter(
       this.#options.node.environment.clock,
       this.#options.node.arbiter === undefined ? APPLY_TIMEOUT_MS : HOLDERS_TIMEOUT_MS,
@@ -146,5 +152,6 @@ export class StepReads implements StepReadsApi {
     } finally {
       deadline.cancel();
     }
+    return this.doubt;
   }
 }

@@ -81,7 +81,11 @@ export function untilEverywhere(
   if (waiting !== undefined) {
     // The data is already read. It stays doubtful, even if the node gets into step during the wait.
     request.earlierDoubt ??= node.step.doubt;
-    return waiting.then(() => verifyStep(request, node));
+    return waiting.then((doubt) => {
+      request.earlierDoubt ??= doubt;
+      if (doubt !== undefined && request.head.reading.isSure) throw node.step.notSure();
+      verifyStep(request, node);
+    });
   }
   verifyStep(request, node);
   return undefined;
