@@ -29,7 +29,7 @@ export interface ProofParts extends ChallengerParts {
   readonly node: Pick<ClusterOptions, 'restartGraceMs'>;
   readonly directory: Pick<DataDirectory, 'identity' | 'isCopy'>;
   readonly facts: NodeFacts;
-  readonly upstream: Pick<UpstreamLink, 'lastHeartbeat'>;
+  readonly upstream: Pick<UpstreamLink, 'lastHeartbeat' | 'primaryContactMs'>;
   readonly step: Pick<StepReadsApi, 'isSure'>;
   readonly file: Pick<FailoverFile, 'isCopiedSinceBinding'>;
   readonly register: RecordRegister;
@@ -95,7 +95,14 @@ export class Proof {
     }
     this.#sampledRecord = register.known;
     if (facts.state === 'following' && step.isSure && this.isPrimaryProven) this.accept();
-    if (this.#trial && this.#nowMs() - this.#trial.wantedMs > TRIAL_IDLE_MS) this.#trial = undefined;
+    if (this.#trial && !this.#isWanted(this.#trial)) this.#trial = undefined;
+  }
+
+  /** A node that hears a primary needs no trial, and its challenges would overwrite those of the primary. */
+  #isWanted({ wantedMs }: Trial): boolean {
+    const { facts, upstream } = this.#parts;
+    const hearsPrimary = facts.state === 'following' && upstream.primaryContactMs > wantedMs;
+    return !hearsPrimary && this.#nowMs() - wantedMs <= TRIAL_IDLE_MS;
   }
 
   /** Takes this process as proven from now on. */
