@@ -76,6 +76,8 @@ const FINAL_REFUSALS = [
 const DUPLICATE_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
 const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 3_000;
+/** With an arbiter, a restarted primary's writes wait for its holders, so they look for it more often. */
+const HOLDER_BACKOFF_MS_MAX = 500;
 /**
  * This text is appended to the timeout error if the upstream's data has always arrived with long gaps. A
  * likely cause is a proxy that buffers the stream.
@@ -206,6 +208,7 @@ export class LogReceiver {
 
   async #run(): Promise<void> {
     const { clock, random, logger, metrics, upstreamUrl } = this.#options;
+    const backoffMsMax = this.#options.longLeases === undefined ? BACKOFF_MS_MAX : HOLDER_BACKOFF_MS_MAX;
     let backoffMs = BACKOFF_MS_MIN;
     while (!this.#stopping.signal.aborted) {
       const endBefore = this.#options.sink.end.lsn;
@@ -237,7 +240,7 @@ export class LogReceiver {
       metrics.streamReconnects.increment();
       const madeProgress =
         this.#options.sink.end.lsn > endBefore || clock.monotonicMs() - connectedMs > LIMITS.peerSilentMs;
-      backoffMs = madeProgress ? BACKOFF_MS_MIN : Math.min(backoffMs * 2, BACKOFF_MS_MAX);
+      backoffMs = madeProgress ? BACKOFF_MS_MIN : Math.min(backoffMs * 2, backoffMsMax);
       // Jitter keeps the replicas from all reconnecting at the same time.
       await sleep(clock, backoffMs * (0.5 + random.uniform()), this.#stopping.signal).catch(() => {});
     }
