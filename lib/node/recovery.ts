@@ -111,6 +111,7 @@ export class Recovery {
     switch (plan.kind) {
       case 'open-primary': {
         const begin = await this.#openAsPrimary();
+        if (facts.isCopy && (await this.#followSuccessor())) return 'recovered-as-replica';
         // Warn that the option `follow` has no effect on a primary. Skip the warning if the primary was
         // restored from a backup: such a node does contact the `follow` URL later, and logs its own warning.
         if (plan.isFollowIgnored && !isRestoredWithFollow(this.#options)) {
@@ -349,6 +350,20 @@ export class Recovery {
     if (formerUrl !== undefined) await members.keepUrl(formerUrl);
     this.#throwIfFailed();
     return wal.ended === undefined ? 'recovered-as-primary' : 'recovered-handed-over';
+  }
+
+  /**
+   * Makes the copy of a primary that had handed over a new replica, because the original is still a holder.
+   * @returns false if the node has no arbiter, or its log names no successor.
+   */
+  async #followSuccessor(): Promise<boolean> {
+    const { node, members, generation, idChange, upstreamAddress } = this.#options;
+    const successorId = generation.engine!.wal.ended?.targetNodeId;
+    const successor = members.all.find(({ nodeId }) => nodeId === successorId);
+    if (node.arbiter === undefined || successor === undefined) return false;
+    await idChange.takeNewId('this data directory is a copy, so it is no holder');
+    await upstreamAddress.set(successor.url, true);
+    return true;
   }
 
   /** Opens the first epoch of a cluster that is new or was restored from a snapshot. */

@@ -214,6 +214,8 @@ export class Failover {
     for (const peer of peers) {
       const known = members.all.find(({ nodeId }) => nodeId === peer.nodeId);
       if (known === undefined || known.url === peer.url) continue;
+      // A member that streams from this node has not moved: the answer is from a copy of it.
+      if (this.#facts.isStreamingTo(peer.nodeId)) continue;
       await members.add(peer).catch((error: unknown) => {
         // Ignore a full disk. The member's new URL stays in memory, and is saved once there is free space.
         if (!isDiskFull(error)) throw error;
