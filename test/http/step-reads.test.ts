@@ -85,7 +85,7 @@ describe('data calls on a node', () => {
         expect((await server.fetch('/get/none')).status).to.equal(404);
         expect(isAnswered).to.equal(false);
         server.node.rows.delete('key');
-        resolve();
+        resolve(undefined);
         expect(await reading, 'what was found').to.equal('value');
       });
 
