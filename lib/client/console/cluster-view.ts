@@ -39,10 +39,11 @@ export class ClusterView {
     const checks = whole?.checks ?? [];
     showChecks(checks);
     const readiness = status !== undefined && supports(checks, 'failover') ? failoverReadinessOf(status) : '';
-    say(byId('p', 'failover'), readiness, whole === undefined ? '' : 'good');
+    // The page has only this node's checks, so it ticks nothing that also rests on another node.
+    say(byId('p', 'failover'), readiness, '');
     const archive = archiveNoteOf(whole?.archive ?? null);
-    const isUnproven = archive.tone === 'good' && !supports(checks, 'archive');
-    say(byId('p', 'archive'), archive.text, isUnproven ? '' : archive.tone);
+    const isProven = supports(checks, 'archive') && this.#members.length <= 1;
+    say(byId('p', 'archive'), archive.text, archive.tone === 'good' && !isProven ? '' : archive.tone);
     this.#last = whole;
     if (status === undefined) return undefined;
     byId('figure', 'load').hidden = whole === undefined;
