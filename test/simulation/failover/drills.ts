@@ -64,6 +64,8 @@ export class Drills {
     if (!(await this.#heals('the faults'))) return false;
     // One successor makes a failover possible. A second may learn only a report later that the primary is proven.
     if (this.#world.counters.faults > 0) await this.#world.sleep(RECOVERY_MS);
+    // A stream that a fault has set to stall at some byte may have reached that byte only now.
+    if (!(await this.#heals('the faults'))) return false;
     for (const name of this.#world.plan.arbiter?.drills ?? []) {
       if (this.#world.machines.some((machine) => isChained(this.#world, machine))) break;
       const endDisturbance = this.#world.disturb();
