@@ -10,10 +10,10 @@ export function showChecks(checks: readonly Check[]): void {
   const summary = byId('summary', 'checks-summary');
   const heldCount = checks.filter(({ verdict }) => verdict === 'ok').length;
   const isFailing = checks.some(({ verdict }) => verdict === 'failed');
-  const tone = heldCount === checks.length ? 'good' : '';
   list.hidden = checks.length === 0;
   if (isFailing && summary.className !== 'bad') list.open = true;
-  say(summary, `${heldCount} of ${checks.length} checks hold on this node`, isFailing ? 'bad' : tone);
+  // The summary is never green, because a check may fail on another node.
+  say(summary, `${heldCount} of ${checks.length} checks hold on this node`, isFailing ? 'bad' : '');
   showRows(checks.toSorted((one, other) => Number(one.verdict === 'ok') - Number(other.verdict === 'ok')));
 }
 

@@ -52,7 +52,9 @@ export function warningsOf(status: ShownStatus): readonly string[] {
 
 /** Returns a sentence that says that automatic failover is ready, or an empty string if it is not. */
 export function failoverReadinessOf({ failover }: ShownStatus): string {
-  return failover?.isPossible === true ? `Automatic failover is ready, as far as this node sees. Arbiter: ${failover.arbiter}` : '';
+  return failover?.isPossible === true
+    ? `Automatic failover is ready, as far as this node sees. Arbiter: ${failover.arbiter}`
+    : '';
 }
 
 function standingOf({ nodeId, url }: MemberStatus, status: ShownStatus): Lag & Pick<MemberRow, 'role'> {

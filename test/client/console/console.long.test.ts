@@ -8,6 +8,7 @@ import { LIMITS } from '../../../lib/base/limits.ts';
 import { type Client, connect } from '../../../lib/client/index.ts';
 import { launchChromium } from '../../support/chromium.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
+import { failoverStatus } from '../../support/failover-status.ts';
 import { requires } from '../../support/requires.ts';
 
 describe('the console', () => {
@@ -487,6 +488,19 @@ describe('the console', () => {
   it("lists the node's checks", async () => {
     await visit(replica);
     await sees(/(\d+) of \1 checks hold on this node/);
+  });
+
+  it("shows no green line that another member's checks could refute", async () => {
+    await visit(primary);
+    await page.route('**/status*', async (route) =>
+      route.fulfill({ json: { ...(await primary.status()), failover: failoverStatus() } }),
+    );
+    await sees(/(\d+) of \1 checks hold on this node/);
+    await sees('Automatic failover is ready');
+    await sees('It reaches from');
+    await page.unrouteAll({ behavior: 'wait' });
+    const green = page.locator('#failover.good, #archive.good, #checks-summary.good');
+    expect(await green.allTextContents()).to.deep.equal([]);
   });
 
   it('shows how far the archive reaches', async () => {
