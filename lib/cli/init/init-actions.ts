@@ -9,7 +9,7 @@ import { type ClusterDescription, machinesOf, readDescription } from './cluster-
 import { ClusterFolder, type FolderOptions } from './cluster-folder.ts';
 import { type Machine, WITNESS_NAME, parseHost, parseMachine } from './machine.ts';
 import { installCommands, statusCommand } from './next-commands.ts';
-import { type RestoreFlags, bucketFlagsOf, orderRestore } from './order-restore.ts';
+import { type RestoreFlags, bucketFlagsOf, orderRestore, ownUrlsOf } from './order-restore.ts';
 import { type FileFlags, collectSharedFiles } from './shared-files.ts';
 import { type StoreFlags, isBucketUrl, storeUrlsFrom } from './store-urls.ts';
 
@@ -34,7 +34,7 @@ export async function setUpCluster(
   checkPlaceOfWitness(cluster);
   checkListenAddress(options.listenAddress, machinesOf(cluster));
   const userFiles = await collectSharedFiles(context, flags, stores);
-  const restore = flags.restore && (await orderRestore(context, stores, flags));
+  const restore = flags.restore && (await orderRestore(context, ownUrlsOf(stores, flags), flags));
   await ClusterFolder.create(context, { ...options, restore }, cluster, userFiles);
 
   terminal.success(`wrote ${directory}, with a folder for each machine and one for clients`);
@@ -71,7 +71,7 @@ export async function restoreCluster(
   checkListenAddress(options.listenAddress, machinesOf(cluster));
   const allFlags = { ...(await bucketFlagsOf(context, directory)), ...flags };
   const userFiles = await collectSharedFiles(context, allFlags, cluster);
-  const restore = await orderRestore(context, cluster, allFlags);
+  const restore = await orderRestore(context, ownUrlsOf(cluster, flags), allFlags);
   const folder = await ClusterFolder.open(context, { ...options, restore });
   await folder.rewrite(before, cluster, userFiles);
 

@@ -22,7 +22,7 @@ import { type MomentArgument, momentAt, showMoment } from '../arguments/moment-a
 import type { CommandContext } from '../command-context.ts';
 import { localTime } from '../terminal/local-time.ts';
 import { SHARED_FILES, type FileFlags } from './shared-files.ts';
-import { type StoreUrls, isBucketUrl } from './store-urls.ts';
+import { type StoreUrls, isBucketUrl, withoutRole } from './store-urls.ts';
 
 export interface RestoreFlags {
   /** Without a moment, this is true. */
@@ -64,6 +64,15 @@ export async function orderRestore(
   } finally {
     await opened.close();
   }
+}
+
+/**
+ * Returns the URLs by which `init` itself reaches the stores. A key on the command line replaces the nodes'
+ * role, which this machine may lack. A key in the cluster's folder does not: it may be for the other store.
+ */
+export function ownUrlsOf({ arbiter, archive }: StoreUrls, commandLine: FileFlags): StoreUrls {
+  if (commandLine.bucketCredentialsFile === undefined) return { arbiter, archive };
+  return { arbiter: arbiter && withoutRole(arbiter), archive: archive && withoutRole(archive) };
 }
 
 /** Returns flags that name the bucket's files in a cluster's folder, as far as it has them. */

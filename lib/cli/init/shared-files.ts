@@ -42,24 +42,32 @@ const GZIP_MAGIC = '1f8b';
  */
 export async function collectSharedFiles(
   context: CommandContext,
-  flags: FileFlags,
+  flags: FileFlags & { readonly restore?: unknown },
   stores: StoreUrls,
 ): Promise<Files> {
   return {
-    ...(await bucketFiles(context, flags, stores)),
+    ...(await bucketFiles(context, flags, stores, flags.restore !== undefined)),
     ...(await arbiterFiles(context, flags, stores)),
     ...(flags.package !== undefined && { [SHARED_FILES.package]: await readPackage(context, flags.package) }),
   };
 }
 
-async function bucketFiles(context: CommandContext, flags: FileFlags, stores: StoreUrls): Promise<Files> {
+async function bucketFiles(
+  context: CommandContext,
+  flags: FileFlags,
+  stores: StoreUrls,
+  isRestore: boolean,
+): Promise<Files> {
   if (!isBucketUrl(stores.arbiter) && !isBucketUrl(stores.archive)) {
     if ((flags.bucketCredentialsFile ?? flags.bucketCaFile) === undefined) return {};
     throw new ShiplogError('bad-flag', '--bucket-credentials-file and --bucket-ca-file need a bucket');
   }
   const needsKey = needsBucketKey(stores.arbiter) || needsBucketKey(stores.archive);
-  if (!needsKey && flags.bucketCredentialsFile !== undefined) {
-    throw new ShiplogError('bad-flag', 'a bucket with credentials=role takes no --bucket-credentials-file');
+  if (!needsKey && !isRestore && flags.bucketCredentialsFile !== undefined) {
+    throw new ShiplogError(
+      'bad-flag',
+      'a bucket with credentials=role takes no --bucket-credentials-file, except with --restore',
+    );
   }
   const { serverCas } = await readTls(context.environment.disk, {
     caFile: flags.bucketCaFile ?? variable(context.variables, 'AWS_CA_BUNDLE'),

@@ -53,6 +53,13 @@ export function needsBucketKey(url: string | undefined): boolean {
   return typeof location !== 'string' && location.credentials !== 'role';
 }
 
+/** Returns the URL at which a key reaches the same store. Only the URL of a bucket with a role changes. */
+export function withoutRole(url: string): string {
+  const location = parseS3Url(url);
+  if (typeof location === 'string' || location.credentials !== 'role') return url;
+  return formatS3Url({ ...location, credentials: undefined });
+}
+
 /** Writes out `endpoint=env`, because the nodes don't have this shell's variables. */
 function withEndpoint(url: string, variables: Variables): string {
   const location = parseS3Url(url);

@@ -1,8 +1,10 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { expect } from 'chai';
+import { stub } from 'sinon';
 import { rejectionOf } from '../../env/rejection.ts';
 import { TestCluster, eventually } from '../../support/cluster.ts';
+import { MinioServer } from '../../support/minio-server.ts';
 import { requires } from '../../support/requires.ts';
 import { InitFolder } from './init-folder.ts';
 
@@ -65,6 +67,39 @@ describe('shiplog init --restore', () => {
     expect((await rejectionOf(folder.init('--archive', '/other', '--restore'))).message).to.include(
       'another arbiter or archive',
     );
+  });
+
+  it('reads a bucket with the named key, and leaves the nodes their role', async function () {
+    requires(this, 'minio');
+    const minio = await MinioServer.start();
+    const variables = stub(process, 'env').value({ ...process.env, ...minio.variables });
+    try {
+      const node = await cluster!.start('lost', {
+        archive: minio.urlOf('shop/archive'),
+        'archive-interval-ms': 100,
+      });
+      await node.set('one', 'x');
+      const { durable } = (await node.status()).positions;
+      await eventually(async () => (await node.status()).archive?.position === durable);
+      node.signal('SIGKILL');
+
+      folder.variables = { AWS_EC2_METADATA_DISABLED: 'true' };
+      const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = minio.variables;
+      const key = `[default]\naws_access_key_id = ${id}\naws_secret_access_key = ${secret}\n`;
+      const keyFlag = ['--bucket-credentials-file', folder.userFile('key', key)];
+      const pair = ['10.0.0.1', '10.0.0.2', '--bucket', `${minio.urlOf('shop')}&credentials=role`];
+      expect(await rejectionOf(folder.init(...pair, ...keyFlag))).to.include({ code: 'bad-flag' });
+      // The second run finds the folder of the first.
+      for (const flags of [pair, []]) {
+        expect((await folder.init(...flags, ...keyFlag, '--restore')).stderr).to.include('with 1 key.');
+        expect(folder.configuration('node1')['arbiter']).to.include('credentials=role');
+        expect(folder.configuration('node1')['archive']).to.include('credentials=role');
+        expect(Object.values(folder.files()).join()).not.to.include(secret);
+      }
+    } finally {
+      variables.restore();
+      await minio.close();
+    }
   });
 
   it('writes nothing if it has nothing to restore', async () => {
