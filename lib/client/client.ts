@@ -195,7 +195,7 @@ export class Client {
   /**
    * Deletes all keys in a range, in many batches. `timeout` limits the wait for each of the node's progress
    * reports, not the whole deletion.
-   * @returns the number of deleted keys.
+   * @returns the number of deleted keys. It leaves out those of an attempt that failed or got no answer.
    * @throws OutcomeUnknown if the deletion is interrupted.
    */
   async clear(options: KeysRange & { readonly all?: boolean } & CallOptions): Promise<number> {
@@ -204,6 +204,7 @@ export class Client {
       method: 'DELETE',
       target: `/keys${calls.queryOf({ prefix, from, before, all: all === true ? 'yes' : undefined })}`,
       isWrite: true,
+      ignoresIdempotencyKey: true,
     } as const;
     const { lines } = await this.session.lines<{ type: string; deleted: number; position: string }>(
       request,

@@ -31,6 +31,8 @@ export type RequestLane = 'read' | 'write' | 'lock';
 export interface CallRequest extends HttpRequest {
   readonly body?: string | Uint8Array;
   readonly isWrite?: true;
+  /** Set this if nodes ignore the write's idempotency key, so that each attempt is executed. */
+  readonly ignoresIdempotencyKey?: true;
   /** If set, a missing key gives the result undefined instead of an error. */
   readonly mayBeAbsent?: true;
   /** By default, `isWrite` decides the lane. */

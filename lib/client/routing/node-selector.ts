@@ -116,6 +116,11 @@ export class NodeSelector {
     });
   }
 
+  /** Resolves with true if the node says in time that it is the primary. */
+  isPrimary(url: string): Promise<boolean> {
+    return this.#passes(url, '/primary', HEALTH_CHECK_MS).catch(() => false);
+  }
+
   async #askWhetherPrimary(url: string): Promise<void> {
     if (await this.#passes(url, '/primary', SEARCH_MS)) this.notePrimary(url);
   }

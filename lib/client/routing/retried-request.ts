@@ -81,7 +81,7 @@ export class RetriedRequest<Result> {
     this.#isWrite = request.isWrite === true;
     this.#deadline = deadline;
     this.#read = read;
-    this.#nextAttempt = new Countdown(context.channel.timers, () => this.#startAttempt());
+    this.#nextAttempt = new Countdown(context.channel.timers, () => void this.#onWaitOver());
   }
 
   /**
@@ -101,6 +101,20 @@ export class RetriedRequest<Result> {
     });
     result.then(removeListener, removeListener);
     return result;
+  }
+
+  /**
+   * Starts the next attempt, unless a live primary would execute it beside the silent one. Two attempts of a
+   * range delete would share the keys, and each would count only its own part.
+   */
+  async #onWaitOver(): Promise<void> {
+    const silent = this.#latest;
+    if (this.#request.ignoresIdempotencyKey && silent !== undefined && this.#running.has(silent)) {
+      const isPrimary = await this.#context.selector.isPrimary(silent.exchange.url);
+      if (!this.#running.has(silent)) return;
+      if (isPrimary) return this.#nextAttempt.start(this.#silenceMs);
+    }
+    this.#startAttempt();
   }
 
   #startAttempt(): void {
