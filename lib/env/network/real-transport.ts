@@ -15,8 +15,10 @@ import { TLSSocket } from 'node:tls';
 import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Timer } from '../time/clock.ts';
+import { ChunkOutlet } from './chunk-outlet.ts';
 import { LentBody } from './lent-body.ts';
 import { http, https } from './node-http.ts';
+import { PulledBody } from './pulled-body.ts';
 import { contextOf, reasonOf, serverNameOf } from './tls-client.ts';
 import { NO_TLS, type TlsCredentials } from './tls-credentials.ts';
 import {
@@ -317,8 +319,7 @@ class Exchange {
         void this.abort(new Error('the peer answered without reading the whole request'));
       }
     });
-    const chunks =
-      this.#lent?.take(message) === true ? this.#lent : message.iterator({ destroyOnReturn: true });
+    const chunks = this.#lent?.take(message) === true ? this.#lent : new PulledBody(message);
     return {
       status: message.statusCode!,
       headers: Object.fromEntries(
@@ -345,6 +346,7 @@ class Exchange {
    */
   async #pump(source: AsyncIterator<Uint8Array>): Promise<void> {
     const outgoing = this.#outgoing;
+    const outlet = new ChunkOutlet(outgoing);
     // If the exchange ends before the whole body is sent, close the body's iterator. Do not await that,
     // because the iterator may be waiting forever for its next chunk.
     outgoing.once('close', () => {
@@ -359,7 +361,7 @@ class Exchange {
           outgoing.end();
           return;
         }
-        if (!outgoing.write(value)) await this.#drained();
+        if (!outlet.trySend(value) && !outgoing.write(value)) await this.#drained();
       }
     } catch (error) {
       await this.abort(error);

@@ -3,11 +3,10 @@
  * and each reason is logged at most once a minute.
  */
 import type { Socket } from 'node:net';
-
-import type { Clock } from '../../env/time/clock.ts';
 import { readDescriptorLimit } from '../../env/disk/descriptor-limit.ts';
+import { descriptorOf } from '../../env/network/socket-outlet.ts';
 import type { LogFields, Logger } from '../../env/observe/logger.ts';
-import { descriptorOf } from './node-insides.ts';
+import type { Clock } from '../../env/time/clock.ts';
 
 const LOG_INTERVAL_MS = 60_000;
 /**

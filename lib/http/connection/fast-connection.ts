@@ -9,9 +9,9 @@
  * - `PENDING_MAX` requests are unanswered.
  */
 import type { Socket } from 'node:net';
-
 import type { BodyReservation } from '../../base/body-budget.ts';
 import type { SpareMemory } from '../../base/spare-memory.ts';
+import { SocketOutlet } from '../../env/network/socket-outlet.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { AnswerBuffer } from '../answer/answer-buffer.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
@@ -21,7 +21,7 @@ import { type KnownHeads, RequestReader } from '../request/request-reader.ts';
 import type { FastPathHost } from './fast-path-host.ts';
 import type { HandOverReason } from './hand-over-reasons.ts';
 import { destroyAfter } from './lingering-close.ts';
-import { type InputBuffer, SocketOutlet } from './node-insides.ts';
+import type { InputBuffer } from './node-insides.ts';
 
 export const PENDING_MAX = 256;
 /** If a request head arrives in more chunks than this, the connection is handed over to node:http. */

@@ -8,14 +8,16 @@
  * Responses have no limits here. Each handler must detect a stalled connection, for example with heartbeats.
  */
 
+import type { BodyReservation } from '../../base/body-budget.ts';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { ChunkOutlet } from '../../env/network/chunk-outlet.ts';
+import { PulledBody } from '../../env/network/pulled-body.ts';
 import type { TransportHandler, TransportRequest, TransportResponse } from '../../env/network/transport.ts';
-import type { BodyReservation } from '../../base/body-budget.ts';
+import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 import { drainAfter } from '../connection/lingering-close.ts';
 import type { HttpContext, RouteOptions } from '../http-context.ts';
 import { announcesBody, readRequestBody } from '../request/request-body.ts';
-import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 
 /**
  * How a request body reaches the handler:
@@ -99,8 +101,7 @@ async function bodyOf(
     });
   }
   if (req.headers.expect !== undefined) res.writeContinue();
-  // Keep the connection open if the handler stops reading the body early, because it may still respond.
-  return req.iterator({ destroyOnReturn: false }) as AsyncIterable<Uint8Array>;
+  return new PulledBody(req);
 }
 
 function documentTooLarge(got: string): ShiplogError {
@@ -121,12 +122,13 @@ async function send(ctx: HttpContext, response: TransportResponse): Promise<void
   }
   // Send the response head now. A replication stream may have no body bytes to send for a while.
   res.flushHeaders();
+  const outlet = new ChunkOutlet(res);
   const writer = new ResponseWriter(res);
   // Close the connection as soon as the handler aborts. The loop below might not notice, because it may be
   // stuck writing to a client that has stopped reading.
   response.abort?.addEventListener('abort', () => res.destroy(), { once: true });
   for await (const chunk of response.body) {
-    if (chunk.length > 0 && !(await writer.write(chunk))) return;
+    if (!outlet.trySend(chunk) && !(await writer.write(chunk))) return;
   }
   res.end();
 }

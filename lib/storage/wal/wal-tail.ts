@@ -78,8 +78,10 @@ export class WalTail {
    * the caller must copy them before it awaits anything.
    */
   at(segment: Segment, offset: number): Buffer | undefined {
-    let low = this.#first;
     let high = this.#groups.length - 1;
+    // A reader that keeps up asks for the newest group, and needs no search.
+    const newest = this.#groups.at(-1);
+    let low = newest?.segment === segment && offset >= newest.offset ? high : this.#first;
     while (low <= high) {
       const middle = (low + high) >> 1;
       const group = this.#groups[middle]!;

@@ -1,11 +1,11 @@
+import { expect } from 'chai';
 import { once } from 'node:events';
 import { closeSync, fstatSync, mkdtempSync, openSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { expect } from 'chai';
-
-import { SocketOutlet, descriptorOf } from '../../../lib/http/connection/node-insides.ts';
+import { SocketOutlet } from '../../../lib/env/network/socket-outlet.ts';
+import { descriptorOf } from '../../../lib/http/connection/node-insides.ts';
 import { type SocketPair, socketPair } from './socket-pair.ts';
 
 describe('SocketOutlet', () => {
