@@ -10,6 +10,7 @@ import { type ShiplogError, assert, isShiplogError, isDiskFull } from '../base/e
 import type { Batch } from '../protocol/operation.ts';
 import { OperationCursor, operationCount } from '../protocol/operation-codec.ts';
 import type { Metrics } from '../env/observe/metrics.ts';
+import type { Checkpointer } from './table/checkpointer.ts';
 import type { VisibleTable } from './table/visible-table.ts';
 import type { WriteThrottle } from './write-throttle.ts';
 import type { AckBoundFile } from './wal/ack-bound-file.ts';
@@ -20,11 +21,8 @@ export interface CommitterOptions {
   readonly table: VisibleTable;
   readonly metrics: Metrics;
   readonly throttle: Pick<WriteThrottle, 'admit'>;
-  /**
-   * The log may grow only by a limited number of bytes after the last checkpoint. This function resolves once
-   * the log is within that limit. Commits wait for it.
-   */
-  readonly waitForCheckpoint: () => Promise<void>;
+  /** The log may grow only by a limited number of bytes after the last checkpoint. Commits wait for that. */
+  readonly checkpointer: Pick<Checkpointer, 'hasCapacity' | 'waitForCapacity'>;
   /** Commits wait while an ack bound is being withdrawn, because their writes may break its promise. */
   readonly ackBound?: Pick<AckBoundFile, 'withdrawal'>;
   /** Called once, when the log has failed and must not take another write. */
@@ -94,7 +92,9 @@ export class Committer {
       // Wait for SQLite to catch up with the log, unless the commit contains a control record. Control
       // records begin or end an epoch. A promotion writes them, and must succeed even when a full disk blocks
       // SQLite.
-      if (sources.every(({ control }) => control === undefined)) await this.#waitForCapacity(sources);
+      const isData = sources.every(({ control }) => control === undefined);
+      const waiting = isData ? this.#admit(sources) : undefined;
+      if (waiting !== undefined) await waiting;
       const batches = await this.#append(sources);
       table.show(batches);
       for (const batch of batches) {
@@ -112,11 +112,19 @@ export class Committer {
     }
   }
 
-  async #waitForCapacity(sources: readonly FrameSource[]): Promise<void> {
-    const throttled = this.#options.throttle.admit(payloadBytesOf(sources));
-    if (throttled !== undefined) await throttled;
+  /** Returns a promise only if the commit has to wait, which few do. */
+  #admit(sources: readonly FrameSource[]): Promise<void> | undefined {
+    const { throttle, table, checkpointer, ackBound } = this.#options;
+    const throttled = throttle.admit(payloadBytesOf(sources));
+    const hasCapacity = table.hasCapacity && checkpointer.hasCapacity;
+    const isFree = throttled === undefined && hasCapacity && ackBound?.withdrawal === undefined;
+    return isFree ? undefined : this.#waitForCapacity(throttled);
+  }
+
+  async #waitForCapacity(throttled: Promise<void> | undefined): Promise<void> {
+    await throttled;
     await this.#options.table.waitForCapacity();
-    await this.#options.waitForCheckpoint();
+    await this.#options.checkpointer.waitForCapacity();
     const withdrawal = this.#options.ackBound?.withdrawal;
     if (withdrawal !== undefined) await withdrawal;
   }

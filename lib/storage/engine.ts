@@ -162,7 +162,7 @@ export class Engine implements HotReads {
       table: this.table,
       metrics,
       ackBound,
-      waitForCheckpoint: () => this.#checkpointer.waitForCapacity(),
+      checkpointer: this.#checkpointer,
       onPoisoned: options.onFailed,
       onDiskFull: () => this.#noteDiskFull(),
     });

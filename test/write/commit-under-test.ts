@@ -153,7 +153,7 @@ export class CommitUnderTest {
       wal,
       table: this.table,
       metrics,
-      waitForCheckpoint: () => this.waitForCheckpoint(),
+      checkpointer: { hasCapacity: false, waitForCapacity: () => this.waitForCheckpoint() },
       onPoisoned: (error) => this.poisons.push(error),
       onDiskFull: () => {},
     });

@@ -92,7 +92,7 @@ export class StreamSession {
         this.#startCommitting();
         while (this.#pendingBytes > PENDING_BYTES_MAX && this.#isCommitting) await this.#committing;
         if (this.#sinkError !== undefined) throw this.#sinkError;
-        if (bytes.length < SMALL_CHUNK_BYTES) await this.#pauseIfBusy();
+        if (bytes.length < SMALL_CHUNK_BYTES && !this.#isAwaited) await this.#pauseIfBusy();
       }
     } finally {
       // Commit every complete frame, even if the connection broke right after the frame arrived.
@@ -189,7 +189,7 @@ export class StreamSession {
     // already.
     const hasPaused = this.#hasPaused;
     this.#hasPaused = false;
-    if (hasPaused || this.#isAwaited || sink.isAwaited) return;
+    if (hasPaused || sink.isAwaited) return;
     const readsBefore = sink.readCount;
     await nextTurn(clock);
     await nextTurn(clock);

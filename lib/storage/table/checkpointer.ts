@@ -96,7 +96,7 @@ export class Checkpointer implements Backlog {
    * @throws ShiplogError `stopping` if the node is stopping.
    */
   async waitForCapacity(): Promise<void> {
-    while (!this.#hasCapacity()) {
+    while (!this.hasCapacity) {
       if (this.#isStopped) throw new ShiplogError('stopping', 'this node is stopping; ask another one');
       this.request();
       const earlierRefusal = this.#lastRefusal;
@@ -105,7 +105,7 @@ export class Checkpointer implements Backlog {
     }
   }
 
-  #hasCapacity(): boolean {
+  get hasCapacity(): boolean {
     return this.headroomBytes >= 0;
   }
 
@@ -146,7 +146,7 @@ export class Checkpointer implements Backlog {
     }
     // Wake the waiting commits only if the checkpoint made progress or the log has room again. Otherwise each
     // woken commit would request another checkpoint at once, in a busy loop.
-    if (isFurther || this.#hasCapacity()) this.#progress.fire();
+    if (isFurther || this.hasCapacity) this.#progress.fire();
     this.#schedule(point === undefined ? RETRY_MS : this.#options.intervalMs);
   }
 

@@ -325,6 +325,10 @@ export class VisibleTable implements Backlog {
     if (operation.isData) this.#cache.update(bytes, operation, hash, lsn);
   };
 
+  get hasCapacity(): boolean {
+    return this.#unappliedBytes <= this.#plan.backlogBytesMax;
+  }
+
   /**
    * Applies backpressure: resolves when at most `bytesMax` of payload are waiting for the store.
    * @throws ShiplogError `disk-full`, `stopping`, or the error with which the store has failed.

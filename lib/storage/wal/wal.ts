@@ -289,8 +289,11 @@ export class Wal {
     }
   }
 
-  async #appendWithinSpace(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
-    if (!this.#needsRotation()) return this.#appendGroup(sources);
+  #appendWithinSpace(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
+    return this.#needsRotation() ? this.#rotateAndAppend(sources) : this.#appendGroup(sources);
+  }
+
+  async #rotateAndAppend(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
     try {
       await this.#rotate(sources[0]!);
     } catch (error) {

@@ -4,8 +4,7 @@ import { closeSync, fstatSync, mkdtempSync, openSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { SocketOutlet } from '../../../lib/env/network/socket-outlet.ts';
-import { descriptorOf } from '../../../lib/http/connection/node-insides.ts';
+import { SocketOutlet, descriptorOf } from '../../../lib/env/network/socket-outlet.ts';
 import { type SocketPair, socketPair } from './socket-pair.ts';
 
 describe('SocketOutlet', () => {
