@@ -3,6 +3,7 @@
  * code; commands reach them through `CommandContext`.
  */
 import { fstatSync } from 'node:fs';
+import { flushCompileCache } from 'node:module';
 import { resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { isatty } from 'node:tty';
@@ -49,6 +50,8 @@ async function run(): Promise<void> {
           // Import the server only when a node is started. The server is half of the program's code, and
           // loading it would dominate the start-up time of other commands.
           const { startServedNode } = await import('../server/start-served-node.ts');
+          // Node.js would save the compiled code only at a clean exit, too late for the start after a crash.
+          flushCompileCache();
           // Make new files private to this user, because other users must not read the data. SQLite creates
           // its files with the process's umask.
           process.umask(0o077);

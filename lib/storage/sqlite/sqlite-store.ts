@@ -124,6 +124,8 @@ const WAL_KEPT_BELOW_BYTES = 256 * MIB;
  */
 const WAL_REUSED_BYTES_MAX = 1024 * MIB;
 
+const SMALL_CHECKPOINT_BYTES = 16 * MIB;
+
 /** Up to this size, the buffer that passes transactions to the writer thread is never shrunk. */
 const SHARED_BYTES_KEPT = 16 * MIB;
 
@@ -141,6 +143,8 @@ export class SqliteStore implements Store {
   #givesSpaceBack: boolean;
   #freeBytes: number;
   #lastWrittenBytes = 0;
+  /** The bytes that transactions have added to SQLite's WAL since the last checkpoint began. */
+  #uncheckpointedBytes = 0;
   readonly #writer: StoreThread;
   /** The worker threads that start on first use and then keep running, by name. */
   readonly #lasting = new Map<LastingThread, Promise<StoreThread>>();
@@ -284,6 +288,7 @@ export class SqliteStore implements Store {
       this.#applied = next;
       this.#freeBytes = freeBytes;
       this.#lastWrittenBytes = writtenBytes;
+      this.#uncheckpointedBytes += writtenBytes;
       this.#rollingDigest = digest === null ? undefined : { lsn: next.lsn, digest };
     } catch (error) {
       throw storeError(error, `can't write to ${this.#path}`);
@@ -332,7 +337,7 @@ export class SqliteStore implements Store {
         this.#isCheckpointed = true;
         return await this.#writer.call('emptyWalOrSync', undefined);
       }
-      const checkpointer = await this.#lastingThread('checkpointer').catch(() => undefined);
+      const checkpointer = await this.#threadForCheckpoint();
       // The checkpointer thread could not start, perhaps for lack of file descriptors. Use the writer thread
       // instead.
       if (checkpointer === undefined) {
@@ -347,6 +352,14 @@ export class SqliteStore implements Store {
     } finally {
       this.#isCheckpointing = false;
     }
+  }
+
+  /** A thread costs 16 MiB, so the writer does the checkpoints until one is large enough to hold it up. */
+  async #threadForCheckpoint(): Promise<StoreThread | undefined> {
+    const isSmall = this.#uncheckpointedBytes <= SMALL_CHECKPOINT_BYTES;
+    this.#uncheckpointedBytes = 0;
+    if (isSmall && !this.#lasting.has('checkpointer')) return this.#writer;
+    return this.#lastingThread('checkpointer').catch(() => undefined);
   }
 
   /**

@@ -4,6 +4,7 @@
  * counts. They keep slow SQLite calls off the main thread.
  */
 import type { Database } from 'better-sqlite3';
+import { flushCompileCache } from 'node:module';
 import { constants, getPriority, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
 import { ShiplogError, assert, messageOf } from '../../base/errors.ts';
@@ -265,6 +266,9 @@ class SqliteWorker {
     return this.#writer;
   }
 }
+
+// Later threads then find this code compiled.
+flushCompileCache();
 
 const worker = new SqliteWorker();
 if (!(workerData as StoreThreadData).isAwaited) lowerPriority();
