@@ -1,3 +1,4 @@
+import type { Compress } from './format/compression.ts';
 import type { ObjectStore } from './object-store.ts';
 
 export interface ArchiveOptions {
@@ -8,4 +9,6 @@ export interface ArchiveOptions {
   readonly retentionMs: number;
   /** Above this size the oldest history goes before its time. The latest snapshot and its log always stay. */
   readonly sizeBytesMax: number | undefined;
+  /** The default is `compressAtOnce`. */
+  readonly compress?: Compress;
 }

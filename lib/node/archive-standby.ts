@@ -143,7 +143,7 @@ export class ArchiveStandby {
     const { archive, source } = this.#options;
     const { signal } = this.#closing;
     try {
-      await fillGaps(source, archive.store, signal);
+      await fillGaps(source, archive, signal);
       this.#filledBeforeLsn = beforeLsn;
       this.#fillFailure.end();
     } catch (error) {

@@ -2,7 +2,6 @@
 import { ArchiveReader } from '../../lib/archive/archive-reader.ts';
 import type { Catalog } from '../../lib/archive/catalog.ts';
 import { encodeEpochObject } from '../../lib/archive/format/epoch-object.ts';
-import { encodeLogObject } from '../../lib/archive/format/log-object.ts';
 import { type EncodedObject, markName } from '../../lib/archive/format/object-names.ts';
 import { encodeSnapshot } from '../../lib/archive/format/snapshot-encoder.ts';
 import { loadCatalog } from '../../lib/archive/load-catalog.ts';
@@ -15,6 +14,7 @@ import type { Value } from '../../lib/protocol/value.ts';
 import { encodeFrame, FRAME_HEADER_BYTES } from '../../lib/storage/wal/frame.ts';
 import { testEpoch } from '../support/log-writer.ts';
 import { MemoryObjectStore } from '../support/memory-object-store.ts';
+import { encodeLogObject } from './encode-log-object.ts';
 
 export const signal = new AbortController().signal;
 
@@ -85,7 +85,7 @@ export class ArchivedLog {
       wallMs,
     };
     const names: string[] = [];
-    for await (const object of encodeSnapshot(point, rows, partBytes)) names.push(this.#put(object));
+    for await (const object of encodeSnapshot(point, rows, { partBytes })) names.push(this.#put(object));
     return names;
   }
 

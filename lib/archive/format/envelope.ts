@@ -3,18 +3,18 @@
  * version and a checksum. Binary content is compressed, and documents are plain JSON.
  */
 import { createHash } from 'node:crypto';
-import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import * as v from 'valibot';
+import { constants, zstdDecompressSync } from 'node:zlib';
 import { assert, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { validated, WHOLE_NUMBER } from '../../base/schema.ts';
 import { damagedObject, newerFormat } from './object-errors.ts';
+import * as v from 'valibot';
 
 const FORMAT_VERSION = 1;
 const HEADER_BYTES = 16;
 
 /**
- * A writer ends an object when its content reaches this size. Compression is synchronous, so a larger
+ * A writer ends an object when its content reaches this size. Decoding is synchronous, so a larger
  * object would stall the event loop.
  */
 export const CONTENT_BYTES_TARGET = 4 * MIB;
@@ -24,14 +24,13 @@ export const CONTENT_BYTES_MAX = 48 * MIB;
 /** The first eight bytes of a log object and of a snapshot's part. */
 export type Magic = 'SHIPLOGL' | 'SHIPLOGP';
 
-export function packBinary(magic: Magic, content: Buffer): Buffer {
+export function packBinary(magic: Magic, content: Buffer, compressed: Buffer): Buffer {
   assert(content.length <= CONTENT_BYTES_MAX, `an object with ${content.length} bytes of content`);
   const header = Buffer.alloc(HEADER_BYTES);
   header.write(magic, 'latin1');
   header.writeUInt32LE(FORMAT_VERSION, 8);
   header.writeUInt32LE(content.length, 12);
-  const params = { [constants.ZSTD_c_compressionLevel]: 1, [constants.ZSTD_c_checksumFlag]: 1 };
-  return Buffer.concat([header, zstdCompressSync(content, { params })]);
+  return Buffer.concat([header, compressed]);
 }
 
 /** @throws ShiplogError `archive-damaged`. */

@@ -79,34 +79,23 @@ export class LogEncoder {
     this.#ref = extendedRef(this.#ref, this.#epoch, batch);
   }
 
-  /** Compresses the frames, of which there must be at least one. */
-  finish(): EncodedObject & LogObject {
+  get content(): Buffer {
+    return this.#content.subarray(0, this.#written.end);
+  }
+
+  /** Returns the object, which must have at least one frame. `compressed` is the compressed `content`. */
+  finish(compressed: Buffer): EncodedObject & LogObject {
     const clusterId = this.#clusterId;
     const ref = this.#ref;
     assert(ref !== undefined, 'a log object has a batch');
-    const body = packBinary('SHIPLOGL', this.#content.subarray(0, this.#written.end));
+    const body = packBinary('SHIPLOGL', this.content, compressed);
     return { kind: 'log', name: logName(clusterId, ref), sizeBytes: body.length, clusterId, ...ref, body };
   }
 
   #reserve(sizeBytes: number): void {
     if (sizeBytes <= this.#content.length) return;
-    this.#content = Buffer.concat([this.#content.subarray(0, this.#written.end)], sizeBytes);
+    this.#content = Buffer.concat([this.content], Math.max(sizeBytes, 2 * this.#content.length));
   }
-}
-
-/**
- * Encodes one or more consecutive batches of `epoch`.
- * @throws ShiplogError `log-damaged` if the batches don't continue `chainBefore`.
- */
-export function encodeLogObject(
-  clusterId: string,
-  epoch: EpochRef,
-  { chainBefore, batches }: LogContent,
-): EncodedObject & LogObject {
-  const scratch = Buffer.allocUnsafe(CHAIN_BYTES + contentBytesOfAll(batches));
-  const encoder = new LogEncoder(clusterId, epoch, chainBefore, scratch);
-  for (const batch of batches) encoder.add(batch);
-  return encoder.finish();
 }
 
 /**

@@ -2,6 +2,7 @@
 import { assert } from '../../base/errors.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
 import { TableDigester } from '../../storage/table/table-digest.ts';
+import { type Compress, compressAtOnce } from './compression.ts';
 import { CONTENT_BYTES_TARGET } from './envelope.ts';
 import { encodeManifest, type PartEntry, type SnapshotPoint, snapshotRefOf } from './manifest.ts';
 import { type EncodedObject, partName } from './object-names.ts';
@@ -10,16 +11,21 @@ import { PartEncoder } from './snapshot-part.ts';
 /** A node decodes a part in one turn of its event loop, and small rows cost more than their size suggests. */
 const PART_ROWS_MAX = 20_000;
 
+interface SnapshotEncoding {
+  /** A part ends when its content reaches this size, at the latest. */
+  readonly partBytes?: number;
+  readonly compress?: Compress | undefined;
+}
+
 /**
  * Yields a snapshot's parts, and then its manifest. The caller must have stored every part before it stores
  * the manifest.
  * @param rows all rows of the table, in the order of their keys' bytes.
- * @param partBytes a part ends when its content reaches this size, at the latest.
  */
 export async function* encodeSnapshot(
   point: SnapshotPoint,
   rows: AsyncIterable<KeyedRow> | Iterable<KeyedRow>,
-  partBytes = CONTENT_BYTES_TARGET,
+  { partBytes = CONTENT_BYTES_TARGET, compress = compressAtOnce }: SnapshotEncoding,
 ): AsyncGenerator<EncodedObject> {
   const { clusterId, lsn, chain, wallMs } = point;
   const history = point.history.through(lsn);
@@ -29,8 +35,8 @@ export async function* encodeSnapshot(
   const digester = new TableDigester();
   const parts: PartEntry[] = [];
 
-  function takePart(): EncodedObject {
-    const { body, entry } = encoder.take();
+  async function takePart(): Promise<EncodedObject> {
+    const { body, entry } = await encoder.take(compress);
     const name = partName(clusterId, snapshotRefOf(header), parts.length);
     parts.push(entry);
     return { name, body };

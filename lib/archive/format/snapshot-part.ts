@@ -3,6 +3,7 @@ import { readU64, writeU64 } from '../../base/integers.ts';
 import { CHARACTER_BYTES_MAX } from '../../base/utf8.ts';
 import { writeText, writeValue } from '../../protocol/operation-codec.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
+import type { Compress } from './compression.ts';
 import { packBinary, sha256Of, unpackBinary } from './envelope.ts';
 import type { PartEntry } from './manifest.ts';
 import { damagedObject } from './object-errors.ts';
@@ -68,8 +69,9 @@ export class PartEncoder {
   }
 
   /** Ends the part. The next row begins a new one. */
-  take(): { readonly body: Buffer; readonly entry: PartEntry } {
-    const body = packBinary('SHIPLOGP', this.#content.subarray(0, this.#contentBytes));
+  async take(compress: Compress): Promise<{ readonly body: Buffer; readonly entry: PartEntry }> {
+    const content = this.#content.subarray(0, this.#contentBytes);
+    const body = packBinary('SHIPLOGP', content, await compress(content));
     const entry = {
       firstKey: this.#firstKey,
       lastKey: this.#lastKey,

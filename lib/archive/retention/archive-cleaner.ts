@@ -179,7 +179,8 @@ export class ArchiveCleaner {
       if (totalBytes(joined) + totalBytes(run) > roomBytes) break;
       this.#joinedThroughLsn = run.at(-1)!.lastLsn;
       try {
-        for await (const { body, ...object } of joinLog(this.#checker.readLog(run, signal))) {
+        const pieces = this.#checker.readLog(run, signal);
+        for await (const { body, ...object } of joinLog(pieces, archive.compress)) {
           await archive.store.put(object.name, body, signal);
           joined.push(object);
         }

@@ -1,7 +1,8 @@
 /** Joins small log objects into large ones. Every frame keeps its time, so no moment is lost. */
 import type { Batch } from '../../protocol/operation.ts';
+import { type Compress, compressAtOnce } from '../format/compression.ts';
 import { CONTENT_BYTES_TARGET } from '../format/envelope.ts';
-import { contentBytesOfAll, encodeLogObject, type LogContent } from '../format/log-object.ts';
+import { contentBytesOfAll, LogEncoder, type LogContent } from '../format/log-object.ts';
 import type { EncodedObject, LogObject } from '../format/object-names.ts';
 
 export interface DecodedLogObject extends LogContent {
@@ -14,46 +15,44 @@ export interface DecodedLogObject extends LogContent {
  */
 export async function* joinLog(
   pieces: AsyncIterable<DecodedLogObject>,
+  compress: Compress = compressAtOnce,
 ): AsyncGenerator<EncodedObject & LogObject> {
   let joined: JoinedLog | undefined;
   for await (const piece of pieces) {
     if (joined?.tryAppend(piece) === true) continue;
-    if (joined?.hasGrown === true) yield joined.encode();
+    if (joined?.hasGrown === true) yield joined.finish(compress);
     joined = new JoinedLog(piece);
   }
-  if (joined?.hasGrown === true) yield joined.encode();
+  if (joined?.hasGrown === true) yield joined.finish(compress);
 }
 
+/** Encodes each piece as it arrives, so that no turn of the event loop has to encode a whole object. */
 class JoinedLog {
-  readonly #first: DecodedLogObject;
-  readonly #batches: Batch[];
-  #contentBytes: number;
+  hasGrown = false;
+  readonly #encoder: LogEncoder;
+  #end: Batch;
 
-  constructor(first: DecodedLogObject) {
-    this.#first = first;
-    this.#batches = [...first.batches];
-    this.#contentBytes = contentBytesOfAll(first.batches);
-  }
-
-  get hasGrown(): boolean {
-    return this.#batches.length > this.#first.batches.length;
+  constructor({ object, chainBefore, batches }: DecodedLogObject) {
+    const scratch = Buffer.allocUnsafe(contentBytesOfAll(batches));
+    this.#encoder = new LogEncoder(object.clusterId, object.epoch, chainBefore, scratch);
+    for (const batch of batches) this.#encoder.add(batch);
+    this.#end = batches.at(-1)!;
   }
 
   /** Appends the frames that follow this log's end. Returns false if they don't fit or don't continue it. */
   tryAppend(piece: DecodedLogObject): boolean {
-    const end = this.#batches.at(-1)!;
+    const end = this.#end;
     const added = piece.batches.filter(({ lastLsn }) => lastLsn > end.lastLsn);
     const chainBefore = piece.batches.at(-added.length - 1)?.chain ?? piece.chainBefore;
     if (added[0]?.firstLsn !== end.lastLsn + 1 || chainBefore !== end.chain) return false;
-    const contentBytes = this.#contentBytes + contentBytesOfAll(added);
-    if (contentBytes > CONTENT_BYTES_TARGET) return false;
-    for (const batch of added) this.#batches.push(batch);
-    this.#contentBytes = contentBytes;
+    if (this.#encoder.contentBytes + contentBytesOfAll(added) > CONTENT_BYTES_TARGET) return false;
+    for (const batch of added) this.#encoder.add(batch);
+    this.#end = added.at(-1)!;
+    this.hasGrown = true;
     return true;
   }
 
-  encode(): EncodedObject & LogObject {
-    const { object, chainBefore } = this.#first;
-    return encodeLogObject(object.clusterId, object.epoch, { chainBefore, batches: this.#batches });
+  async finish(compress: Compress): Promise<EncodedObject & LogObject> {
+    return this.#encoder.finish(await compress(this.#encoder.content));
   }
 }

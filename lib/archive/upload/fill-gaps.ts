@@ -4,9 +4,10 @@
  *
  * Only gaps before an archived snapshot are filled. No failover discards that log without the snapshot.
  */
+import type { ArchiveOptions } from '../archive-options.ts';
+import { compressAtOnce } from '../format/compression.ts';
 import { CONTENT_BYTES_TARGET } from '../format/envelope.ts';
 import { loadCatalog } from '../load-catalog.ts';
-import type { ObjectStore } from '../object-store.ts';
 import type { ArchiveSource } from './archive-source.ts';
 import { continuesSpan } from './find-resume-point.ts';
 import { LogReader } from './log-reader.ts';
@@ -14,7 +15,7 @@ import { LogReader } from './log-reader.ts';
 /** @throws the errors of the store and of the node's log. */
 export async function fillGaps(
   source: ArchiveSource,
-  store: ObjectStore,
+  { store, compress = compressAtOnce }: ArchiveOptions,
   signal: AbortSignal,
 ): Promise<void> {
   const { wal, clusterId, environment, logger } = source;
@@ -29,7 +30,7 @@ export async function fillGaps(
     for (let afterLsn = span.throughLsn; afterLsn < throughLsn;) {
       const encoder = await reader.read({ afterLsn, throughLsn, sizeBytes: CONTENT_BYTES_TARGET }, signal);
       if (encoder === undefined) return;
-      const { name, body, lastLsn } = encoder.finish();
+      const { name, body, lastLsn } = encoder.finish(await compress(encoder.content));
       await store.put(name, body, signal);
       afterLsn = lastLsn;
     }

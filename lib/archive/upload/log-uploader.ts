@@ -1,5 +1,6 @@
 /** Uploads the log in order, one object at a time. */
 import { KIB } from '../../base/limits.ts';
+import { compressAtOnce } from '../format/compression.ts';
 import { CONTENT_BYTES_TARGET } from '../format/envelope.ts';
 import type { EncodedObject } from '../format/object-names.ts';
 import type { ArchiveTerm } from './archive-term.ts';
@@ -85,7 +86,8 @@ export class LogUploader {
     signal.throwIfAborted();
     const encoder = await this.#reader.read({ afterLsn, throughLsn, sizeBytes: this.#objectBytes }, signal);
     if (encoder === undefined) return false;
-    const object = encoder.finish();
+    const { compress = compressAtOnce } = this.#term.archive;
+    const object = encoder.finish(await compress(encoder.content));
     await this.#put(object);
     progress.noteLog(afterLsn, object.lastLsn, encoder.contentBytes);
     return true;

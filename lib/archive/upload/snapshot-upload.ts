@@ -80,7 +80,7 @@ export class SnapshotUpload {
     }
     const point = { clusterId, lsn, chain, history, wallMs: source.nowMs() };
     const snapshot = snapshotRefOf(point);
-    for await (const object of encodeSnapshot(point, this.#paced(copy.rows('')))) {
+    for await (const object of encodeSnapshot(point, this.#paced(copy.rows('')), this.#term.archive)) {
       if (object.name === manifestName(clusterId, snapshot)) return { snapshot, manifest: object };
       await this.#requireFreeBytes(MARGIN_BYTES_MIN);
       await this.#put(object);

@@ -1,5 +1,6 @@
 /** Opens the archive that a node's configuration names. */
 import type { ArchiveOptions } from '../../archive/archive-options.ts';
+import { compressInThread } from '../../archive/format/compression.ts';
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Variables } from '../../env/variables.ts';
@@ -43,6 +44,7 @@ export async function openConfiguredArchive(
       intervalMs: config.archiveIntervalMs,
       retentionMs: config.archiveRetention,
       sizeBytesMax: config.archiveMaxBytes,
+      compress: compressInThread,
     },
     close: () => opened.close(),
   };

@@ -1,15 +1,17 @@
 import { expect } from 'chai';
+import { compressInThread } from '../../../lib/archive/format/compression.ts';
 import { sha256Of } from '../../../lib/archive/format/envelope.ts';
 import { decodeEpochObject, encodeEpochObject } from '../../../lib/archive/format/epoch-object.ts';
-import { decodeLogObject, encodeLogObject } from '../../../lib/archive/format/log-object.ts';
+import { decodeLogObject } from '../../../lib/archive/format/log-object.ts';
 import { decodeManifest } from '../../../lib/archive/format/manifest.ts';
 import { parseObject } from '../../../lib/archive/format/object-names.ts';
 import { decodePart, PartEncoder } from '../../../lib/archive/format/snapshot-part.ts';
-import { storedRowOf } from '../../../lib/data/past/archived-past.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
-import { testEpoch } from '../../support/log-writer.ts';
+import { storedRowOf } from '../../../lib/data/past/archived-past.ts';
 import { EVERY_BYTE } from '../../support/binary-values.ts';
+import { testEpoch } from '../../support/log-writer.ts';
 import { ArchivedLog, put } from '../archived-log.ts';
+import { encodeLogObject } from '../encode-log-object.ts';
 
 describe("the codecs of the archive's objects", () => {
   let log: ArchivedLog;
@@ -96,7 +98,7 @@ describe("the codecs of the archive's objects", () => {
     expect(rowCounts).to.eql([[], [20_000, 1]]);
   });
 
-  it('keeps every kind of row in a part', () => {
+  it('keeps every kind of row in a part', async () => {
     const rows = [
       { key: 'binary', value: EVERY_BYTE, lsn: 2, expiresAtMs: 5 },
       { key: 'empty', value: '', lsn: 1, expiresAtMs: 0 },
@@ -105,7 +107,7 @@ describe("the codecs of the archive's objects", () => {
     ];
     const encoder = new PartEncoder();
     for (const row of rows) encoder.add(row);
-    const { body, entry } = encoder.take();
+    const { body, entry } = await encoder.take(compressInThread);
     expect(entry).to.include({ firstKey: 'binary', lastKey: 'nul \0 🚢', rowCount: 4 });
     const decoded = decodePart('part', body, entry);
     expect(decoded.map((row) => ({ key: String(row.key), ...storedRowOf(row) }))).to.eql(rows);

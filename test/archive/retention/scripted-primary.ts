@@ -6,7 +6,6 @@ import { expect } from 'chai';
 import type { ArchiveOptions } from '../../../lib/archive/archive-options.ts';
 import type { Catalog, Snapshot } from '../../../lib/archive/catalog.ts';
 import { encodeEpochObject } from '../../../lib/archive/format/epoch-object.ts';
-import { encodeLogObject } from '../../../lib/archive/format/log-object.ts';
 import { type EncodedObject, markName } from '../../../lib/archive/format/object-names.ts';
 import { encodeSnapshot } from '../../../lib/archive/format/snapshot-encoder.ts';
 import { loadCatalog } from '../../../lib/archive/load-catalog.ts';
@@ -21,6 +20,7 @@ import { encodeFrame, FRAME_HEADER_BYTES } from '../../../lib/storage/wal/frame.
 import { FakeClock } from '../../support/fake-clock.ts';
 import { testEpoch } from '../../support/log-writer.ts';
 import { MemoryObjectStore } from '../../support/memory-object-store.ts';
+import { encodeLogObject } from '../encode-log-object.ts';
 import { applyBatch, atTime, NEVER_ABORTED, restoreInMemory, type Table } from '../restore-in-memory.ts';
 
 export const HOUR_MS = 3_600_000;
@@ -111,7 +111,7 @@ export class ScriptedPrimary {
       .map(([key, value]) => ({ key, value, lsn, expiresAtMs: null }))
       .toSorted((one, other) => (one.key < other.key ? -1 : 1));
     const objects: EncodedObject[] = [];
-    for await (const object of encodeSnapshot(point, rows, PART_BYTES)) objects.push(object);
+    for await (const object of encodeSnapshot(point, rows, { partBytes: PART_BYTES })) objects.push(object);
     return objects.slice(0, isFinished ? undefined : -1).map((object) => this.#put(object));
   }
 
