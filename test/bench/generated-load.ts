@@ -6,9 +6,11 @@ import { BenchProcess, GENERATOR_CORE } from './bench-process.ts';
 
 export interface GeneratedLoad {
   readonly url: string;
-  readonly protocol: 'http' | 'resp';
-  /** `fill` writes each key once; `mixed` reads and writes, half of each. */
-  readonly what: 'get' | 'set' | 'mixed' | 'fill';
+  readonly protocol: 'http' | 'resp' | 'postgres';
+  readonly tokenFile?: string;
+  readonly caFile?: string;
+  /** `fill` writes each key once; `mixed` reads and writes, half of each; `mostly-get` writes a tenth. */
+  readonly what: 'get' | 'set' | 'mixed' | 'mostly-get' | 'fill';
   readonly keys: number;
   readonly valueBytes: number;
   readonly plan: LoadPlan;

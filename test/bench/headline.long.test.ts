@@ -1,23 +1,25 @@
+import { expect } from 'chai';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect } from 'chai';
 import { requires } from '../support/requires.ts';
+import { deployedChart } from './deployed/render.ts';
 import { type HeadlineResult, renderHeadline, renderSummary, runHeadline } from './headline.ts';
 import { sectionOf } from './markdown.ts';
 import { BENCHMARKS_PAGE, README_HEADING, README_PAGE } from './pages.ts';
 import { PEER, storeLabel } from './peer.ts';
 import { expectReport } from './rows/expect-report.ts';
-import { renderReplicatedSet } from './rows/replicated-set.ts';
 import { COUNTS } from './rows/row.ts';
 import { renderValueSizes } from './rows/value-sizes.ts';
 
 describe('npm run bench -- --headline', () => {
   it('measures every figure, for sections that the pages have and for the rows that it includes', async function () {
-    requires(this, 'redis-server');
+    requires(this, 'redis-server', 'postgres', 'openssl');
     this.timeout(300_000);
     const directory = mkdtempSync(join(tmpdir(), 'shiplog-headline-'));
+    // PostgreSQL may run as another user.
+    chmodSync(directory, 0o711);
     try {
       const result = await runHeadline({
         ...COUNTS,
@@ -42,7 +44,10 @@ describe('npm run bench -- --headline', () => {
       expect([...sections.values(), renderSummary(result)].join('\n')).not.to.match(/NaN|Infinity|undefined/);
       expect(readdirSync(directory)).to.deep.equal([]);
       expectValueSizesRow(result);
-      expectReplicatedSetRow(result);
+      for (const store of ['Shiplog with TLS', PEER.name, 'PostgreSQL']) {
+        expect(sections.get('A pair as it is deployed')).to.contain(`64 writers: ${store}`);
+        expect(deployedChart(result.deployed)).to.contain(store);
+      }
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }
@@ -66,12 +71,4 @@ describe('npm run bench -- --headline', () => {
 function expectValueSizesRow({ sizes, shortOptions }: HeadlineResult): void {
   expect(sizes.map(({ bytes }) => bytes)).to.deep.equal([1_000, 10_000, 100_000]);
   expectReport(renderValueSizes(sizes, shortOptions), 'GET of 1 KB', 'SET of 100 KB', `× ${PEER.name}`);
-}
-
-function expectReplicatedSetRow({ replicated, shortOptions }: HeadlineResult): void {
-  for (const { shiplog, peer } of replicated[0]!) {
-    for (const { load } of [shiplog, peer]) expect(load.answered).to.be.above(0);
-  }
-  const bounds = [`1.0 × ${PEER.name}`, `1.5 × ${PEER.name}`];
-  expectReport(renderReplicatedSet(replicated, shortOptions), '`ack=1`', 'WAIT 1', ...bounds);
 }

@@ -1,32 +1,33 @@
 /**
- * Measures the figures of docs/benchmarks.md and of the README in one run of less than five minutes: GET and
- * SET beside the peer, larger values, writes that wait for a replica, and the replica's lag.
+ * Measures the figures of docs/benchmarks.md and of the README in one run: the deployed pair beside
+ * other stores, GET and SET on one node, larger values, and the replica's lag.
  */
 import { readFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
-import { type LagFigures, measureLag } from './bench.ts';
 import { CAN_PIN } from './bench-process.ts';
+import { type LagFigures, measureLag } from './bench.ts';
+import { type DeployedResult, WRITER_LOADS, measureDeployed } from './deployed/measure.ts';
+import { CHART_FILE, ratesOf, renderDeployed } from './deployed/render.ts';
 import { type GeneratedFigures, fill } from './generated-load.ts';
 import { ms, table, whole, withRange } from './markdown.ts';
 import { PEER, STORES, type StoreName, storeLabel } from './peer.ts';
 import { type PeersResult, type ServedLoad, runPeers } from './peers.ts';
-import { CONNECTIONS, type ReplicatedSetRound, measureReplicatedSet } from './rows/replicated-set.ts';
 import { Rig } from './rows/rig.ts';
 import type { RowsOptions } from './rows/row.ts';
 import { type SizeResult, measureValueSizes } from './rows/value-sizes.ts';
 import { median, percentile } from './statistics.ts';
 
-/** Everything but plain GET and SET gets fewer and shorter rounds, to keep the run within five minutes. */
+/** Everything but plain GET and SET gets fewer and shorter rounds, to keep the run within ten minutes. */
 const SHORT_RUNS_MAX = 3;
 const SHORT_SECONDS_MAX = 2;
 const CALLS = ['get', 'set'] as const;
 
 export interface HeadlineResult {
   readonly peers: PeersResult;
-  /** The options with which `sizes`, `replicated` and `lag` were measured. */
+  /** The options with which `sizes`, `deployed` and `lag` were measured. */
   readonly shortOptions: RowsOptions;
   readonly sizes: readonly SizeResult[];
-  readonly replicated: readonly ReplicatedSetRound[];
+  readonly deployed: DeployedResult;
   readonly lag: LagFigures;
   readonly loadAverageAtEnd: number;
 }
@@ -43,10 +44,10 @@ export async function runHeadline(options: RowsOptions): Promise<HeadlineResult>
   };
   // A warm-up round of all sizes would take half a minute. Filling the tables warms those servers instead.
   const sizes = await withRig({ ...shortOptions, warmUp: false }, measureValueSizes);
-  const replicated = await withRig(shortOptions, measureReplicatedSet);
+  const deployed = await withRig({ ...shortOptions, warmUp: false }, measureDeployed);
   const halfRate = Math.round(rateOf(pairsOf(peers, 'set'), 'shiplog') / 2);
   const lag = await withRig(shortOptions, (rig) => measureReplicaLag(rig, halfRate));
-  return { peers, shortOptions, sizes, replicated, lag, loadAverageAtEnd: loadavg()[0]! };
+  return { peers, shortOptions, sizes, deployed, lag, loadAverageAtEnd: loadavg()[0]! };
 }
 
 async function withRig<Result>(
@@ -76,25 +77,29 @@ async function measureReplicaLag(rig: Rig, writesPerS: number): Promise<LagFigur
 export function renderHeadline(result: HeadlineResult): ReadonlyMap<string, string> {
   return new Map([
     ['Release and hardware', renderSetup(result)],
+    ['A pair as it is deployed', renderDeployed(result.deployed, roundsOf(result.shortOptions))],
     ['Reads and writes', renderCalls(result)],
     ['Larger values', renderSizes(result)],
-    ['Writes that wait for a replica', renderReplicated(result)],
     ['Replica lag', renderLag(result)],
   ]);
 }
 
 /** Returns the README's section on speed. */
-export function renderSummary({ peers, replicated, lag }: HeadlineResult): string {
+export function renderSummary({ peers, deployed }: HeadlineResult): string {
   const rates = (pairs: readonly Pair[], unit: string): string =>
     `${roughly(rateOf(pairs, 'shiplog'))} ${unit} (${roughly(rateOf(pairs, 'peer'))})`;
-  const confirmed = replicated.map((round) => round[0]!);
+  const writers = WRITER_LOADS.map((load) => {
+    const [own, peer] = STORES.map((store) =>
+      roughly(median(ratesOf(deployed.samples, load, storeLabel(store)))),
+    );
+    return `${own} (${peer}) from ${load.name}`;
+  });
   return [
-    `These loads have ${peers.options.connections} connections and small keys, and last a few seconds. ` +
-      `In brackets is ${storeLabel('peer')} with \`appendfsync always\`.`,
-    `**With two copies**, as after \`npm start\` or \`shiplog init\`, a pair takes ${rates(confirmed, 'writes/s')}, each synced on both nodes.`,
-    `**With one copy**, a single node${CAN_PIN ? ' on one core' : ''} takes ${rates(pairsOf(peers, 'set'), 'synced writes/s')}. ` +
-      `It answers ${rates(pairsOf(peers, 'get'), 'reads/s')}.`,
-    `At ${roughly(lag.writesPerS)} writes/s, a replica is ${median(lag.lagsMs).toFixed(1)} ms behind (median).`,
+    `![Writes a second by the number of writers](docs/${CHART_FILE})`,
+    `These loads last a few seconds, without TLS. In brackets is ${storeLabel('peer')} with \`appendfsync always\`.`,
+    `**A pair** syncs each write on both nodes. In a second it takes ${writers.join(', ')}.`,
+    `**A single node**${CAN_PIN ? ' on one core' : ''} takes ${rates(pairsOf(peers, 'set'), 'synced writes/s')} ` +
+      `and answers ${rates(pairsOf(peers, 'get'), 'reads/s')}, on ${peers.options.connections} connections.`,
   ].join('\n');
 }
 
@@ -147,23 +152,6 @@ function renderSizes({ sizes, shortOptions }: HeadlineResult): string {
       'The servers may use every core.',
     '',
     ...table(['requests/s', ...STORES.map(storeLabel), `× ${PEER.name}`], rows),
-  ].join('\n');
-}
-
-function renderReplicated({ replicated, shortOptions }: HeadlineResult): string {
-  const rows = CONNECTIONS.flatMap((multiple, index) => {
-    const pairs = replicated.map((round) => round[index]!);
-    return STORES.map((store) => [
-      `${multiple * shortOptions.connections} connections, ${storeLabel(store)}`,
-      ...speedCells(pairs, store),
-    ]);
-  });
-  return [
-    `SET with \`ack=1\`, beside \`SET\` and \`WAIT 1 0\`; ${roundsOf(shortOptions)}. Both replicas sync before they confirm.`,
-    'Shiplog runs with `ackDefault: "step"`, so it also waits until reads on the replica show the write.',
-    'Primary, replica and generator share the cores.',
-    '',
-    ...table(SPEED_HEAD, rows),
   ].join('\n');
 }
 

@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../lib/base/errors.ts';
 import { compileOnce, runBench } from './bench.ts';
+import { CHART_FILE, deployedChart } from './deployed/render.ts';
 import { renderHeadline, renderSummary, runHeadline } from './headline.ts';
 import { type GeneratorName, chooseGenerator } from './load.ts';
 import { BENCHMARKS_PAGE, DOCS_DIRECTORY, saveSection, saveSummary } from './pages.ts';
@@ -28,7 +29,7 @@ Without a mode, compares a node with a bare node:http server and a bare socket (
 The peer is valkey-server if it is on the PATH, otherwise redis-server.
 
 Modes:
-  --headline       the figures of docs/benchmarks.md, beside the peer (under 5 minutes)
+  --headline       the figures of docs/benchmarks.md, beside the peer and PostgreSQL (under 10 minutes)
   --peers          only GET and SET beside the peer, in more detail (2 minutes)
   --plots          throughput by connections and latency by load, as SVG files in --dir (10 minutes)
   --rows [A,B]     single features (over an hour and 5 GB of disk for all), or only the rows with these names:
@@ -106,6 +107,7 @@ async function main(): Promise<void> {
 async function measureHeadline(options: RowsOptions): Promise<void> {
   const result = await runHeadline(options);
   for (const [heading, text] of renderHeadline(result)) publish(heading, text);
+  writePlot(CHART_FILE, deployedChart(result.deployed));
   if (values.save) saveSummary('short', renderSummary(result));
 }
 

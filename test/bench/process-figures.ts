@@ -1,4 +1,5 @@
 /** What Linux says of a process: its processor time, its memory. */
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 
 /** Linux counts in hundredths of a second on every platform that Node runs on. */
@@ -11,6 +12,16 @@ export function cpuSeconds(pid: number): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const ticks = fields.slice(14 - 3, 18 - 3).reduce((sum, field) => sum + Number(field), 0);
   return ticks / TICKS_PER_S;
+}
+
+export function withChildren(pids: readonly number[]): readonly number[] {
+  const { stdout } = spawnSync('pgrep', ['--parent', pids.join()], { encoding: 'utf8' });
+  return [...pids, ...stdout.split('\n').filter(Boolean).map(Number)];
+}
+
+/** Returns the resident memory, of which a page that several processes share counts in part (PSS). */
+export function proportionalBytes(pid: number): number {
+  return 1_024 * Number(/^Pss:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8'))?.[1] ?? 0);
 }
 
 export interface MemoryFigures {

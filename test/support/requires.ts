@@ -30,6 +30,7 @@ const packageOf = {
   nft: 'nftables',
   openssl: 'openssl',
   perl: 'perl-base',
+  postgres: undefined,
   prlimit: 'util-linux',
   prometheus: 'prometheus',
   promtool: 'prometheus',
@@ -55,6 +56,7 @@ const condaPackageOf: Partial<Record<Requirement, string>> = {
   'kube-apiserver': 'kubernetes-server',
   'kube-controller-manager': 'kubernetes-server',
   minio: 'minio-server',
+  postgres: 'postgresql',
 };
 
 /**

@@ -82,7 +82,6 @@ export function renderArchiveCost(rounds: readonly ArchiveCostRound[], options: 
     `${connections} connections overwrite ${whole(keys)} keys with one value of ${valueBytes} bytes, so the log compresses well.`,
     "The archive is a directory on the node's disk. The node has one core, also for archiving, and the generator another.",
     'These figures cover the upload of the log. They do not include snapshots, which are rare.',
-    'The node compresses each 4 MiB of log in one step, during which requests wait.',
   ];
   return {
     findings: [ratioFinding('SET with an archive', ratios, '× without', { atLeast: 0.9, aim: 0.95 })],

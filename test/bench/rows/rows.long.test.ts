@@ -93,7 +93,7 @@ describe('npm run bench -- --rows', () => {
     }
   }
 
-  // headline.long.test.ts measures and checks the rows value-sizes and replicated-set.
+  // headline.long.test.ts measures and checks the row value-sizes.
   describe('its rows', () => {
     it('get-10m: reads from a large and from a small table', async () => {
       const [round] = await withRig({}, measureHugeTable);
@@ -569,7 +569,7 @@ describe('npm run bench -- --rows', () => {
     expect(stderr).to.equal(
       "npm run bench: there is no row 'disk', " +
         'expected some of ' +
-        'calls,value-sizes,guarded,limited-token,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,many-replicas,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines,endurance,undo,restore,archive-cost\n',
+        'calls,value-sizes,guarded,limited-token,get-uncached,replica-get,in-step,get-10m,import,catch-up,bootstrap,follower-cost,many-replicas,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines,endurance,undo,restore,archive-cost\n',
     );
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);

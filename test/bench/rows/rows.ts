@@ -21,7 +21,6 @@ import { manyReplicas } from './many-replicas.ts';
 import { massExpiry } from './mass-expiry.ts';
 import { memory } from './memory.ts';
 import { replicaGet } from './replica-get.ts';
-import { replicatedSet } from './replicated-set.ts';
 import { restore } from './restore.ts';
 import { Rig } from './rig.ts';
 import type { Row, RowReport, RowsOptions } from './row.ts';
@@ -42,7 +41,6 @@ export const ROWS: readonly Row[] = [
   limitedToken,
   getUncached,
   replicaGet,
-  replicatedSet,
   inStep,
   getHugeTable,
   importRow,

@@ -1,0 +1,115 @@
+/** Starts pairs of servers that sync every write on both machines before they answer it. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { chmodSync, mkdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { freePort } from '../../support/free-port.ts';
+import type { GeneratedLoad } from '../generated-load.ts';
+import { PEER_READY, peerCommand, storeLabel } from '../peer.ts';
+import { type Rig, until } from '../rows/rig.ts';
+
+export const SHIPLOG = join(import.meta.dirname, '../../../bin/shiplog');
+const POLL_MS = 200;
+
+export interface Pair {
+  readonly label: string;
+  readonly pids: readonly number[];
+  readonly target: Pick<GeneratedLoad, 'url' | 'protocol' | 'replicas' | 'tokenFile' | 'caFile'>;
+}
+
+/** The nodes have the tokens and certificates of `shiplog init`, and directories as arbiter and archive. */
+export async function startShiplogPair(rig: Rig, scheme: 'http' | 'https'): Promise<Pair> {
+  const folder = rig.newPath('cluster');
+  const ports = { a: await freePort(), b: await freePort() };
+  const machines = Object.entries(ports).map(([name, port]) => `${name}=127.0.0.1:${port}`);
+  execFileSync(SHIPLOG, ['init', '--dir', folder, ...machines], { stdio: 'pipe' });
+  const url = `${scheme}://127.0.0.1:${ports.a}`;
+  const caFile = `${folder}/ca.pem`;
+  const pids = [];
+  for (const [name, port] of Object.entries(ports)) {
+    const own = `${folder}/${name}`;
+    const tls = [
+      '--cert-file',
+      `${own}/${name}.pem`,
+      '--key-file',
+      `${own}/${name}.key`,
+      '--ca-file',
+      caFile,
+    ];
+    const command = [
+      ...[SHIPLOG, 'serve', '--name', name, '--port', String(port), '--data-dir', `${own}/data`],
+      ...['--token-file', `${own}/tokens`, '--ack-default', 'step'],
+      ...['--arbiter', `file://${folder}/arbiter`, '--archive', `file://${folder}/archive`],
+      ...(scheme === 'https' ? tls : []),
+      ...(name === 'b' ? ['--follow', url] : []),
+    ];
+    const node = rig.start(command, undefined);
+    await node.readyUrl();
+    pids.push(node.pid);
+  }
+  const status = [
+    SHIPLOG,
+    'status',
+    url,
+    '--json',
+    '--token-file',
+    `${folder}/admin.token`,
+    '--ca-file',
+    caFile,
+  ];
+  await untilPrints(status, /"isPossible": ?true/);
+  return {
+    label: scheme === 'https' ? 'Shiplog with TLS' : 'Shiplog',
+    pids,
+    // With `ack=1` a write fails if the replica has dropped out, so no figure counts a single copy.
+    target: { url, protocol: 'http', replicas: 1, tokenFile: `${folder}/client/write.token`, caFile },
+  };
+}
+
+export async function startPeerPair(rig: Rig): Promise<Pair> {
+  const port = await freePort();
+  const command = [...peerCommand(rig.newPath('peer'), port), '--repl-diskless-sync-delay', '0'];
+  const primary = rig.start(command, undefined);
+  await primary.said(PEER_READY);
+  const replica = rig.start(peerCommand(rig.newPath('peer'), await freePort(), port), undefined);
+  await replica.said(/Finished with success/i);
+  return {
+    label: storeLabel('peer'),
+    pids: [primary.pid, replica.pid],
+    target: { url: `http://127.0.0.1:${port}`, protocol: 'resp', replicas: 1 },
+  };
+}
+
+export async function startPostgresPair(rig: Rig): Promise<Pair> {
+  // PostgreSQL refuses to run as root.
+  const asUser = process.getuid!() === 0 ? ['setpriv', '--reuid', 'nobody'] : [];
+  const folder = join(rig.directory, 'postgres');
+  mkdirSync(folder);
+  chmodSync(rig.directory, 0o711);
+  chmodSync(folder, 0o777);
+  const run = (...command: string[]): string =>
+    execFileSync('env', [...asUser, ...command], { cwd: folder, stdio: 'pipe', encoding: 'utf8' });
+  const start = (name: string, port: number): number => {
+    const place = ['-D', join(folder, name), '-h', '127.0.0.1', '-p', String(port), '-k', ''];
+    const synchronous = ['--synchronous_standby_names=*', '--synchronous_commit=remote_apply'];
+    return rig.start([...asUser, 'postgres', ...place, ...synchronous], undefined).pid;
+  };
+  const port = await freePort();
+  const login = `--dbname=postgresql://postgres@127.0.0.1:${port}`;
+  run('initdb', '--username=postgres', '--auth=trust', '--no-locale', 'primary');
+  const primaryPid = start('primary', port);
+  await untilPrints(['pg_isready', login], /accepting/);
+  run('pg_basebackup', login, '--pgdata=standby', '--write-recovery-conf', '--checkpoint=fast');
+  const standbyPid = start('standby', await freePort());
+  run('psql', login, '--command=CREATE TABLE kv(key text PRIMARY KEY, value text)');
+  return {
+    label: `PostgreSQL ${readFileSync(join(folder, 'primary/PG_VERSION'), 'utf8').trim()}`,
+    pids: [primaryPid, standbyPid],
+    target: { url: `http://127.0.0.1:${port}`, protocol: 'postgres' },
+  };
+}
+
+function untilPrints([program, ...args]: readonly string[], pattern: RegExp): Promise<void> {
+  const prints = async (): Promise<boolean> =>
+    pattern.test(spawnSync(program!, args, { encoding: 'utf8' }).stdout);
+  return until(prints, POLL_MS, `${program} does not print ${pattern}`);
+}

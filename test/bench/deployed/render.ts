@@ -1,0 +1,63 @@
+import { MIB } from '../../../lib/base/limits.ts';
+import { ms, table, whole, withRange } from '../markdown.ts';
+import { PEER, storeLabel } from '../peer.ts';
+import { median } from '../statistics.ts';
+import { renderChart } from '../svg-chart.ts';
+import { type DeployedResult, type Load, type Sample, VALUE_BYTES, WRITER_LOADS } from './measure.ts';
+
+export const CHART_FILE = 'two-disks.svg';
+
+export function renderDeployed({ keys, atRest, samples }: DeployedResult, rounds: string): string {
+  const restRows = atRest.map(({ label, coreShare, bytes }) => [
+    label,
+    `${(100 * coreShare).toFixed(1)} %`,
+    `${whole(bytes / MIB)} MiB`,
+  ]);
+  return [
+    `![Writes a second by the number of writers](${CHART_FILE})`,
+    '',
+    'Each store has two servers, and answers a write when both have synced it. Shiplog runs at `step`, with tokens, and with directories as arbiter and archive.',
+    `${PEER.name} gets \`SET\` and \`WAIT 1 0\`. PostgreSQL gets a prepared upsert, and has a standby at \`remote_apply\`.`,
+    `${whole(keys)} keys, one value of ${VALUE_BYTES} bytes; ${rounds}. Servers and generator share the cores and one disk.`,
+    '',
+    ...samplesTable(samples, storeLabel('peer')),
+    '',
+    ...table(['at rest, both servers empty', 'of one core', 'memory (PSS)'], restRows),
+  ].join('\n');
+}
+
+/** @param baseLabel names the store with which the others are compared. */
+export function samplesTable(samples: readonly Sample[], baseLabel: string): readonly string[] {
+  const groups = Map.groupBy(samples, ({ load, label }) => `${load.name}: ${label}`);
+  const rows = [...groups].map(([name, group]) => {
+    const { load, label } = group[0]!;
+    const baseRates = ratesOf(samples, load, baseLabel);
+    const hasRatio = label !== baseLabel && load.requestsPerS === undefined;
+    return [
+      name,
+      whole(median(group.map(({ rate }) => rate))),
+      hasRatio ? withRange(group.map(({ rate }, round) => rate / baseRates[round]!)) : '',
+      ms(median(group.map(({ p50Ms }) => p50Ms))),
+      ms(median(group.map(({ p99Ms }) => p99Ms))),
+      `${whole(median(group.map(({ cpuUs }) => cpuUs)))} µs`,
+    ];
+  });
+  return table(['', 'requests/s', `× ${baseLabel}`, 'p50', 'p99', 'processor time per call'], rows);
+}
+
+export function deployedChart({ atRest, samples }: DeployedResult): string {
+  return renderChart({
+    title: 'Writes that are synced on two servers',
+    note: `Values of ${VALUE_BYTES} bytes. Both servers and the load generator share one machine.`,
+    x: { label: 'writers', scale: 'log', ticks: WRITER_LOADS.map(({ connections }) => connections) },
+    y: { label: 'writes/s', scale: 'log' },
+    series: atRest.map(({ label }) => ({
+      name: label,
+      points: WRITER_LOADS.map((load) => ({ x: load.connections, y: median(ratesOf(samples, load, label)) })),
+    })),
+  });
+}
+
+export function ratesOf(samples: readonly Sample[], load: Load, label: string): readonly number[] {
+  return samples.filter((sample) => sample.load === load && sample.label === label).map(({ rate }) => rate);
+}
