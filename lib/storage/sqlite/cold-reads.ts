@@ -9,8 +9,8 @@ import type { Clock } from '../../env/time/clock.ts';
 
 export interface ColdReadsOptions {
   readonly clock: Pick<Clock, 'defer'>;
-  /** Reads the rows in a worker thread. Resolves with the time that the worker spent reading, in ms. */
-  readonly readInThread: (keys: readonly string[]) => Promise<number>;
+  /** Reads the rows in one of the worker threads. Resolves with the time that it spent reading, in ms. */
+  readonly readInThread: (keys: readonly string[], threadIndex: number) => Promise<number>;
 }
 
 /**
@@ -26,12 +26,17 @@ const WARM_MS = 0.025;
 const SAMPLE_MS_MAX = 0.5;
 /** The moving average of the read time covers about this many reads. */
 const AVERAGED_READS = 32;
+/** A disk serves several reads at once. Each thread costs memory, so it starts only when the others are busy. */
+const THREADS_MAX = 4;
+const KEYS_PER_CALL = 8;
 
 export class ColdReads {
   readonly #options: ColdReadsOptions;
   #averageMs = 0;
   #isCold = false;
-  /** The keys requested in this turn of the event loop. They go to the prefetch thread in one call. */
+  /** How many keys each thread still has to read. A thread is added once the last one has answered. */
+  readonly #backlogs = [0];
+  /** The latest keys of this turn of the event loop. They go to a thread in one call. */
   #next: { readonly keys: string[]; readonly done: Promise<void> } | undefined;
 
   constructor(options: ColdReadsOptions) {
@@ -52,7 +57,7 @@ export class ColdReads {
    */
   prefetch(keys: readonly string[]): Promise<void> | undefined {
     if (!this.#isCold) return undefined;
-    if (this.#next === undefined) {
+    if (this.#next === undefined || this.#next.keys.length >= KEYS_PER_CALL) {
       const collected: string[] = [];
       const turnEnded = new Promise<void>((resolve) => this.#options.clock.defer(resolve));
       this.#next = { keys: collected, done: turnEnded.then(() => this.#read(collected)) };
@@ -63,9 +68,15 @@ export class ColdReads {
 
   async #read(keys: readonly string[]): Promise<void> {
     this.#next = undefined;
+    const backlogs = this.#backlogs;
+    const backlogMax = Math.max(KEYS_PER_CALL - 1, Math.min(...backlogs));
+    const index = backlogs.findIndex((keyCount) => keyCount <= backlogMax);
+    backlogs[index]! += keys.length;
     // Prefetching should turn off if it keeps failing. So count a failed prefetch as 0 ms, which lowers the
     // average read time.
-    const durationMs = await this.#options.readInThread(keys).catch(() => 0);
+    const durationMs = await this.#options.readInThread(keys, index).catch(() => 0);
+    backlogs[index]! -= keys.length;
+    if (index === backlogs.length - 1 && backlogs.length < THREADS_MAX) backlogs.push(0);
     this.#addSamples(durationMs / keys.length, keys.length);
   }
 

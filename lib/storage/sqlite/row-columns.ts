@@ -14,6 +14,13 @@ const NUMBER_FIELDS = 'lsn, expires_at_ms AS expiresAtMs';
 export const ROW_FIELDS = `${VALUE_FIELD} AS value, ${NUMBER_FIELDS}`;
 /** The column list of a SELECT that returns a `KeyedRow`. */
 export const KEYED_ROW_FIELDS = `key, ${ROW_FIELDS}`;
+/** Those columns as an array, which is cheaper to build and to send to another thread. */
+export type RowTuple = readonly [
+  key: string,
+  value: KeyedRow['value'],
+  lsn: number,
+  expiresAtMs: number | null,
+];
 
 /** These columns are read faster than `ROW_FIELDS`, but only suit a SELECT with the condition `IS_TEXT_ROW`. */
 export const TEXT_ROW_FIELDS = `value, ${NUMBER_FIELDS}`;

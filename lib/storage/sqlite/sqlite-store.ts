@@ -5,10 +5,10 @@
  *   writer         makes all changes, in one transaction per apply()
  *   checkpointer   copies SQLite's WAL into the database file while the writer continues
  *   lister         reads pages of keys
- *   prefetcher     loads rows into memory ahead of get(); used only when reads have been slow
+ *   prefetchers    load rows into memory ahead of get(); used only when reads have been slow
  *   temporary      one thread for each export, digest or count
  *
- * The checkpointer, lister and prefetcher start on first use. No write, sync or checkpoint runs on the main
+ * The checkpointer, lister and prefetchers start on first use. No write, sync or checkpoint runs on the main
  * thread, so none of them blocks the event loop.
  */
 import SqliteDatabase, { type Database } from 'better-sqlite3';
@@ -130,7 +130,7 @@ const SMALL_CHECKPOINT_BYTES = 16 * MIB;
 const SHARED_BYTES_KEPT = 16 * MIB;
 
 /** The names of the worker threads that start on first use and then keep running. */
-type LastingThread = 'checkpointer' | 'lister' | 'prefetcher';
+type LastingThread = 'checkpointer' | 'lister' | `prefetcher ${number}`;
 
 export class SqliteStore implements Store {
   readonly #path: string;
@@ -222,7 +222,8 @@ export class SqliteStore implements Store {
     this.#earlyFlush = new EarlyFlush(parts.path, new RealClock());
     this.#coldReads = new ColdReads({
       clock: parts.clock,
-      readInThread: (keys) => this.#list((thread) => thread.call('prefetch', { keys }), 'prefetcher'),
+      readInThread: (keys, index) =>
+        this.#list((thread) => thread.call('prefetch', { keys }), `prefetcher ${index}`),
     });
     this.#writer = parts.writer;
     this.#hints = parts.hints;
@@ -627,7 +628,7 @@ export class SqliteStore implements Store {
   async #beginTask(name: string, mode: OpenRequest['mode'] = 'read'): Promise<StoreThread> {
     while (this.#exchange !== undefined) await this.#exchange;
     if (this.#closed !== undefined) throw new ShiplogError('store-failed', 'the store is closed');
-    const thread = new StoreThread(name, { isAwaited: name === 'lister' || name === 'prefetcher' });
+    const thread = new StoreThread(name, { isAwaited: name === 'lister' || name.startsWith('prefetcher') });
     this.#tasks.add(thread);
     try {
       await thread.call('open', { path: this.#path, mode });
@@ -649,11 +650,15 @@ export class SqliteStore implements Store {
 const NO_EPOCH = { number: 0, id: '0'.repeat(32) } as const;
 
 async function* rowsOfCopy(thread: StoreThread, prefix: string): AsyncGenerator<KeyedRow, void> {
-  for (let afterKey: string | null = null; ;) {
-    const { rows, isLast }: KeyedRowsPage = await thread.call('rowsByKey', { prefix, afterKey });
-    yield* rows.map(receivedRow);
+  for (let reading = thread.call('rowsByKey', { prefix, afterKey: null }); ;) {
+    const { rows, isLast }: KeyedRowsPage = await reading;
+    if (!isLast) {
+      // The thread reads the next page meanwhile. The caller may stop before it needs that page.
+      reading = thread.call('rowsByKey', { prefix, afterKey: rows.at(-1)![0] });
+      reading.catch(() => {});
+    }
+    for (const [key, value, lsn, expiresAtMs] of rows) yield receivedRow({ key, value, lsn, expiresAtMs });
     if (isLast) return;
-    afterKey = rows.at(-1)!.key;
   }
 }
 

@@ -8,18 +8,19 @@ import { flushCompileCache } from 'node:module';
 import { constants, getPriority, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
 import { ShiplogError, assert, messageOf } from '../../base/errors.ts';
-import type { KeyedRow } from '../../protocol/row.ts';
 import { bytesLacking, freeBytesBeside } from '../../env/disk/free-bytes.ts';
-import { RowHints } from './row-hints.ts';
+import type { KeyedRow } from '../../protocol/row.ts';
 import { TableDigester } from '../table/table-digest.ts';
-import { DEFAULT_IDEMPOTENCY_BOUNDS } from './idempotency-table.ts';
 import { adoptDatabaseFile, verifyDatabaseFile } from './database-file.ts';
+import { DEFAULT_IDEMPOTENCY_BOUNDS } from './idempotency-table.ts';
 import { countKeys, readKeyPage } from './key-pages.ts';
-import { openReader, openWriter } from './sqlite-connection.ts';
+import { KEYED_ROW_FIELDS, type RowTuple } from './row-columns.ts';
+import { RowHints } from './row-hints.ts';
 import { formatOf, givesSpaceBack, readAppliedRecord, readAppliedState } from './schema.ts';
 import { copyDatabase, digestFile, exportSnapshot } from './snapshot-export.ts';
 import { SqliteCheckpointer } from './sqlite-checkpointer.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
+import { openReader, openWriter } from './sqlite-connection.ts';
 import { SqliteWriter } from './sqlite-writer.ts';
 import {
   type ApplyRequest,
@@ -42,7 +43,6 @@ import {
 import { rewindDatabaseFile } from './table-rewind.ts';
 import { TableVacuum } from './table-vacuum.ts';
 import { measureWalGrowth } from './wal-growth.ts';
-import { KEYED_ROW_FIELDS } from './row-columns.ts';
 
 /**
  * A worker sends at most this many rows to the main thread in one message. It sends fewer once their keys and
@@ -242,15 +242,16 @@ class SqliteWorker {
   #rowsByKey({ prefix, afterKey }: KeyedRowsRequest): KeyedRowsPage {
     // SQLite orders keys by their bytes, so all keys with the prefix are adjacent. Read from the first of
     // them until a key does not match.
-    const statement = this.#databaseOrThrow().prepare<[string], KeyedRow>(
+    const statement = this.#databaseOrThrow().prepare<[string], RowTuple>(
       `SELECT ${KEYED_ROW_FIELDS} FROM kv WHERE key ${afterKey === null ? '>=' : '>'} ? ORDER BY key`,
     );
-    const rows: KeyedRow[] = [];
+    const rows: RowTuple[] = [];
     let length = 0;
-    for (const row of statement.iterate(afterKey ?? prefix)) {
-      if (!row.key.startsWith(prefix)) break;
+    for (const row of statement.raw().iterate(afterKey ?? prefix)) {
+      const [key, value] = row;
+      if (!key.startsWith(prefix)) break;
       rows.push(row);
-      length += row.key.length + row.value.length;
+      length += key.length + value.length;
       if (rows.length >= PAGE_ROWS_MAX || length >= PAGE_LENGTH_MAX) return { rows, isLast: false };
     }
     return { rows, isLast: true };

@@ -6,8 +6,9 @@ import type { Epoch, LogPoint } from '../../protocol/epoch-history.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
 import type { KeyPageRequest, ListedRange, RowsCheck, TableRewind } from '../table/store.ts';
 import type { AppliedRecord } from './applied-record.ts';
-import type { SentKeyPage } from './key-pages.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
+import type { SentKeyPage } from './key-pages.ts';
+import type { RowTuple } from './row-columns.ts';
 
 export interface StoreCalls {
   /** Opens the thread's connection. Only `verifyFile`, `adoptFile` and `rewindFile` work without it. */
@@ -195,7 +196,7 @@ export interface KeyedRowsRequest {
 }
 
 export interface KeyedRowsPage {
-  readonly rows: readonly KeyedRow[];
+  readonly rows: readonly RowTuple[];
   readonly isLast: boolean;
 }
 

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { sleep } from '../../../lib/env/time/clock.ts';
 import { ColdReads } from '../../../lib/storage/sqlite/cold-reads.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
@@ -6,10 +7,15 @@ const MANY_KEYS = Array.from({ length: 64 }, (_, index) => `key ${index}`);
 
 function coldReadsUnderTest() {
   const clock = new FakeClock();
-  const thread = { reads: [] as (readonly string[])[], result: (): Promise<number> => Promise.resolve(100) };
+  const thread = {
+    indexes: [] as number[],
+    reads: [] as (readonly string[])[],
+    result: (): Promise<number> => Promise.resolve(100),
+  };
   const reads = new ColdReads({
     clock,
-    readInThread: (keys) => {
+    readInThread: (keys, index) => {
+      thread.indexes.push(index);
       thread.reads.push(keys);
       return thread.result();
     },
@@ -35,6 +41,20 @@ describe('reads from a cold disk', () => {
     expect(thread.reads).to.deep.equal([['a', 'b', 'c']]);
     noteReads(100, 0.005);
     expect(reads.prefetch(['d']), 'prefetched rows are always fast').to.not.equal(undefined);
+  });
+
+  it('get one more thread at a time, up to four', async () => {
+    const { clock, thread, reads, noteReads } = coldReadsUnderTest();
+    noteReads(5, 2);
+    thread.result = () => sleep(clock, 1).then(() => 100);
+    const threadCounts = [];
+    for (const keyCount of [64, 64, 64, 64, 64, 1]) {
+      const keys = MANY_KEYS.slice(0, keyCount);
+      await clock.until(Promise.all(keys.map((key) => reads.prefetch([key])!)));
+      expect(thread.reads.splice(0).flat()).to.deep.equal(keys);
+      threadCounts.push(new Set(thread.indexes.splice(0)).size);
+    }
+    expect(threadCounts).to.deep.equal([1, 2, 3, 4, 4, 1]);
   });
 
   for (const [what, result] of [
