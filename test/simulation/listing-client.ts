@@ -21,7 +21,8 @@ export class ListingClient {
   /** Keys that are certainly there; of others nothing is known, or they are certainly gone. */
   #present = new Set<string>();
   #gone = new Set<string>();
-  #last: Position | undefined;
+  /** The last write in each epoch. A later epoch may lack it, because these writes wait for no replica. */
+  readonly #lastWrites = new Map<string, Position>();
   #keyCount = 0;
 
   constructor(world: World, name: string) {
@@ -67,7 +68,8 @@ export class ListingClient {
     ) {
       return;
     }
-    this.#last = outcome.value.position;
+    const { position } = outcome.value;
+    this.#lastWrites.set(`${position.epochNumber}.${position.epochTag}`, position);
     (isDelete ? this.#gone : this.#present).add(key);
   }
 
@@ -79,11 +81,11 @@ export class ListingClient {
     const shown: string[] = [];
     for (let isLast = false; !isLast;) {
       const machine = this.#random.pick(world.machines);
-      const last = this.#last;
+      const lastWrites = [...this.#lastWrites.values()];
       const outcome = await this.#connection.call(
         machine,
         async (node) => {
-          if (last !== undefined) await node.reads.waitFor(last, 1_000);
+          for (const last of lastWrites) await node.reads.waitFor(last, 1_000);
           return await node.reads.listKeys({
             prefix: this.#prefix,
             limit,
@@ -122,7 +124,7 @@ export class ListingClient {
   #forget(): void {
     this.#present = new Set();
     this.#gone = new Set();
-    this.#last = undefined;
+    this.#lastWrites.clear();
   }
 }
 
