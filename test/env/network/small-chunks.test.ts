@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { PassThrough } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'chai';
 import { ChunkOutlet } from '../../../lib/env/network/chunk-outlet.ts';
@@ -11,9 +12,8 @@ describe('ChunkOutlet', () => {
   it('keeps the order of chunks when the socket fills up, and when some go through node:http', async () => {
     const chunks = Array.from({ length: 1_000 }, (_, index) => Buffer.alloc(index * 37, index));
     let directCount = 0;
-    await using server = createServer(async (_request, response) => {
+    await using server = createServer((_request, response) => {
       response.flushHeaders();
-      await nextTurn();
       const outlet = new ChunkOutlet(response);
       for (const chunk of chunks) {
         if (outlet.trySend(chunk)) directCount += 1;
@@ -38,7 +38,7 @@ describe('PulledBody', () => {
     stream.end('c');
     await nextTurn();
     expect(stream.isPaused()).to.equal(true);
-    expect((await Array.fromAsync(body)).join('')).to.equal('bc');
+    expect(await text(body)).to.equal('bc');
   });
 
   it('fails if the body breaks off', async () => {

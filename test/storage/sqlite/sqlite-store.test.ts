@@ -122,8 +122,10 @@ describe('SqliteStore', () => {
     const before = nicenessOfThreads();
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const store = await openStore();
-    // The checkpointer starts with the second one.
-    for (let round = 0; round < 2; round += 1) expect(await store.checkpoint()).to.include({ lsn: 0 });
+    // The checkpointer starts with the first large checkpoint.
+    await store.checkpoint();
+    await store.apply(['a', 'b'].map((key) => log.write(put(key, 'v'.repeat(9_000_000)))));
+    await store.checkpoint();
     const opened = [...nicenessOfThreads()].filter(([thread]) => !before.has(thread));
     const ofStore = opened
       .filter(([, { name }]) => name.startsWith('store '))
