@@ -44,7 +44,7 @@ interface FoundBatch {
 const BATCH_KEYS = 128;
 const PAGE_KEYS = 8 * BATCH_KEYS;
 /** This many batches of deletes are submitted at once, so that one sync of the log can cover several. */
-const BATCHES_IN_FLIGHT = 8;
+const BATCHES_IN_FLIGHT = 2;
 /**
  * A range delete pauses after listing this many pages of keys, so that SQLite can apply the deletes. The
  * number is chosen so that those deletes fill one large SQLite transaction.
