@@ -12,9 +12,6 @@ const run = promisify(execFile);
 export const PROJECT = resolve(import.meta.dirname, '../..');
 const TARBALL = `shiplog-${packageJson.version}.tgz`;
 const NO_COMPILER = '#!/bin/sh\necho "there is no compiler here" >&2\nexit 127\n';
-const COMMIT = ['-c', 'user.name=test', '-c', 'user.email=test@localhost', 'commit', '-qam', 'all'];
-/** Matches the development dependencies that setting up and compiling need. */
-const BUILD_TOOLS = /^(@types\/.*|abstract-level|esbuild|mocha|node|typescript|unstorage)$/;
 
 export class UserMachine {
   /** Holds everything of the machine, including the tarball. It exists from `setUp` until `remove`. */
@@ -51,7 +48,6 @@ export class UserMachine {
     await rename(join(this.checkout, TARBALL), join(this.directory, TARBALL));
     // A checkout has to run without the compiled files that packing leaves in it.
     await rm(join(this.checkout, 'dist'), { recursive: true });
-    await dropTestTools(this.#repository);
 
     await mkdir(this.#project);
     await writeFile(join(this.#project, 'package.json'), '{"private":true}');
@@ -89,20 +85,10 @@ async function commitProjectTo(repository: string): Promise<void> {
     await mkdir(dirname(join(repository, file)), { recursive: true });
     await copyFile(join(PROJECT, file), join(repository, file));
   }
+  const author = ['-c', 'user.name=test', '-c', 'user.email=test@localhost'];
   await run('git', ['init', '-q'], { cwd: repository });
   await run('git', ['add', '.'], { cwd: repository });
-  await run('git', COMMIT, { cwd: repository });
-}
-
-/**
- * Commits a version without the test tools. The first clone has shown that they install, and each later
- * installation would spend most of its time on them.
- */
-async function dropTestTools(repository: string): Promise<void> {
-  const kept = Object.entries(packageJson.devDependencies).filter(([name]) => BUILD_TOOLS.test(name));
-  const manifest = { ...packageJson, devDependencies: Object.fromEntries(kept) };
-  await writeFile(join(repository, 'package.json'), JSON.stringify(manifest, null, 2));
-  await run('git', COMMIT, { cwd: repository });
+  await run('git', [...author, 'commit', '-qm', 'all'], { cwd: repository });
 }
 
 async function writePrograms(directory: string): Promise<void> {
