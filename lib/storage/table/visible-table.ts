@@ -62,8 +62,6 @@ const MEASURED_BYTES_MIN = 1 * MIB;
  * buffer grow beyond this size. Such a buffer is dropped to free its memory.
  */
 const SPARE_BYTES_MAX = 3 * BUFFER_BYTES;
-/** The table keeps as many spare buffers as one transaction frees, but may always keep this many. */
-const SPARE_COUNT_MIN = 2;
 /**
  * During a shutdown, `applyRest` applies pending operations to the store for at most this long. It starts no
  * transaction after that.
@@ -573,7 +571,6 @@ export class VisibleTable implements Backlog {
     // garbage collection about once a second.
     this.#spareBuffers = this.isUnderLoad ? [...this.#spareBuffers, ...spareBuffers] : spareBuffers;
     this.#plan = planApplying(this.#options.store.sizeBytes(), this.#cost);
-    this.#spareBuffers.splice(Math.max(this.#plan.buffersMax, SPARE_COUNT_MIN));
   }
 
   /** Records the cost of the transaction that has just applied `bytes` of operations. */
