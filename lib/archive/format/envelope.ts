@@ -4,11 +4,11 @@
  */
 import { createHash } from 'node:crypto';
 import { constants, zstdDecompressSync } from 'node:zlib';
+import * as v from 'valibot';
 import { assert, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { validated, WHOLE_NUMBER } from '../../base/schema.ts';
 import { damagedObject, newerFormat } from './object-errors.ts';
-import * as v from 'valibot';
 
 const FORMAT_VERSION = 1;
 const HEADER_BYTES = 16;

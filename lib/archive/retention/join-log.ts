@@ -26,17 +26,20 @@ export async function* joinLog(
   if (joined?.hasGrown === true) yield joined.finish(compress);
 }
 
-/** Encodes each piece as it arrives, so that no turn of the event loop has to encode a whole object. */
+/** Encodes each piece as it arrives, which spreads that work over several turns of the event loop. */
 class JoinedLog {
-  hasGrown = false;
-  readonly #encoder: LogEncoder;
+  readonly #first: DecodedLogObject;
+  /** The encoder starts with the second piece, because a piece that stays alone is not written again. */
+  #encoder: LogEncoder | undefined;
   #end: Batch;
 
-  constructor({ object, chainBefore, batches }: DecodedLogObject) {
-    const scratch = Buffer.allocUnsafe(contentBytesOfAll(batches));
-    this.#encoder = new LogEncoder(object.clusterId, object.epoch, chainBefore, scratch);
-    for (const batch of batches) this.#encoder.add(batch);
-    this.#end = batches.at(-1)!;
+  constructor(first: DecodedLogObject) {
+    this.#first = first;
+    this.#end = first.batches.at(-1)!;
+  }
+
+  get hasGrown(): boolean {
+    return this.#encoder !== undefined;
   }
 
   /** Appends the frames that follow this log's end. Returns false if they don't fit or don't continue it. */
@@ -45,14 +48,25 @@ class JoinedLog {
     const added = piece.batches.filter(({ lastLsn }) => lastLsn > end.lastLsn);
     const chainBefore = piece.batches.at(-added.length - 1)?.chain ?? piece.chainBefore;
     if (added[0]?.firstLsn !== end.lastLsn + 1 || chainBefore !== end.chain) return false;
-    if (this.#encoder.contentBytes + contentBytesOfAll(added) > CONTENT_BYTES_TARGET) return false;
+    const bytesBefore = this.#encoder?.contentBytes ?? contentBytesOfAll(this.#first.batches);
+    const contentBytes = bytesBefore + contentBytesOfAll(added);
+    if (contentBytes > CONTENT_BYTES_TARGET) return false;
+    this.#encoder ??= this.#encodeFirst(Buffer.allocUnsafe(contentBytes));
     for (const batch of added) this.#encoder.add(batch);
     this.#end = added.at(-1)!;
-    this.hasGrown = true;
     return true;
   }
 
+  /** Returns the joined object. The log must have grown. */
   async finish(compress: Compress): Promise<EncodedObject & LogObject> {
-    return this.#encoder.finish(await compress(this.#encoder.content));
+    const encoder = this.#encoder!;
+    return encoder.finish(await compress(encoder.content));
+  }
+
+  #encodeFirst(scratch: Buffer): LogEncoder {
+    const { object, chainBefore, batches } = this.#first;
+    const encoder = new LogEncoder(object.clusterId, object.epoch, chainBefore, scratch);
+    for (const batch of batches) encoder.add(batch);
+    return encoder;
   }
 }
