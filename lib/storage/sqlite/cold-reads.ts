@@ -69,6 +69,7 @@ export class ColdReads {
   async #read(keys: readonly string[]): Promise<void> {
     this.#next = undefined;
     const backlogs = this.#backlogs;
+    // The first thread with room gets the keys. If all are busy, the one with the shortest backlog does.
     const backlogMax = Math.max(KEYS_PER_CALL - 1, Math.min(...backlogs));
     const index = backlogs.findIndex((keyCount) => keyCount <= backlogMax);
     backlogs[index]! += keys.length;

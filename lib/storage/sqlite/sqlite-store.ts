@@ -124,6 +124,7 @@ const WAL_KEPT_BELOW_BYTES = 256 * MIB;
  */
 const WAL_REUSED_BYTES_MAX = 1024 * MIB;
 
+/** A checkpoint of up to this many bytes does not start the checkpointer thread. */
 const SMALL_CHECKPOINT_BYTES = 16 * MIB;
 
 /** Up to this size, the buffer that passes transactions to the writer thread is never shrunk. */

@@ -268,7 +268,7 @@ class SqliteWorker {
   }
 }
 
-// Later threads then find this code compiled.
+// Save this module's compiled code now, so that later threads need not compile it again.
 flushCompileCache();
 
 const worker = new SqliteWorker();
