@@ -2,6 +2,7 @@ import { readdir, rm, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import type { Arbiter } from '../../lib/arbiter/arbiter.ts';
 import { openArbiter } from '../../lib/arbiter/open-arbiter.ts';
+import { DirectoryStore } from '../../lib/arbiter/stores/directory-store.ts';
 import type { Disk } from '../../lib/env/disk/disk.ts';
 import { RealDisk } from '../../lib/env/disk/real-disk.ts';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
@@ -92,6 +93,19 @@ describe('a directory as the arbiter', () => {
     await swap(arbiter, null, 'first');
     await writeFile(`${directory.path}/mixed/record/current-0123`, '');
     expect((await rejectionOf(arbiter.read(NO_ABORT))).message).to.include('mixed/record is damaged');
+  });
+
+  it('only lists the entries that have not changed since it read them', async () => {
+    const disk = freezingAt(Infinity);
+    const store = new DirectoryStore({ ...createRealEnvironment(), disk }, `${directory.path}/polled`);
+    const keys = ['record', 'probe'];
+    for (const key of keys) {
+      await store.put(key, key, null, NO_ABORT);
+      await store.get(key, NO_ABORT);
+    }
+    const callsBefore = disk.callCount();
+    for (const key of keys) expect(await store.get(key, NO_ABORT)).to.include({ text: key });
+    expect(disk.callCount() - callsBefore).to.equal(keys.length);
   });
 
   it('reports a file in the place of the directory', async () => {

@@ -26,8 +26,8 @@ export class DirectoryStore implements ConditionalStore<string> {
   readonly #random: Random;
   readonly #directory: string;
   readonly #lane = new DiskLane();
-  /** The id of the last text that this process has read and knows to be durable. */
-  #durableId: string | undefined;
+  /** Holds for each path the last entry that this process has read and knows to be durable. */
+  readonly #durable = new Map<string, Entry<string>>();
 
   constructor({ disk, random }: { readonly disk: Disk; readonly random: Random }, directory: string) {
     this.#disk = disk;
@@ -53,9 +53,13 @@ export class DirectoryStore implements ConditionalStore<string> {
       const markers = names.filter((name) => name.startsWith(MARKER_PREFIX));
       if (markers.length !== 1) continue;
       const id = markers[0]!.slice(MARKER_PREFIX.length);
+      // The text of an id never changes.
+      const known = this.#durable.get(path);
+      if (known?.tag === id && names.includes(`${id}${TEXT_SUFFIX}`)) return known;
       try {
         const text = (await readWhole(this.#disk, `${path}/${id}${TEXT_SUFFIX}`)).toString();
-        await this.#makeDurable(path, id);
+        await this.#makeDurable(path);
+        this.#durable.set(path, { text, tag: id });
         return { text, tag: id };
       } catch (error) {
         if (!isMissing(error)) throw error;
@@ -68,11 +72,9 @@ export class DirectoryStore implements ConditionalStore<string> {
   }
 
   /** The writer may not have synced its rename yet. A power cut must not undo what a reader has acted on. */
-  async #makeDurable(path: string, id: string): Promise<void> {
-    if (id === this.#durableId) return;
+  async #makeDurable(path: string): Promise<void> {
     await this.#disk.syncDirectory(path);
     await this.#disk.syncDirectory(this.#directory);
-    this.#durableId = id;
   }
 
   async #create(path: string, text: string): Promise<boolean> {
