@@ -287,6 +287,7 @@ export class LogSender implements LogHolder {
             knownWrites.refuseOutdated(stream.writeLevel);
           }
           followers.noteSent(stream, chunk.throughLsn);
+          leases.noteSent();
           metrics.streamBytesSent.increment(chunk.bytes.length);
           yield this.#withAckBound(stream, chunk.bytes, openFrameBytes);
           if (!isBetweenFrames) continue;

@@ -11,6 +11,13 @@ import { type OwnStalls, SAMPLE_INTERVAL_MS } from './own-stalls.ts';
 
 /** If only their link is cut, the primary drops a holder this long before that holder would take over. */
 const HEAD_START_MS = 250;
+/**
+ * An idle primary whose holders all renew their leases reviews them at this interval. A stall that fits between
+ * two reviews is too short to cost a lease.
+ */
+const IDLE_INTERVAL_MS = 250;
+/** The primary counts as idle if no write and no fresh read has waited for this long. */
+const IDLE_AFTER_MS = 2_000;
 
 export interface HolderGraceOptions {
   readonly clock: Clock;
@@ -28,6 +35,7 @@ export class HolderGrace {
   readonly #graces = new Map<string, { sinceMs: number; readonly leaseMs: number }>();
   #timer: Timer | undefined;
   #isClosed = false;
+  #idleFromMs = 0;
 
   constructor(options: HolderGraceOptions) {
     this.#options = options;
@@ -52,16 +60,36 @@ export class HolderGrace {
     const { clock, stalls, fence } = this.#options;
     if (this.#timer !== undefined) return;
     if (this.#isClosed || fence() === undefined) return stalls.pause();
-    this.#timer = clock.setTimer(SAMPLE_INTERVAL_MS, () => {
-      this.#timer = undefined;
-      this.watch();
-    });
-    this.#review();
+    stalls.intervalMs = this.#isIdle ? IDLE_INTERVAL_MS : SAMPLE_INTERVAL_MS;
+    this.#timer = clock.setTimer(stalls.intervalMs, () => this.#reviewAndWatch());
+  }
+
+  /** Call this when a write or a fresh read begins to wait for the holders. */
+  noteWaiter(): void {
+    const { clock, stalls } = this.#options;
+    this.#idleFromMs = clock.monotonicMs() + IDLE_AFTER_MS;
+    if (this.#timer !== undefined && stalls.intervalMs === IDLE_INTERVAL_MS) this.#reviewAndWatch();
   }
 
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
+  }
+
+  get #isIdle(): boolean {
+    const { clock, stalls } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.#idleFromMs || stalls.wasMuted) return false;
+    return this.#graces
+      .values()
+      .every(({ sinceMs, leaseMs }) => leaseMs > 0 && nowMs - sinceMs < IDLE_INTERVAL_MS);
+  }
+
+  #reviewAndWatch(): void {
+    this.#timer?.cancel();
+    this.#review();
+    this.#timer = undefined;
+    this.watch();
   }
 
   #review(): void {

@@ -195,6 +195,12 @@ export class LeaseGranter {
   /** Call this again and again while a fresh read waits for this node to be in step. */
   noteWaitingRead(): void {
     this.#readWaitedMs = this.#options.clock.monotonicMs();
+    this.#grace.noteWaiter();
+  }
+
+  /** Call this when log is sent to a follower, whose lag counts from then on. */
+  noteSent(): void {
+    this.#grace.noteWaiter();
   }
 
   /**

@@ -5,8 +5,8 @@
 import type { Clock } from '../../env/time/clock.ts';
 
 export const SAMPLE_INTERVAL_MS = 50;
-/** A longer gap between two samples is a stall. */
-const GAP_MS_MAX = 1.5 * SAMPLE_INTERVAL_MS;
+/** A sample that is later than this reveals a stall. */
+const LATENESS_MS_MAX = 25;
 const STALL_COUNT_MAX = 64;
 
 export class OwnStalls {
@@ -15,6 +15,8 @@ export class OwnStalls {
   /** The time of the last sample. It is undefined while no samples are taken. */
   #sampledMs: number | undefined;
   #isMuted = false;
+  /** The longest time that the caller lets pass between two samples. */
+  intervalMs = SAMPLE_INTERVAL_MS;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -25,10 +27,10 @@ export class OwnStalls {
     return this.#isMuted;
   }
 
-  /** Call this every `SAMPLE_INTERVAL_MS`, until `pause`. */
+  /** Call this every `intervalMs`, until `pause`. */
   sample(isMuted: boolean): void {
     const untilMs = this.#clock.monotonicMs();
-    const fromMs = (this.#sampledMs ?? untilMs) + (this.#isMuted ? 0 : GAP_MS_MAX);
+    const fromMs = (this.#sampledMs ?? untilMs) + (this.#isMuted ? 0 : this.intervalMs + LATENESS_MS_MAX);
     this.#sampledMs = untilMs;
     this.#isMuted = isMuted;
     if (fromMs >= untilMs) return;

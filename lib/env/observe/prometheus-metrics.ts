@@ -425,8 +425,8 @@ function archiveGauges(registry: Registry): (archive: NodeGauges['archive']) => 
   };
 }
 
-/** The interval at which the event-loop delay is sampled. */
-const EVENT_LOOP_RESOLUTION_MS = 20;
+/** The interval at which the event-loop delay is sampled. Each sample wakes an idle process. */
+const EVENT_LOOP_RESOLUTION_MS = 100;
 
 /**
  * Exports the event-loop delay, memory and CPU time of the process. prom-client's default metrics are not

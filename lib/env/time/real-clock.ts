@@ -3,6 +3,8 @@ import type { Clock, Timer } from './clock.ts';
 
 /** The longest delay that `setTimeout` supports. A longer one overflows, and the timer fires at once. */
 const NODE_TIMER_MS_MAX = 2 ** 31 - 1;
+/** A timer of this length gets one more millisecond. Otherwise one in four fires early, and is set again. */
+const PADDED_TIMER_MS_MIN = 20;
 
 export class RealClock implements Clock {
   /**
@@ -49,7 +51,8 @@ class RealTimer implements Timer {
 
   #arm(): NodeJS.Timeout {
     const remainingMs = Math.max(0, Math.ceil(this.#deadlineMs - performance.now()));
-    return setTimeout(() => this.#fire(), Math.min(remainingMs, NODE_TIMER_MS_MAX)).unref();
+    const delayMs = remainingMs < PADDED_TIMER_MS_MIN ? remainingMs : remainingMs + 1;
+    return setTimeout(() => this.#fire(), Math.min(delayMs, NODE_TIMER_MS_MAX)).unref();
   }
 
   #fire(): void {

@@ -276,7 +276,7 @@ describe('createMetrics', () => {
 
   it('notices an event loop that was held up, and forgets it at the next scrape', async () => {
     const metrics = create();
-    await new Promise((resolve) => setTimeout(resolve, 60));
+    await new Promise((resolve) => setTimeout(resolve, 150));
     const until = performance.now() + 300;
     while (performance.now() < until);
     await new Promise((resolve) => setTimeout(resolve, 60));
