@@ -135,6 +135,20 @@ describe("the primary's own stall", () => {
     });
   }
 
+  it('costs no holder its place if it comes with the first write after a rest', async () => {
+    const { cluster, a } = await ArbitratedCluster.of(2);
+    const stall = await stallable(cluster, a);
+    const { sequence } = cluster.record;
+    cluster.network.latencyMs = () => 5;
+    for (let round = 0; round < 10; round += 1) {
+      await cluster.clock.advance(3_000 + 25 * round);
+      void writing(a, 'key');
+      await stall(800);
+    }
+    await cluster.clock.advance(LEASE_MS);
+    expect(cluster.record.sequence).to.equal(sequence);
+  });
+
   it('does not keep a dead holder for ever', async () => {
     const { cluster, a, b } = await ArbitratedCluster.of(2);
     const stall = await stallable(cluster, a);
