@@ -1065,6 +1065,7 @@ components:
               - $ref: '#/components/schemas/DeleteOperation'
               - $ref: '#/components/schemas/IncrementOperation'
               - $ref: '#/components/schemas/TouchOperation'
+              - $ref: '#/components/schemas/CheckOperation'
     SetOperation:
       description: Stores `value` or `base64`. It takes at most one of `ttl` and `expires`.
       type: object
@@ -1094,6 +1095,14 @@ components:
         max: { $ref: '#/components/schemas/Amount' }
         ttl: { $ref: '#/components/schemas/Duration' }
         window: { $ref: '#/components/schemas/Duration' }
+        ifMatch: { $ref: '#/components/schemas/IfMatch' }
+        ifAbsent: { $ref: '#/components/schemas/IfAbsent' }
+    CheckOperation:
+      description: Writes nothing, and needs a condition. Its result is `absent`, as for any operation without a write.
+      type: object
+      required: [check]
+      properties:
+        check: { $ref: '#/components/schemas/Key' }
         ifMatch: { $ref: '#/components/schemas/IfMatch' }
         ifAbsent: { $ref: '#/components/schemas/IfAbsent' }
     TouchOperation:

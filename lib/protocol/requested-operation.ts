@@ -31,7 +31,13 @@ export interface Touch {
   readonly expiry: Expiry | undefined;
 }
 
-export type DerivedOperation = Increment | TimedPut | Touch;
+/** An operation of a batch that writes nothing. It is there for its condition. */
+export interface KeyCheck {
+  readonly kind: 'check';
+  readonly key: string;
+}
+
+export type DerivedOperation = Increment | TimedPut | Touch | KeyCheck;
 export type RequestedOperation = DataOperation | DerivedOperation;
 
 /**
@@ -69,7 +75,7 @@ export function setsBinaryValue(operation: RequestedOperation): boolean {
  * @param present returns the key's current row.
  * @returns the put, except in two cases:
  * - If an increment is refused, the result is the reason.
- * - If a `Touch` (a change of expiry) does not find its key, the result is undefined.
+ * - If a `Touch` (a change of expiry) does not find its key, the result is undefined. So is that of a check.
  */
 export function derive(
   wanted: DerivedOperation,
@@ -81,6 +87,8 @@ export function derive(
       return incremented(wanted, present(), nowMs);
     case 'timed-put':
       return putOf(wanted, wanted.expiry, wanted.expiry === 'keep' ? present() : undefined, nowMs);
+    case 'check':
+      return undefined;
     case 'touch': {
       const row = present();
       return row && putOf(row, wanted.expiry, row, nowMs);
@@ -143,6 +151,6 @@ export function putIn(
  */
 export function sizePlaceholderOf(wanted: RequestedOperation): DataOperation {
   if (!isDerived(wanted)) return wanted;
-  const value = wanted.kind === 'increment' ? LONGEST_COUNT : wanted.kind === 'touch' ? '' : wanted.value;
+  const value = wanted.kind === 'increment' ? LONGEST_COUNT : wanted.kind === 'timed-put' ? wanted.value : '';
   return { kind: 'put', key: wanted.key, value, expiresAtMs: 0 };
 }

@@ -74,7 +74,7 @@ export function decideBatch(
       checkBatchSize(batch.length, bytesMax);
     }
     operations.push({ operation });
-    const happens = operation.kind === 'put' || before() !== undefined;
+    const happens = requested.kind !== 'check' && (operation.kind === 'put' || before() !== undefined);
     isWritten.push(happens);
     if (happens) last.set(key, operation.kind === 'put' ? operation : undefined);
   }

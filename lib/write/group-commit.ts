@@ -746,7 +746,7 @@ function onlyDeletes(entry: QueueEntry): boolean {
   if (entry.kind === 'puts' || entry.kind === 'idempotent-put' || entry.kind === 'put-batch') return false;
   return entry.kind === 'write'
     ? entry.operation.kind === 'delete'
-    : entry.operations.every(({ operation }) => operation.kind === 'delete');
+    : entry.operations.every(({ operation: { kind } }) => kind === 'delete' || kind === 'check');
 }
 
 /** Returns true for a put without a condition. Such a put needs no check against the current data. */

@@ -171,7 +171,7 @@ describe('the batch route', () => {
         /operations\[0\]\.value holds a lone surrogate/,
       ],
       ['{"operations":[{"set":"a","value":"1","del":"a"}]}', 'bad-request', /both set and del/],
-      ['{"operations":[{"put":"a"}]}', 'bad-request', /none of set, del, incr and touch/],
+      ['{"operations":[{"put":"a"}]}', 'bad-request', /none of set, del, incr, touch and check/],
       ['{"operations":[{"touch":"a"}]}', 'bad-request', /operations\[0\] has no ttl/],
       ['{"operations":[{"touch":"a","ttl":60}]}', 'bad-request', /operations\[0\]\.ttl is a number/],
       ['{"operations":[{"touch":"a","ttl":"soon"}]}', 'bad-request', /operations\[0\]\.ttl .*"soon"/],

@@ -21,6 +21,7 @@ export function limitedStatusOf(status: NodeStatus, { name, prefixes = [] }: Gra
     inStep: status.inStep,
     doubt: status.doubt,
     uptimeMs: status.uptimeMs,
+    timeMs: status.timeMs,
     upstream: status.upstream,
     members: status.members,
     followers: status.followers,

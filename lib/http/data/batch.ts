@@ -208,6 +208,7 @@ const KINDS = {
     read: incrementOf,
   },
   touch: { fields: ['touch', 'ttl', ...CONDITION_FIELDS], read: touchOf },
+  check: { fields: ['check', ...CONDITION_FIELDS], read: checkOf },
 } as const satisfies Readonly<
   Record<
     string,
@@ -231,7 +232,7 @@ function writeOf(each: unknown, where: string): BatchWrite {
     throw new ShiplogError(
       'bad-request',
       `${where} has ` +
-        `${name === undefined ? 'none of set, del, incr and touch' : `both ${name} and ${other}`}, ` +
+        `${name === undefined ? 'none of set, del, incr, touch and check' : `both ${name} and ${other}`}, ` +
         `expected ${OPERATIONS_EXPECTED}`,
     );
   }
@@ -260,6 +261,13 @@ function touchOf(key: string, { ttl }: JsonObject, where: string): RequestedOper
     throw new ShiplogError('bad-request', `${where} has no ttl, expected a text like "30m" or "never"`);
   }
   return { kind: 'touch', key, expiry: parseTtl(`${where}.ttl`, text) };
+}
+
+function checkOf(key: string, { ifMatch, ifAbsent }: JsonObject, where: string): RequestedOperation {
+  if (ifMatch === undefined && ifAbsent === undefined) {
+    throw new ShiplogError('bad-request', `${where} checks nothing, expected ifMatch or ifAbsent`);
+  }
+  return { kind: 'check', key };
 }
 
 function textIn(value: unknown, where: string): string | undefined {
