@@ -115,6 +115,11 @@ export type BatchOperation<Value = string> = (
     }
 ) & { readonly ifMatch?: string; readonly ifAbsent?: true };
 
+/** Adds a condition to a batch, and writes nothing. Its result is always `absent`. */
+export interface BatchCheck extends Pick<BatchOperation, 'ifMatch' | 'ifAbsent'> {
+  readonly check: string;
+}
+
 export interface BatchWritten extends Written {
   /** One result for each operation, in order. For an increment, `value` is the new number. */
   readonly results: readonly (

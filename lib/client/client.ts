@@ -23,10 +23,10 @@ import type {
   SetOptions,
   WriteOptions,
   Written,
+  BatchCheck,
 } from './call-types.ts';
 import { checkKey, checkWriteOptions } from './calls/arguments.ts';
 import { askingForBytes, bytesIn } from './calls/bytes.ts';
-import * as calls from './calls/calls.ts';
 import { KeyCalls } from './calls/key-calls.ts';
 import { type Update, type UpdateClient, updateInTurn } from './calls/update.ts';
 import { outcomeUnknown } from './errors.ts';
@@ -35,6 +35,7 @@ import { type Lock, type LockOptions, takeLock } from './lock.ts';
 import { Nodes, type NodesOptions } from './nodes.ts';
 import { Session } from './session.ts';
 import { type WatchOptions, watch, watchBytes } from './watch.ts';
+import * as calls from './calls/calls.ts';
 
 export type ConnectOptions = NodesOptions;
 
@@ -98,6 +99,19 @@ export class Client {
     return this.#keyCalls.entryBytes(key, options);
   }
 
+  /** Reads up to 1,024 keys at one position. A missing key gives undefined. */
+  async entriesBytes(
+    keys: readonly string[],
+    options: CallOptions = {},
+  ): Promise<readonly (ReadValue<Uint8Array> | undefined)[]> {
+    return keys.length === 0 ? [] : this.session.run(calls.getManyBytes(keys, 'base64'), options);
+  }
+
+  /** Returns the time with which the cluster compares deadlines, in ms since 1970. Most calls need no request. */
+  now(): Promise<number> {
+    return this.session.nodes.facts.nowMs();
+  }
+
   /** @throws PreconditionFailed if `ifPosition` or `ifAbsent` does not hold. */
   set(key: string, value: string | Uint8Array, options?: SetOptions & CallOptions): Promise<Written> {
     try {
@@ -134,7 +148,7 @@ export class Client {
    * @throws PreconditionFailed if the condition of any operation fails.
    */
   async batch(
-    operations: readonly BatchOperation<string | Uint8Array>[],
+    operations: readonly (BatchOperation<string | Uint8Array> | BatchCheck)[],
     options: Pick<WriteOptions, 'ack'> & CallOptions = {},
   ): Promise<BatchWritten> {
     return this.session.run(calls.batch(operations.map(withoutBigints), options), options);
@@ -288,7 +302,7 @@ export class Client {
 }
 
 /** Returns the operation with each bigint as a string, because JSON has no bigint. */
-function withoutBigints<Value>(operation: BatchOperation<Value>): BatchOperation<Value> {
+function withoutBigints<Operation>(operation: Operation): Operation {
   const { by, max } = (operation ?? {}) as IncrementOptions;
   if (typeof by !== 'bigint' && typeof max !== 'bigint') return operation;
   return { ...operation, by: by?.toString(), max: max?.toString() };

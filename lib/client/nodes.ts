@@ -2,18 +2,20 @@
  * The client's way to the nodes of a cluster. `Nodes` limits the requests in flight, gives each write its
  * idempotency key, and hands the request to `RetriedRequest`.
  */
+import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions } from './call-types.ts';
-import type { CallRequest, RequestLane } from './calls/calls.ts';
+import { type CallRequest, type RequestLane, document, resultOf } from './calls/calls.ts';
 import { KeyQueue } from './queues/key-queue.ts';
 import { mayQueueCalls } from './queues/may-queue-calls.ts';
 import { Semaphore } from './queues/semaphore.ts';
 import { fetchChannel } from './request/fetch-channel.ts';
-import { privateCaChannel } from './request/private-ca-channel.ts';
+import { privateCaChannel, nodeChannel } from './request/node-channel.ts';
+import { ClusterFacts, type StatusFacts } from './routing/cluster-facts.ts';
 import { NodeSelector } from './routing/node-selector.ts';
 import { parseNodeUrls } from './routing/node-urls.ts';
 import { type ReadResponse, type RequestContext, RetriedRequest } from './routing/retried-request.ts';
 import { TokenSource } from './routing/token-source.ts';
-import type { Deadline } from './time/deadline.ts';
+import { type Deadline, withDeadline } from './time/deadline.ts';
 import { msOf } from './time/duration.ts';
 
 export interface NodesOptions {
@@ -33,6 +35,10 @@ export interface NodesOptions {
   readonly ca?: string | Uint8Array | undefined;
   /** Replaces the global `fetch`, for instance to present a client certificate. */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
+  /** Sends by `node:http` where the runtime has it, which is faster than `fetch`. The option `fetch` overrides it. */
+  readonly nodeHttp?: boolean | undefined;
+  /** Makes reads show the writes of other clients too, in a cluster at `ackDefault: "step"`. */
+  readonly fresh?: boolean | undefined;
 }
 
 /** Each lane has at most this many requests in flight. A request in flight occupies a socket. */
@@ -43,6 +49,8 @@ export class Nodes {
   readonly lockQueue = new KeyQueue();
   /** The calls of `update` in this program, by key. */
   readonly updateQueue = new KeyQueue();
+  readonly facts = new ClusterFacts(() => this.#askStatus());
+  readonly #isFresh: boolean;
   readonly #context: RequestContext;
   readonly #timeoutMs: number;
   readonly #lanes: Readonly<Record<RequestLane, Semaphore>>;
@@ -50,11 +58,14 @@ export class Nodes {
   #writeCount = 0;
 
   /** @throws ShiplogError `bad-config` for an invalid URL or `ca`; `bad-request` for an invalid `timeout`. */
-  constructor(urls: readonly string[], { token, tokenFile, timeout, ca, fetch: ownFetch }: NodesOptions) {
-    const plain = fetchChannel(ownFetch);
+  constructor(urls: readonly string[], options: NodesOptions) {
+    const { token, tokenFile, timeout, ca, fetch: ownFetch, nodeHttp = false, fresh = false } = options;
+    const fetching = fetchChannel(ownFetch);
+    const plain = nodeHttp && ownFetch === undefined ? nodeChannel(fetching) : fetching;
     const channel = ca && ownFetch === undefined ? privateCaChannel(ca, plain) : plain;
     const selector = new NodeSelector(parseNodeUrls(urls, ownFetch !== undefined), channel);
     this.#context = { channel, selector, tokens: new TokenSource(token, tokenFile) };
+    this.#isFresh = fresh;
     this.#timeoutMs = msOf(timeout ?? '15s');
     const limit = mayQueueCalls() ? LANE_REQUESTS_MAX : Infinity;
     this.#lanes = { read: new Semaphore(limit), write: new Semaphore(limit), lock: new Semaphore(limit) };
@@ -89,7 +100,9 @@ export class Nodes {
     min: string | undefined,
     read: ReadResponse<Result>,
   ): Promise<Result> {
-    const lane = this.#lanes[request.lane ?? (request.isWrite ? 'write' : 'read')];
+    const laneName = request.lane ?? (request.isWrite ? 'write' : 'read');
+    const lane = this.#lanes[laneName];
+    const readResponse = this.#isFresh && laneName === 'read' ? this.#unlessStale(read) : read;
     if (!lane.tryAcquire() && !(await lane.acquire(deadline))) {
       throw deadline.errorOf(`the call was not sent: it waited ${deadline.timeoutMs} ms for earlier calls`);
     }
@@ -98,10 +111,35 @@ export class Nodes {
       const headers: Record<string, string> = { ...request.headers };
       if (request.isWrite) headers['idempotency-key'] = request.idempotencyKey ?? this.newIdempotencyKey();
       else if (min !== undefined) headers['shiplog-min-position'] = min;
-      return await new RetriedRequest(this.#context, { ...request, headers }, deadline, read).run();
+      return await new RetriedRequest(this.#context, { ...request, headers }, deadline, readResponse).run();
     } finally {
       lane.release();
     }
+  }
+
+  /**
+   * Refuses an answer that may be old, so that the next node is asked. Without automatic failover, a primary that
+   * hears no replica goes on taking writes, so its reads count too.
+   */
+  #unlessStale<Result>(read: ReadResponse<Result>): ReadResponse<Result> {
+    return async (exchange) => {
+      const doubt = exchange.headers.get('shiplog-step');
+      if (doubt == null || (doubt === 'alone' && !(await this.facts.failsOverByItself())))
+        return read(exchange);
+      const error = new CodedError('not-in-step', 'no node is sure to have the latest writes', {
+        status: 503,
+      });
+      exchange.abort(error);
+      throw error;
+    };
+  }
+
+  /** Reads may wait for the status, so it takes another lane. */
+  #askStatus(): Promise<StatusFacts> {
+    const call = { ...document<StatusFacts>('/status'), lane: 'lock' } as const;
+    return withDeadline(this.#timeoutMs, undefined, (deadline) =>
+      this.send(call, deadline, undefined, (exchange) => resultOf(call, exchange)),
+    );
   }
 
   /** Directs later reads to the next node, if they still go to the node at `url`. */

@@ -118,6 +118,17 @@ describe('the client', () => {
     expect(await rejectionOf(db.clear({ prefix: '' }))).to.include({ code: 'bad-request' });
   });
 
+  it('writes a batch only if its checks hold, and leaves the checked key alone', async () => {
+    const { position } = await db.set('checked', 'v');
+    const write = { incr: 'guarded' };
+    const refusal = await rejectionOf(db.batch([write, { check: 'checked', ifAbsent: true }]));
+    expect(refusal).to.include({ code: 'precondition-failed' });
+    expect(await rejectionOf(db.batch([write, { check: 'checked' }]))).to.include({ code: 'bad-request' });
+    await db.batch([{ check: 'checked', ifMatch: position! }, write]);
+    expect(await db.entry('checked')).to.deep.equal({ value: 'v', position });
+    expect(await db.get('guarded')).to.equal('1');
+  });
+
   it('loses no update of a JSON view, and keeps the deadline', async () => {
     const view = db.json<{ count: number }>('view/');
     await view.set('a', { count: 0 }, { ttl: '1h' });

@@ -15,6 +15,7 @@ import type {
   SetOptions,
   WriteOptions,
   Written,
+  BatchCheck,
 } from '../call-types.ts';
 import { binaryValue, parseJson, unexpected } from '../errors.ts';
 import type { HttpRequest, ResponseHeaders } from '../request/channel.ts';
@@ -127,7 +128,7 @@ export function incr(key: string, options: WriteOptions & Counting): Call<Counte
 }
 
 export function batch(
-  operations: readonly BatchOperation<string | Uint8Array>[],
+  operations: readonly (BatchOperation<string | Uint8Array> | BatchCheck)[],
   { ack }: WriteOptions,
 ): Call<BatchWritten> {
   return {
@@ -233,7 +234,7 @@ function conditionOf(options: WriteOptions): Readonly<Record<string, string>> {
 }
 
 /** Returns the operation in its JSON form, in which a value that is not UTF-8 is base64. */
-function withoutBytes(operation: BatchOperation<string | Uint8Array>): object {
+function withoutBytes(operation: object): object {
   if (!isBytes((operation as { readonly value?: unknown } | null)?.value)) return operation;
   const { value: given, ...others } = operation as { readonly value: Uint8Array };
   const value = sendable(given);

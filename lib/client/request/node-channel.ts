@@ -1,4 +1,5 @@
-/** A channel that uses `node:https`, because the standard `fetch` can't be told to trust another CA. */
+/** Channels on Node's own modules. `fetch` can't be told to trust another CA, and costs more for each request. */
+import type * as Http from 'node:http';
 import { CodedError } from '../../base/coded-error.ts';
 import type { Channel, HttpResponse } from './channel.ts';
 import { transportErrorOf } from './connection-failure.ts';
@@ -26,13 +27,28 @@ export function privateCaChannel(ca: string | Uint8Array, plain: Channel): Chann
   const tls = process.getBuiltinModule('node:tls');
   const trusted = [...(tls.getCACertificates?.('default') ?? tls.rootCertificates), pem];
   const agent = new https.Agent({ keepAlive: true, timeout: IDLE_CONNECTION_MS, ca: trusted });
+  return channelOf('https:', https.request, agent, plain);
+}
+
+/** Returns a channel that uses `fallback` only if the runtime lacks `node:http`. */
+export function nodeChannel(fallback: Channel): Channel {
+  if (typeof globalThis.process?.getBuiltinModule !== 'function') return fallback;
+  const http = process.getBuiltinModule('node:http');
+  const https = process.getBuiltinModule('node:https');
+  const options = { keepAlive: true, timeout: IDLE_CONNECTION_MS };
+  const plain = channelOf('http:', http.request, new http.Agent(options), fallback);
+  return channelOf('https:', https.request, new https.Agent(options), plain);
+}
+
+/** Returns a channel for the URLs of one scheme. It leaves the others to `plain`. */
+function channelOf(scheme: string, open: typeof Http.request, agent: Http.Agent, plain: Channel): Channel {
   return {
     timers: plain.timers,
     send(url, request, signal) {
-      if (!url.startsWith('https:')) return plain.send(url, request, signal);
+      if (!url.startsWith(scheme)) return plain.send(url, request, signal);
       const { method, target, headers, body } = request;
       return new Promise<HttpResponse>((resolve, reject) => {
-        const outgoing = https.request(url + target, { method, headers, agent, signal }, (incoming) =>
+        const outgoing = open(url + target, { method, headers, agent, signal }, (incoming) =>
           resolve({
             status: incoming.statusCode!,
             headers: { get: (name) => incoming.headers[name]?.toString() },
