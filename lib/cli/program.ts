@@ -56,6 +56,7 @@ export async function createProgram(
         (await import('./commands/cluster.ts')).addClusterCommand(program, context, options.cluster),
       init: async () =>
         (await import('./commands/init.ts')).addInitCommand(program, context, options.systemdDirectory),
+      redis: async () => (await import('./commands/redis.ts')).addRedisCommand(program, context),
       config: async () => (await import('./commands/config.ts')).addConfigCommand(program, context),
       token: async () => (await import('./commands/token.ts')).addTokenCommand(program, context),
       completion: async () =>

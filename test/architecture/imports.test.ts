@@ -44,8 +44,9 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'node:http': ['env', 'http'],
   'node:https': ['env', 'http'],
   'node:tls': ['env', 'http', 'server/config'],
-  'node:net': ['env', 'http', 'cli/init', 'testing'],
-  'node:worker_threads': ['storage/sqlite'],
+  'node:net': ['env', 'http', 'cli/init', 'cli/redis', 'redis', 'testing'],
+  'node:worker_threads': ['storage/sqlite', 'redis/lua'],
+  'lua-redis-wasm': ['redis/lua'],
   'node:child_process': ['env', 'cli', 'testing'],
   'node:perf_hooks': ['env', 'cli/bench'],
 };
@@ -121,6 +122,15 @@ describe('the architecture', () => {
   it('opens epochs in one place, which claims them first', () => {
     const callers = FILES.filter((file) => readFileSync(file, 'utf8').includes('.openEpoch('));
     expect(callers.map((file) => relative(LIB, file))).to.deep.equal(['cluster/failover/succession.ts']);
+  });
+
+  it('lets the Redis gateway use only the public client', () => {
+    const ofClient = IMPORTS.filter(
+      ({ folder, specifier }) => folder === 'redis' && specifier.includes('/client/'),
+    );
+    expect([...new Set(ofClient.map(({ specifier }) => specifier.split('/client/')[1]))]).to.deep.equal([
+      'index.ts',
+    ]);
   });
 
   it('gives each library one home', () => {

@@ -12,6 +12,7 @@ const packageOf = {
   chromium: 'chromium',
   chrt: 'util-linux',
   curl: 'curl',
+  'django-admin': undefined,
   etcd: 'etcd-server',
   fish: 'fish',
   fsfreeze: 'util-linux',
@@ -30,6 +31,7 @@ const packageOf = {
   nft: 'nftables',
   openssl: 'openssl',
   perl: 'perl-base',
+  php: 'php-cli php-redis php-illuminate-cache php-illuminate-redis',
   postgres: undefined,
   prlimit: 'util-linux',
   prometheus: 'prometheus',
@@ -43,6 +45,7 @@ const packageOf = {
   strace: 'strace',
   'systemd-analyze': 'systemd',
   'systemd-sysusers': 'systemd',
+  'valkey-server': undefined,
   wrk: 'wrk',
   zsh: 'zsh',
 } as const;
@@ -52,11 +55,13 @@ export type Requirement = keyof typeof packageOf;
 /** Debian 12 lacks these programs. Each comes with the named package of conda-forge. */
 const condaPackageOf: Partial<Record<Requirement, string>> = {
   actionlint: 'actionlint',
+  'django-admin': 'django redis-py',
   helm: 'kubernetes-helm',
   'kube-apiserver': 'kubernetes-server',
   'kube-controller-manager': 'kubernetes-server',
   minio: 'minio-server',
   postgres: 'postgresql',
+  'valkey-server': 'valkey-server',
 };
 
 /**

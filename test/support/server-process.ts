@@ -55,6 +55,10 @@ export class ServerProcess {
     return server;
   }
 
+  get output(): string {
+    return this.#output;
+  }
+
   freeze(): void {
     this.#child.kill('SIGSTOP');
   }

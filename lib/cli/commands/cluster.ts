@@ -1,21 +1,24 @@
 /**
  * `shiplog cluster` (and so `npm start`) runs a primary and its replicas on this machine, one process each.
  */
-import { relative, resolve } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
+import { relative, resolve } from 'node:path';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
-import { Refusal, path } from '../../server/config/option-types.ts';
-import { sleep } from '../../env/time/clock.ts';
+import { VoteBook } from '../../cluster/failover/vote-book.ts';
 import type { Environment } from '../../env/environment.ts';
 import { TransportError } from '../../env/network/transport.ts';
-import { VoteBook } from '../../cluster/failover/vote-book.ts';
-import { readCurrent, readIdentity } from '../../storage/directory/data-directory.ts';
 import { printable } from '../../env/observe/printable.ts';
+import { sleep } from '../../env/time/clock.ts';
+import { Refusal, path } from '../../server/config/option-types.ts';
+import { readCurrent, readIdentity } from '../../storage/directory/data-directory.ts';
+import { integerIn } from '../arguments/common-options.ts';
+import type { CommandContext } from '../command-context.ts';
+import { EXIT_CODES, exitCodeOf } from '../exit-codes.ts';
 import { ClusterNode, type NodeExit } from '../local-cluster/cluster-node.ts';
 import {
   ARCHIVE_MAX_BYTES,
@@ -30,9 +33,7 @@ import {
   serveFlags,
   serveVariables,
 } from '../local-cluster/cluster-plan.ts';
-import type { CommandContext } from '../command-context.ts';
-import { integerIn } from '../arguments/common-options.ts';
-import { EXIT_CODES, exitCodeOf } from '../exit-codes.ts';
+import { GATEWAY_DEFAULTS, type StartedGateway, startGateway } from '../redis/start-gateway.ts';
 import { remarksOn } from '../status/status-table.ts';
 
 export interface ClusterCommandOptions {
@@ -48,6 +49,7 @@ interface ClusterFlags {
   readonly dataDir?: string;
   readonly autoFailover?: boolean;
   readonly archive: boolean;
+  readonly redis?: number | true;
 }
 
 /**
@@ -105,6 +107,11 @@ export function addClusterCommand(
       '--no-archive',
       `keep no archive for undo and restore (default: a directory of up to ${ARCHIVE_MAX_BYTES} beside the data)`,
     )
+    .option(
+      '--redis [port]',
+      `also start a gateway for Redis clients (default: port ${GATEWAY_DEFAULTS.port})`,
+      integerIn(1, 65_535),
+    )
     .addHelpText(
       'after',
       `
@@ -114,7 +121,7 @@ Examples:
   $ ${COMMANDS.startClusterWith} --auto-failover
   $ shiplog cluster --port 5000 --data-dir /tmp/try`,
     )
-    .action(async ({ replicas, port, dataDir, autoFailover = false, archive }: ClusterFlags) => {
+    .action(async ({ replicas, port, dataDir, autoFailover = false, archive, redis }: ClusterFlags) => {
       const dataDirectory =
         dataDir === undefined ? options.defaultDataDirectory : resolve(options.workingDirectory, dataDir);
       const plans = planCluster({
@@ -124,7 +131,10 @@ Examples:
         hasAutoFailover: autoFailover,
         hasArchive: archive,
       });
-      await new LocalCluster(context, options, plans).run(dataDirectory);
+      await new LocalCluster(context, options, plans).run(
+        dataDirectory,
+        redis === true ? GATEWAY_DEFAULTS.port : redis,
+      );
     });
 }
 
@@ -142,6 +152,7 @@ class LocalCluster {
   readonly #plans: readonly [PlannedNode, ...PlannedNode[]];
   readonly #nodes: ClusterNode[] = [];
   readonly #failed = Promise.withResolvers<never>();
+  #redis: StartedGateway | undefined;
   #phase: 'starting' | 'running' | 'stopping' = 'starting';
 
   constructor(
@@ -157,7 +168,7 @@ class LocalCluster {
   }
 
   /** Runs the cluster until it is stopped, and resolves when all node processes have exited. */
-  async run(dataDirectory: string): Promise<void> {
+  async run(dataDirectory: string, redisPort: number | undefined): Promise<void> {
     const { terminal } = this.#context;
     await Promise.all(this.#plans.map((plan) => checkPort(this.#environment, plan)));
     const order = await findOrder(this.#environment, this.#plans, dataDirectory);
@@ -175,6 +186,7 @@ class LocalCluster {
         this.#failed.promise,
       ]);
       if (statuses !== undefined) {
+        if (redisPort !== undefined) await this.#startGateway(redisPort);
         this.#phase = 'running';
         this.#showBanner(statuses);
         await Promise.race([signals.stop, this.#failed.promise]);
@@ -226,6 +238,12 @@ class LocalCluster {
     if (this.#isStopping()) node.stop();
     void node.exited.then((exit) => this.#onExit(node, exit));
     if (!(await node.ready())) throw new NodeEndedError(plan, await node.exited);
+  }
+
+  async #startGateway(port: number): Promise<void> {
+    const { host, prefix } = GATEWAY_DEFAULTS;
+    const urls = this.#plans.map(({ url }) => url);
+    this.#redis = await startGateway(this.#context, { urls, prefix }, { host, port });
   }
 
   #isStopping(): boolean {
@@ -320,6 +338,7 @@ class LocalCluster {
         ...lines,
         '',
         `The console is at ${this.#plans[0].url} in a browser.`,
+        ...(this.#redis === undefined ? [] : [`Redis clients connect to ${this.#redis.url}.`]),
         ...this.#archiveLines(),
         'Ctrl-C stops all nodes; their data stays.',
         '',
@@ -357,6 +376,7 @@ class LocalCluster {
   async #stop(): Promise<void> {
     const { clock, transport } = this.#environment;
     this.#phase = 'stopping';
+    if (this.#redis !== undefined) await this.#redis.gateway.close();
     const kill = clock.setTimer(KILL_AFTER_MS, () => {
       for (const node of this.#nodes.filter((each) => !each.hasExited)) {
         this.#context.terminal.fail(

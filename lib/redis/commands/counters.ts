@@ -1,0 +1,46 @@
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import { type Arguments, type DataCommands, isInt64, parseInteger } from './command.ts';
+import type { View } from '../transactions/view.ts';
+
+/** Redis prints this many places. The gateway computes in decimal, because a double has too few digits for them. */
+const DECIMAL_PLACES = 17;
+const DECIMAL = /^([+-]?)(?=\.?\d)(\d{0,2000})(?:\.(\d{0,2000}))?(?:e([+-]?\d{1,3}))?$/i;
+
+export const COUNTER_COMMANDS: DataCommands = {
+  incr: { arity: 2, run: (view, [key]) => add(view, key, 1n) },
+  decr: { arity: 2, run: (view, [key]) => add(view, key, -1n) },
+  incrby: { arity: 3, run: (view, [key, amount]) => add(view, key, parseInteger(amount)) },
+  decrby: { arity: 3, run: (view, [key, amount]) => add(view, key, -parseInteger(amount)) },
+  incrbyfloat: { arity: 3, run: addDecimal },
+};
+
+function add(view: View, key: Bytes, amount: bigint): Reply {
+  if (!isInt64(amount)) throw new ReplyError('ERR decrement would overflow');
+  const sum = parseInteger(view.get(key)?.value ?? '0') + amount;
+  if (!isInt64(sum)) throw new ReplyError('ERR increment or decrement would overflow');
+  view.replaceValue(key, String(sum));
+  return sum;
+}
+
+function addDecimal(view: View, [key, amount]: Arguments): Reply {
+  const sum = formatDecimal(parseDecimal(view.get(key)?.value ?? '0') + parseDecimal(amount));
+  view.replaceValue(key, sum);
+  return sum;
+}
+
+/** Returns the number in units of the last decimal place. */
+function parseDecimal(text: Bytes): bigint {
+  const match = DECIMAL.exec(text);
+  if (match === null) throw new ReplyError('ERR value is not a valid float');
+  const [, sign, whole, fraction = '', exponent = '0'] = match;
+  const digits = BigInt(`${sign}${whole}${fraction}`);
+  const shift = BigInt(DECIMAL_PLACES - fraction.length + Number(exponent));
+  return shift < 0 ? digits / 10n ** -shift : digits * 10n ** shift;
+}
+
+function formatDecimal(units: bigint): Bytes {
+  if (units < 0) return `-${formatDecimal(-units)}`;
+  const digits = String(units).padStart(DECIMAL_PLACES + 1, '0');
+  const fraction = `.${digits.slice(-DECIMAL_PLACES)}`.replace(/\.?0*$/, '');
+  return digits.slice(0, -DECIMAL_PLACES) + fraction;
+}

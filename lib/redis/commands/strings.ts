@@ -1,0 +1,141 @@
+import { LIMITS } from '../../base/limits.ts';
+import type { Words } from '../resp/command-parser.ts';
+import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
+import {
+  type Arguments,
+  type DataCommands,
+  type TimeUnit,
+  allKeys,
+  deadlineOf,
+  invalidExpireTime,
+  parseInteger,
+  syntaxError,
+  wrongArity,
+} from './command.ts';
+import type { View } from '../transactions/view.ts';
+
+interface SetOptions {
+  /** At most one of NX, XX and IFEQ. */
+  condition?: Option;
+  /** At most one of the time units, KEEPTTL and PERSIST. */
+  lifetime?: Option;
+  get?: Option;
+}
+
+interface Option {
+  readonly name: string;
+  readonly value: Bytes;
+}
+
+type OptionGroups = Readonly<Record<string, keyof SetOptions>>;
+
+const TIME_UNITS: OptionGroups = { EX: 'lifetime', PX: 'lifetime', EXAT: 'lifetime', PXAT: 'lifetime' };
+const GETEX_OPTIONS: OptionGroups = { ...TIME_UNITS, PERSIST: 'lifetime' };
+const SET_OPTIONS: OptionGroups = {
+  ...TIME_UNITS,
+  KEEPTTL: 'lifetime',
+  NX: 'condition',
+  XX: 'condition',
+  IFEQ: 'condition',
+  GET: 'get',
+};
+
+export const STRING_COMMANDS: DataCommands = {
+  get: { arity: 2, run: (view, [key]) => valueOf(view, key) },
+  mget: { arity: -2, keys: allKeys, run: (view, keys) => keys.map((key) => valueOf(view, key)) },
+  strlen: { arity: 2, run: (view, [key]) => valueOf(view, key)?.length ?? 0 },
+  set: { arity: -3, run: set },
+  setex: { arity: 4, run: (view, [key, time, value], name) => set(view, [key, value, 'EX', time], name) },
+  psetex: { arity: 4, run: (view, [key, time, value], name) => set(view, [key, value, 'PX', time], name) },
+  getset: { arity: 3, run: (view, [key, value], name) => set(view, [key, value, 'GET'], name) },
+  setnx: { arity: 3, run: setAllIfNew },
+  mset: { arity: -3, keys: keysOfPairs, run: setAll },
+  msetnx: { arity: -3, keys: keysOfPairs, run: setAllIfNew },
+  getex: { arity: -2, run: getAndExpire },
+  getdel: { arity: 2, run: getAndDelete },
+  append: { arity: 3, run: append },
+};
+
+function valueOf(view: View, key: Bytes): Bytes | null {
+  return view.get(key)?.value ?? null;
+}
+
+/** A plain SET does not read its key, so that it conflicts with no other write. */
+function set(view: View, [key, value, ...rest]: Arguments, name: string): Reply {
+  const { condition, lifetime, get } = parseOptions(rest, SET_OPTIONS);
+  const deadlineMs =
+    lifetime?.name === 'KEEPTTL' ? view.get(key)?.deadlineMs : deadlineIn(view, lifetime, name);
+  const before = (condition ?? get) === undefined ? null : valueOf(view, key);
+  const isAllowed = condition === undefined || holds(condition, before);
+  if (isAllowed) view.set(key, { value, deadlineMs });
+  if (get !== undefined) return before;
+  return isAllowed ? OK : null;
+}
+
+function holds({ name, value }: Option, present: Bytes | null): boolean {
+  if (name === 'IFEQ') return present === value;
+  return name === 'NX' ? present === null : present !== null;
+}
+
+function parseOptions(words: Bytes[], groups: OptionGroups): SetOptions {
+  const options: SetOptions = {};
+  const rest = words.values();
+  for (const word of rest) {
+    const name = word.toUpperCase();
+    const group = groups[name];
+    const value = name in TIME_UNITS || name === 'IFEQ' ? rest.next().value : '';
+    if (group === undefined || value === undefined || (options[group]?.name ?? name) !== name)
+      throw syntaxError();
+    if (name === 'IFEQ' && options.condition !== undefined) throw syntaxError();
+    options[group] = { name, value };
+  }
+  return options;
+}
+
+function deadlineIn(view: View, lifetime: Option | undefined, name: string): number | undefined {
+  if (lifetime === undefined || lifetime.name === 'PERSIST') return undefined;
+  const amount = parseInteger(lifetime.value);
+  if (amount <= 0) throw invalidExpireTime(name);
+  return deadlineOf(view, amount, lifetime.name as TimeUnit, name);
+}
+
+function keysOfPairs(args: Words): Words {
+  return args.filter((_, index) => index % 2 === 0);
+}
+
+function setAll(view: View, args: Arguments, name: string): Reply {
+  if (args.length % 2 !== 0) throw wrongArity(name);
+  for (let index = 0; index < args.length; index += 2) view.set(args[index]!, { value: args[index + 1]! });
+  return OK;
+}
+
+function setAllIfNew(view: View, args: Arguments, name: string): Reply {
+  if (args.length % 2 !== 0) throw wrongArity(name);
+  if (keysOfPairs(args).some((key) => view.get(key) !== undefined)) return 0;
+  setAll(view, args, name);
+  return 1;
+}
+
+function getAndExpire(view: View, [key, ...rest]: Arguments, name: string): Reply {
+  const { lifetime } = parseOptions(rest, GETEX_OPTIONS);
+  const deadlineMs = deadlineIn(view, lifetime, name);
+  const entry = view.get(key);
+  if (entry === undefined) return null;
+  if (lifetime !== undefined && (deadlineMs ?? entry.deadlineMs) !== undefined) {
+    view.set(key, { value: entry.value, deadlineMs });
+  }
+  return entry.value;
+}
+
+function getAndDelete(view: View, [key]: Arguments): Reply {
+  const value = valueOf(view, key);
+  view.delete(key);
+  return value;
+}
+
+function append(view: View, [key, tail]: Arguments): Reply {
+  const value = (valueOf(view, key) ?? '') + tail;
+  if (value.length > LIMITS.valueBytesMax) throw new ReplyError('ERR string exceeds maximum allowed size');
+  view.replaceValue(key, value);
+  return value.length;
+}

@@ -1,0 +1,21 @@
+import { KIB, LIMITS, MIB } from '../base/limits.ts';
+
+/** The limits of the gateway. docs/redis-gateway.md states them. */
+export const GATEWAY_LIMITS = {
+  databaseCount: 16,
+  connectionsMax: 10_000,
+  lineBytesMax: 64 * KIB,
+  /** This bounds one command, and all that a connection has queued with MULTI. */
+  commandBytesMax: LIMITS.valueBytesMax + MIB,
+  commandBytesBeforeAuthMax: 16 * KIB,
+  /** A connection is closed if more replies than this wait for its client. */
+  outputBytesMax: 64 * MIB,
+  patternBytesMax: KIB,
+  cursorsMax: 10_000,
+  scriptBytesMax: MIB,
+  cachedScriptBytesMax: 16 * MIB,
+  scriptStepsMax: 10_000_000,
+  scriptMsMax: 1_000,
+  /** A transaction is tried at most this often while others change its keys. */
+  attemptsMax: 200,
+} as const;

@@ -1,0 +1,118 @@
+/** Splits the bytes of a connection into commands. A command is an array of bulk strings, or a line of words. */
+import { LIMITS } from '../../base/limits.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
+import { type Bytes, ReplyError } from './reply.ts';
+
+/** The name of a command, followed by its arguments. */
+export type Words = readonly Bytes[];
+
+/** Each word counts this much on top of its length, so that empty words can't fill the memory. */
+const WORD_BYTES = 32;
+const INLINE_WORD = /"((?:[^"\\]|\\.)*)"(?=[ \t]|$)|'([^']*)'(?=[ \t]|$)|[^ \t]+/g;
+const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
+
+export function sizeOfWords(words: Words): number {
+  return words.reduce((bytes, word) => bytes + word.length + WORD_BYTES, 0);
+}
+
+export class CommandParser {
+  #input: Bytes = '';
+  #words: Bytes[] = [];
+  #missingCount = 0;
+  #commandBytes = 0;
+  /** The length of the word whose header has been read. */
+  #wordLength: number | undefined;
+
+  /** The number of bytes that wait for `next`. */
+  get unreadBytes(): number {
+    return this.#input.length;
+  }
+
+  push(chunk: Bytes): void {
+    this.#input += chunk;
+  }
+
+  /**
+   * Returns the next command, or undefined if it is not complete yet.
+   * @throws ReplyError if the input is invalid. The parser is useless afterwards.
+   */
+  next(commandBytesMax: number): Words | undefined {
+    while (this.#missingCount <= 0) {
+      const line = this.#takeLine();
+      if (line === undefined) return undefined;
+      if (line.startsWith('*')) {
+        this.#beginArray(line, commandBytesMax);
+      } else {
+        const words = inlineWords(line);
+        if (words.length > 0) return words;
+      }
+    }
+    for (; this.#missingCount > 0; this.#missingCount -= 1) {
+      const word = this.#takeWord(commandBytesMax);
+      if (word === undefined) return undefined;
+      this.#words.push(word);
+    }
+    return this.#words.splice(0);
+  }
+
+  #beginArray(line: Bytes, commandBytesMax: number): void {
+    this.#missingCount = Number(line.slice(1));
+    this.#commandBytes = this.#missingCount * WORD_BYTES;
+    if (!/^\*-?\d+$/.test(line) || this.#commandBytes > commandBytesMax) {
+      throw protocolError('invalid multibulk length');
+    }
+  }
+
+  #takeWord(commandBytesMax: number): Bytes | undefined {
+    this.#wordLength ??= this.#takeLength(commandBytesMax);
+    const length = this.#wordLength;
+    if (length === undefined || this.#input.length < length + 2) return undefined;
+    if (!this.#input.startsWith('\r\n', length)) throw protocolError('invalid CRLF in request');
+    const word = this.#input.slice(0, length);
+    this.#input = this.#input.slice(length + 2);
+    this.#wordLength = undefined;
+    return word;
+  }
+
+  #takeLength(commandBytesMax: number): number | undefined {
+    const line = this.#takeLine();
+    if (line === undefined) return undefined;
+    if (!line.startsWith('$')) throw protocolError(`expected '$', got '${line.slice(0, 1)}'`);
+    const length = Number(line.slice(1));
+    if (!/^\$\d+$/.test(line) || length > LIMITS.valueBytesMax) {
+      throw protocolError(`invalid bulk length, expected 0 to ${LIMITS.valueBytesMax}`);
+    }
+    this.#commandBytes += length;
+    if (this.#commandBytes > commandBytesMax) {
+      throw protocolError(`the command has more than ${commandBytesMax} bytes`);
+    }
+    return length;
+  }
+
+  #takeLine(): Bytes | undefined {
+    const end = this.#input.indexOf('\n');
+    if ((end < 0 ? this.#input.length : end) > GATEWAY_LIMITS.lineBytesMax) {
+      throw protocolError('too big inline request');
+    }
+    if (end < 0) return undefined;
+    const line = this.#input.slice(0, this.#input[end - 1] === '\r' ? end - 1 : end);
+    this.#input = this.#input.slice(end + 1);
+    return line;
+  }
+}
+
+function inlineWords(line: Bytes): Words {
+  return Array.from(line.matchAll(INLINE_WORD), ([word, escaped, quoted]) => {
+    if (escaped !== undefined) return escaped.replaceAll(/\\(x[\da-fA-F]{2}|.)/g, unescaped);
+    if (quoted === undefined && /["']/.test(word)) throw protocolError('unbalanced quotes in request');
+    return quoted ?? word;
+  });
+}
+
+function unescaped(_escape: string, code: string): Bytes {
+  return code.length > 1 ? String.fromCharCode(Number.parseInt(code.slice(1), 16)) : (ESCAPES[code] ?? code);
+}
+
+function protocolError(reason: string): ReplyError {
+  return new ReplyError(`ERR Protocol error: ${reason}`);
+}

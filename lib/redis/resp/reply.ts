@@ -1,0 +1,58 @@
+/** The replies of Redis' protocol, as plain data that can pass between threads, and their encoding. */
+
+/** Any bytes, as a string with one character for each (latin1). Such strings are cheap to compare and to join. */
+export type Bytes = string;
+
+export type Reply =
+  | Bytes
+  | number
+  | bigint
+  | boolean
+  | null
+  | Reply[]
+  | { readonly status: Bytes }
+  | { readonly error: Bytes }
+  | { readonly double: number }
+  | { readonly map: readonly (readonly [Reply, Reply])[] }
+  | { readonly isNullArray: true };
+
+export type RespVersion = 2 | 3;
+
+export const OK: Reply = { status: 'OK' };
+
+/** Ends a command with an error reply. The message begins with a code, such as `ERR`. */
+export class ReplyError extends Error {}
+
+export function bytesOfText(text: string): Bytes {
+  return Buffer.from(text).toString('latin1');
+}
+
+export function isErrorReply(reply: Reply): reply is { readonly error: Bytes } {
+  return typeof reply === 'object' && reply !== null && 'error' in reply;
+}
+
+export function encodeReply(reply: Reply, version: RespVersion): Bytes {
+  const isResp3 = version === 3;
+  if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`;
+  if (typeof reply === 'boolean') return isResp3 ? `#${reply ? 't' : 'f'}\r\n` : `:${Number(reply)}\r\n`;
+  if (typeof reply !== 'object') return `:${reply}\r\n`;
+  if (reply === null) return isResp3 ? '_\r\n' : '$-1\r\n';
+  if (Array.isArray(reply)) return `*${reply.length}\r\n${encodeAll(reply, version)}`;
+  if ('status' in reply) return `+${oneLine(reply.status)}\r\n`;
+  if ('error' in reply) return `-${oneLine(reply.error)}\r\n`;
+  if ('isNullArray' in reply) return isResp3 ? '_\r\n' : '*-1\r\n';
+  if ('double' in reply) {
+    const text = String(reply.double).replace('Infinity', 'inf').toLowerCase();
+    return isResp3 ? `,${text}\r\n` : encodeReply(text, version);
+  }
+  const items = reply.map.flat();
+  return isResp3 ? `%${reply.map.length}\r\n${encodeAll(items, version)}` : encodeReply(items, version);
+}
+
+function encodeAll(replies: readonly Reply[], version: RespVersion): Bytes {
+  return replies.map((reply) => encodeReply(reply, version)).join('');
+}
+
+function oneLine(text: Bytes): Bytes {
+  return text.replaceAll(/[\r\n]/g, ' ');
+}

@@ -1,0 +1,55 @@
+/**
+ * Says where the keys of one database are stored. A node takes only short UTF-8 keys, and Redis any bytes.
+ *
+ *     kind of key   stored key                                stored value
+ *     ordinary      <prefix><key>                             <value>
+ *     any other     <prefix>~shiplog-long/<SHA-256 of key>    <key as JSON>\n<value>
+ */
+import { isUtf8 } from 'node:buffer';
+import { hash } from 'node:crypto';
+import { LIMITS } from '../../base/limits.ts';
+import type { Bytes } from '../resp/reply.ts';
+
+const HASHED_KEYS = '~shiplog-long/';
+const NOT_ASCII = /[\x80-\xff]/;
+
+export class KeyLayout {
+  readonly prefix: string;
+  readonly hashedPrefix: string;
+  readonly #keyBytesMax: number;
+
+  constructor(prefix: string) {
+    this.prefix = prefix;
+    this.hashedPrefix = prefix + HASHED_KEYS;
+    this.#keyBytesMax = LIMITS.keyBytesMax - Buffer.byteLength(prefix);
+  }
+
+  isOrdinary(key: Bytes): boolean {
+    if (key.length > this.#keyBytesMax || key.startsWith(HASHED_KEYS)) return false;
+    return !NOT_ASCII.test(key) || isUtf8(Buffer.from(key, 'latin1'));
+  }
+
+  storedKey(key: Bytes): string {
+    if (!this.isOrdinary(key)) return this.hashedPrefix + hash('sha256', Buffer.from(key, 'latin1'));
+    return this.prefix + (NOT_ASCII.test(key) ? Buffer.from(key, 'latin1').toString() : key);
+  }
+
+  storedValue(key: Bytes, value: Bytes): string | Uint8Array {
+    const stored = this.isOrdinary(key) ? value : `${JSON.stringify(key)}\n${value}`;
+    return NOT_ASCII.test(stored) ? Buffer.from(stored, 'latin1') : stored;
+  }
+
+  valueIn(key: Bytes, stored: Uint8Array): Bytes {
+    const bytes = latin1Of(stored);
+    return this.isOrdinary(key) ? bytes : bytes.slice(bytes.indexOf('\n') + 1);
+  }
+
+  /** Returns the key of a row under `hashedPrefix`. */
+  keyIn(stored: Uint8Array): Bytes {
+    return JSON.parse(latin1Of(stored).split('\n', 1)[0]!) as Bytes;
+  }
+}
+
+function latin1Of({ buffer, byteOffset, length }: Uint8Array): Bytes {
+  return Buffer.from(buffer, byteOffset, length).toString('latin1');
+}

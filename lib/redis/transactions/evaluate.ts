@@ -1,0 +1,50 @@
+/** Works out what transactions reply and write. This module is pure, so it can run in any thread, and again. */
+import { GATEWAY_LIMITS } from '../limits.ts';
+import type { Words } from '../resp/command-parser.ts';
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import { runCommand } from '../commands/data-commands.ts';
+import { type Interpreter, type Rows, View } from './view.ts';
+
+export interface Transaction {
+  readonly commands: readonly Words[];
+  /** The position of each watched key at the time of its WATCH. */
+  readonly watched?: ReadonlyMap<Bytes, string | undefined>;
+}
+
+/** One reply for each command, or undefined if a watched key has changed. */
+export type TransactionResult = Reply[] | undefined;
+
+export interface Evaluation extends Pick<View, 'reads' | 'writes' | 'refusals'> {
+  readonly results: readonly TransactionResult[];
+}
+
+/** Says that nothing was written, and that a part of the same work may succeed. */
+export class Overtaxed extends ReplyError {}
+
+/**
+ * Runs the transactions one after another, so that each sees the writes of those before it.
+ * @throws Overtaxed if the replies are too large.
+ */
+export function evaluate(
+  transactions: readonly Transaction[],
+  rows: Rows,
+  interpreter?: Interpreter,
+): Evaluation {
+  const view = new View(rows, interpreter);
+  let replyBytes = 0;
+  const run = (words: Words): Reply => {
+    const reply = runCommand(view, words);
+    replyBytes += sizeOfReply(reply);
+    if (replyBytes <= GATEWAY_LIMITS.outputBytesMax) return reply;
+    throw new Overtaxed(`ERR the replies have more than ${GATEWAY_LIMITS.outputBytesMax} bytes`);
+  };
+  const results = transactions.map(({ commands, watched = [] }) =>
+    [...watched].every(([key, position]) => view.isAt(key, position)) ? commands.map(run) : undefined,
+  );
+  return { results, reads: view.reads, writes: view.writes, refusals: view.refusals };
+}
+
+export function sizeOfReply(reply: Reply): number {
+  if (Array.isArray(reply)) return reply.reduce<number>((bytes, item) => bytes + sizeOfReply(item), 0);
+  return typeof reply === 'string' ? reply.length : 1;
+}

@@ -1,0 +1,105 @@
+import { expect } from 'chai';
+import { TestCluster, eventually } from '../support/cluster.ts';
+import { requires } from '../support/requires.ts';
+import { djangoPython, outputOf, spawnGateway } from './gateway-process.ts';
+import { Wire } from './wire.ts';
+
+/** Each way to count returns the new number at the end of its last reply. */
+const COUNTERS: Readonly<Record<string, string[][]>> = {
+  plain: [['incr', 'plain']],
+  multi: [['multi'], ['expire', 'multi', '600'], ['incr', 'multi'], ['exec']],
+  script: [['eval', "return redis.call('incr', KEYS[1])", '1', 'script']],
+};
+/** Takes the one free seat unless the other key holds it, and gives it up otherwise. Returns how many were taken. */
+const TAKE_SEAT = `
+  local taken = redis.call('exists', KEYS[1], KEYS[2])
+  if taken == 0 then redis.call('set', KEYS[1], 1) else redis.call('del', KEYS[1]) end
+  return taken`;
+
+describe('two gateways', () => {
+  let cluster: TestCluster;
+
+  beforeEach(async () => {
+    cluster = await TestCluster.create();
+  });
+  afterEach(() => cluster.dispose());
+
+  for (const signal of ['SIGKILL', 'SIGSTOP'] as const) {
+    it(`count exactly, keep a lock and agree, without an error, when the primary gets ${signal}`, async function () {
+      requires(this, 'django-admin');
+      const [primary, replica] = await cluster.startPair({ arbiter: `file://${cluster.directory}/arbiter` });
+      await using one = await spawnGateway([primary, replica]);
+      await using two = await spawnGateway([replica, primary]);
+      using control = new Wire(one.port);
+      const read = async (key: string): Promise<number> => numberIn(await control.call('get', key));
+      const stopping = new AbortController();
+      const routes = [
+        [one.port, two.port],
+        [two.port, one.port],
+      ] as const;
+      const countings = Object.keys(COUNTERS).map(async (key) => {
+        const counts = await Promise.all(
+          [...routes, ...routes].map((ports) => keepCounting(key, ports, stopping.signal)),
+        );
+        return [key, counts.reduce((sum, count) => sum + count)] as const;
+      });
+      const locking = outputOf(djangoPython(), 'programs/lock_holders.py', one.port, two.port).then(
+        (turns) => ['turns', Number(turns)] as const,
+      );
+      const failOver = async (): Promise<void> => {
+        await eventually(
+          async () => (await read('turns')) > 20 && (await replica.status()).failover!.isPossible,
+        );
+        primary.signal(signal);
+        const turns = await read('turns');
+        await eventually(async () => (await read('turns')) > turns + 20);
+        stopping.abort();
+        await control.call('set', 'stop', '');
+      };
+      const [totals] = await Promise.all([Promise.all([...countings, locking]), failOver()]);
+      for (const [key, total] of totals) expect(await read(key), key).to.equal(total);
+      expect(await replica.status()).to.include({ role: 'primary' });
+    });
+  }
+
+  it('commit no script whose read is outdated, and serve a primary that is left alone', async () => {
+    const nodes = await cluster.startPair();
+    const takeSeats = async (keys: readonly string[]): Promise<string[]> => {
+      await using gateway = await spawnGateway(nodes);
+      using wire = new Wire(gateway.port);
+      await wire.call('incr', 'ready');
+      await eventually(async () => (await wire.call('get', 'ready')) === '$1 2');
+      const replies = [];
+      while (replies.length < 300) replies.push(await wire.call('eval', TAKE_SEAT, '2', ...keys));
+      return replies;
+    };
+    const replies = await Promise.all([takeSeats(['a', 'b']), takeSeats(['b', 'a'])]);
+    expect([...new Set(replies.flat())]).to.have.members([':0', ':1']);
+
+    await nodes[1].kill();
+    await using gateway = await spawnGateway(nodes);
+    using wire = new Wire(gateway.port);
+    expect([await wire.call('set', 'a', 'v'), await wire.call('get', 'a')]).to.deep.equal(['+OK', '$1 v']);
+  });
+});
+
+/** Counts through one port, checks each count at the other, and returns how often it has counted. */
+async function keepCounting(
+  key: string,
+  ports: readonly [number, number],
+  signal: AbortSignal,
+): Promise<number> {
+  using writer = new Wire(ports[0]);
+  using reader = new Wire(ports[1]);
+  let count = 0;
+  for (; !signal.aborted; count += 1) {
+    const written = numberIn((await writer.pipeline(COUNTERS[key]!)).at(-1)!);
+    expect(numberIn(await reader.call('get', key)), key).to.be.at.least(written);
+  }
+  return count;
+}
+
+function numberIn(reply: string): number {
+  expect(reply).not.to.match(/^-/m);
+  return Number(/-?\d+\s*$/.exec(reply)![0]);
+}

@@ -1,0 +1,44 @@
+import { execFile, execFileSync } from 'node:child_process';
+import { realpathSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { freePort } from '../support/free-port.ts';
+import { ServerProcess } from '../support/server-process.ts';
+
+export const SHIPLOG = join(import.meta.dirname, '../../bin/shiplog');
+
+export interface GatewayProcess extends AsyncDisposable {
+  readonly port: number;
+  readonly server: ServerProcess;
+}
+
+export async function spawnGateway(
+  nodes: readonly { readonly url: string }[],
+  ...flags: readonly string[]
+): Promise<GatewayProcess> {
+  const port = await freePort();
+  const server = await ServerProcess.start({
+    command: [
+      SHIPLOG,
+      'redis',
+      '--port',
+      String(port),
+      '--url',
+      nodes.map(({ url }) => url).join(),
+      ...flags,
+    ],
+    isReady: (output) => output.includes('listens at'),
+  });
+  return { port, server, [Symbol.asyncDispose]: () => server.kill() };
+}
+
+export async function outputOf(program: string, ...args: readonly (string | number)[]): Promise<string> {
+  const { stdout } = await promisify(execFile)(program, args.map(String), { cwd: import.meta.dirname });
+  return stdout.trim();
+}
+
+/** Returns the Python that has Django and redis-py. */
+export function djangoPython(): string {
+  const admin = execFileSync('sh', ['-c', 'command -v django-admin'], { encoding: 'utf8' }).trim();
+  return join(dirname(realpathSync(admin)), 'python3');
+}

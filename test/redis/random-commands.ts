@@ -1,0 +1,133 @@
+/** Random commands, transactions and scripts on a few keys. Many of them are wrong in some way. */
+import fc from 'fast-check';
+
+type Word = fc.Arbitrary<string | readonly string[]>;
+
+export const KEYS = ['a', 'b', '', '\xc3\xa4/ ?%\0\n', '\xff\xfe', 'long'.repeat(300), '~shiplog-long/x'];
+
+const of = (...words: string[]): fc.Arbitrary<string> => fc.constantFrom(...words);
+const some = (word: Word): Word => fc.array(word, { maxLength: 3 }).map((words) => words.flat());
+const all = (...words: Word[]): fc.Arbitrary<string[]> => fc.tuple(...words).map((parts) => parts.flat());
+
+const key = fc.oneof(of('a', 'b'), of(...KEYS));
+const value = of(
+  '0',
+  '1',
+  '-7',
+  '41',
+  '',
+  'text',
+  '01',
+  '+1',
+  ' 1',
+  '1.5',
+  '\xff\r\n\0',
+  '9223372036854775807',
+  '-9223372036854775808',
+);
+// No deadline comes due during a test.
+const badTime = of('0', '-1', 'x', '1.5');
+const seconds = fc.oneof(of('100000', '300000'), of('200000', '9223372036854775807'), badTime);
+const milliseconds = fc.oneof(of('100000000'), of('500000000'), badTime);
+const unixSeconds = fc.oneof(of('4000000000', '1'), badTime);
+const unixMilliseconds = fc.oneof(of('4100000000000', '1'), badTime);
+const lifetime = fc.oneof(
+  all(of('EX', 'ex'), seconds),
+  all(of('PX'), milliseconds),
+  all(of('EXAT'), unixSeconds),
+  all(of('PXAT'), unixMilliseconds),
+);
+const option = fc.oneof(
+  lifetime,
+  of('NX', 'xx', 'GET', 'KEEPTTL', 'PERSIST'),
+  of('NX', 'GET', 'what'),
+  all(of('IFEQ'), value),
+);
+
+const dataCommand = fc.oneof(
+  all(of('set'), key, value),
+  all(of('SET'), key, value, some(option)),
+  all(of('get', 'getdel', 'strlen', 'incr', 'decr', 'type', 'persist'), key),
+  all(of('setnx', 'getset', 'append', 'incrby', 'decrby'), key, value),
+  all(of('mget', 'del', 'unlink', 'exists', 'rename', 'echo', 'ping'), some(key)),
+  all(of('mset', 'msetnx'), some(fc.oneof(all(key, value), all(key, value), key))),
+  fc.oneof(all(of('setex'), key, seconds, value), all(of('psetex'), key, milliseconds, value)),
+  all(of('getex'), key, some(option)),
+  all(of('incrbyfloat'), of('float'), of('1', '-0.25', '.5', '2e2', '1.', 'x', '', '1e')),
+  all(
+    fc.oneof(
+      all(of('expire'), key, seconds),
+      all(of('pexpire'), key, milliseconds),
+      all(of('expireat'), key, unixSeconds),
+      all(of('pexpireat'), key, unixMilliseconds),
+    ),
+    some(of('NX', 'xx', 'what')),
+  ),
+  // Between two equal lifetimes, the clock would decide. So each of these is followed by another deadline.
+  all(
+    of('eval'),
+    of("return {redis.pcall('expire', unpack(ARGV)), redis.call('expire', ARGV[1], 200000, 'XX')}"),
+    of('0'),
+    key,
+    of('150000', '250000'),
+    some(of('GT', 'LT', 'XX', 'NX')),
+  ),
+);
+
+const script = fc.oneof(
+  all(
+    of('eval'),
+    of(
+      'return redis.call(unpack(ARGV))',
+      'return {redis.pcall(unpack(ARGV)), 1}',
+      "redis.call('append', 'b', 1) return type(redis.call(unpack(ARGV)))",
+    ),
+    of('0'),
+    dataCommand.filter(([name]) => name !== 'eval'),
+  ),
+  all(
+    of('eval'),
+    of(
+      "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0",
+      "return redis.call('get', redis.call('get', KEYS[1]) or 'a')",
+      "return {10 / 2, 3.7, true, false, tostring(10 / 2), {ok = 'fine'}, nil, 1}",
+      "redis.call('set', KEYS[1], 10 / 4) return redis.error_reply('MY fault')",
+      "return cjson.encode({#KEYS, redis.sha1hex(ARGV[1] or '')})",
+      "redis.call('set', 'a', 'kept') error('thrown')",
+      'return missing',
+      'return (',
+    ),
+    fc.oneof(of('1'), of('1', '0', '3', '-1', 'x')),
+    key,
+    value,
+  ),
+  all(of('evalsha'), of('0'.repeat(40)), of('0')),
+);
+
+const command = fc.oneof({ arbitrary: dataCommand, weight: 3 }, script);
+
+/** The commands of a step are sent as one pipeline. */
+export const STEP: fc.Arbitrary<string[][]> = fc.oneof(
+  { arbitrary: fc.tuple(command), weight: 4 },
+  fc.array(command, { minLength: 2, maxLength: 6 }),
+  fc
+    .tuple(fc.array(command, { maxLength: 4 }), of('exec', 'exec', 'discard'))
+    .map(([commands, end]) => [['multi'], ...commands, [end]]),
+  fc
+    .tuple(key, command, command)
+    .map(([watched, before, inside]) => [
+      ['set', watched, '1'],
+      ['watch', watched],
+      before,
+      ['multi'],
+      inside,
+      ['exec'],
+    ]),
+  fc.tuple(
+    fc.oneof(
+      all(of('exec', 'discard', 'unwatch', 'dbsize')),
+      all(of('select'), of('0', '1', '16', 'x')),
+      all(of('keys'), of('a', '[^a]', '[a-a]*', 'l*g', '\\b', '\xff?', '~*')),
+    ),
+  ),
+);

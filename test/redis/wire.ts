@@ -1,0 +1,58 @@
+/** A bare connection in Redis' protocol, for tests that look at the exact bytes. */
+import { once } from 'node:events';
+import { type Socket, connect } from 'node:net';
+
+export function encodeCommand(words: readonly string[]): string {
+  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+}
+
+export class Wire implements Disposable {
+  readonly socket: Socket;
+  /** Resolves at the end of the connection, with the bytes that no reply has taken. */
+  readonly closed: Promise<string>;
+  #input = '';
+
+  constructor(port: number) {
+    this.socket = connect({ host: '127.0.0.1', port, noDelay: true }).setEncoding('latin1');
+    this.socket.on('data', (text: string) => (this.#input += text)).on('error', () => {});
+    this.closed = new Promise((resolve) => void this.socket.on('close', () => resolve(this.#input)));
+  }
+
+  /** Returns the reply, with spaces in place of its line ends. */
+  async call(...words: readonly string[]): Promise<string> {
+    const [reply] = await this.pipeline([words]);
+    return reply!.replaceAll('\r\n', ' ').trimEnd();
+  }
+
+  async pipeline(commands: readonly (readonly string[])[]): Promise<string[]> {
+    this.socket.write(commands.map(encodeCommand).join(''), 'latin1');
+    const replies = [];
+    while (replies.length < commands.length) {
+      const end = endOfReply(this.#input, 0);
+      if (end > this.#input.length) {
+        if (this.socket.destroyed) throw new Error('the connection is closed');
+        await Promise.race([once(this.socket, 'data'), this.closed]);
+      } else {
+        replies.push(this.#input.slice(0, end));
+        this.#input = this.#input.slice(end);
+      }
+    }
+    return replies;
+  }
+
+  [Symbol.dispose](): void {
+    this.socket.destroy();
+  }
+}
+
+/** The result is beyond the input if the reply is not complete. */
+function endOfReply(input: string, start: number): number {
+  const lineEnd = input.indexOf('\r\n', start);
+  if (lineEnd < 0) return Infinity;
+  const count = Number(input.slice(start + 1, lineEnd));
+  let end = lineEnd + 2;
+  if (input[start] === '$') return count < 0 ? end : end + count + 2;
+  const itemCount = { '*': count, '%': 2 * count }[input[start]!] ?? 0;
+  for (let index = 0; index < itemCount; index += 1) end = endOfReply(input, end);
+  return end;
+}
