@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -74,10 +76,10 @@ type Client struct {
 	Timeout time.Duration
 	// Ack applies to all writes but those of locks. By default the cluster decides.
 	Ack string
-	// LockAck is "1" by default, which is safe in any cluster, but needs a replica. With an arbiter, set it
-	// to "step": that is safe too, and works on the last node that is left.
+	// LockAck is "step" by default, which works on the last node that is left, or "1" if the cluster lacks
+	// that level.
 	LockAck string
-	// Transport sends the requests. Replace it to trust a CA of your own.
+	// Transport sends the requests. It keeps its connections.
 	Transport http.RoundTripper
 
 	urls          []string
@@ -89,7 +91,25 @@ type Client struct {
 // NewClient takes the URLs of all nodes. It opens no connection yet.
 func NewClient(urls ...string) *Client {
 	transport := &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
-	return &Client{Timeout: 15 * time.Second, LockAck: "1", Transport: transport, urls: urls}
+	return &Client{Timeout: 15 * time.Second, Transport: transport, urls: urls}
+}
+
+// TrustCA makes the client trust the CA in this PEM file, in place of the system's CAs.
+func (c *Client) TrustCA(file string) error {
+	pem, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return fmt.Errorf("%s holds no certificate", file)
+	}
+	transport, isStandard := c.Transport.(*http.Transport)
+	if !isStandard {
+		return errors.New("TrustCA needs an http.Transport")
+	}
+	transport.TLSClientConfig = &tls.Config{RootCAs: roots}
+	return nil
 }
 
 // Get returns the value of a key, and whether the key exists.
@@ -244,7 +264,10 @@ func (f Fence) After(other Fence) bool {
 func (c *Client) WithLock(
 	ctx context.Context, key string, ttl time.Duration, work func(context.Context, Fence) error,
 ) (err error) {
-	held := &lock{client: c, key: key, ttl: ttl}
+	held := &lock{client: c, key: key, ttl: ttl, ack: c.LockAck}
+	if held.ack == "" {
+		held.ack = "step"
+	}
 	if err := held.acquire(ctx); err != nil {
 		return err
 	}
@@ -273,6 +296,7 @@ type lock struct {
 	client    *Client
 	key       string
 	ttl       time.Duration
+	ack       string
 	etag      string
 	safeUntil time.Time
 }
@@ -280,6 +304,10 @@ type lock struct {
 func (l *lock) acquire(ctx context.Context) error {
 	for {
 		err := l.write(ctx, fields{"If-None-Match": "*"}, l.client.Timeout)
+		if CodeOf(err) == "bad-request" && l.client.LockAck == "" && l.ack == "step" {
+			l.ack = "1"
+			continue
+		}
 		if err != nil && CodeOf(err) != "precondition-failed" {
 			return err
 		}
@@ -314,7 +342,7 @@ func (l *lock) write(ctx context.Context, condition fields, timeout time.Duratio
 	answer, err := l.client.call(ctx, request{
 		method:  "PUT",
 		path:    pathOf("set", l.key),
-		query:   fields{"ttl": durationOf(l.ttl), "ack": l.client.LockAck},
+		query:   fields{"ttl": durationOf(l.ttl), "ack": l.ack},
 		header:  condition,
 		body:    []byte("held"),
 		timeout: timeout,
@@ -627,6 +655,9 @@ func main() {
 	}
 	db := NewClient(urls...)
 	db.Token = os.Getenv("EXAMPLE_TOKEN")
+	if file := os.Getenv("EXAMPLE_CA_FILE"); file != "" {
+		check(db.TrustCA(file))
+	}
 	ctx := context.Background()
 	prefix := "example/" + randomID() + "/"
 

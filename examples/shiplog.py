@@ -4,6 +4,7 @@
 """
 
 import base64
+import collections
 import contextlib
 import http.client
 import itertools
@@ -11,6 +12,8 @@ import json
 import logging
 import os
 import random
+import selectors
+import ssl
 import sys
 import threading
 import time
@@ -24,6 +27,7 @@ HEARTBEAT_SECONDS = 5
 # A holder trusts its lock for this share of the TTL, because the cluster's clock may run faster than its own.
 SAFE_TTL_SHARE = 0.95
 LOCK_POLL_SECONDS = 0.5
+IDLE_CONNECTIONS_MAX = 16
 # A response that was cut off raises one of these errors. ValueError stands for half a line of JSON.
 BROKEN_RESPONSE = (OSError, http.client.HTTPException, ValueError)
 
@@ -45,11 +49,12 @@ class Client:
 
     Keys are str. Values are bytes, and `set` also takes str. Durations are seconds.
     `ack` applies to all writes but those of locks; by default the cluster decides.
+    `ca_file` names the CA of the nodes' certificates; by default the system's CAs apply.
     """
 
-    def __init__(self, urls, token=None, timeout=15, ack=None):
-        self._nodes = [urllib.parse.urlsplit(url) for url in urls]
-        if not self._nodes or any(node.scheme not in ("http", "https") for node in self._nodes):
+    def __init__(self, urls, token=None, timeout=15, ack=None, ca_file=None):
+        self._nodes = [_Node(url, ca_file) for url in urls]
+        if not self._nodes or any(node.url.scheme not in ("http", "https") for node in self._nodes):
             raise ValueError("expected a list of URLs that begin with http:// or https://")
         self._headers = {"Authorization": f"Bearer {token.strip()}"} if token else {}
         self._timeout = timeout
@@ -111,12 +116,11 @@ class Client:
             _pause()
 
     @contextlib.contextmanager
-    def lock(self, key, ttl=30, wait=15, ack=1):
+    def lock(self, key, ttl=30, wait=15, ack=None):
         """Holds the lock `key` during a `with` block, and renews it in the background.
 
         Raises `lock-held` if the lock is not free within `wait`, and `lock-lost` if it ends before the block.
-        `ack=1` is safe in any cluster, but needs a replica. With an arbiter, pass `ack="step"`: that is safe
-        too, and works on the last node that is left.
+        `ack` is "step" by default, which works on the last node that is left, or 1 if the cluster lacks that level.
         """
         lock = Lock(self, key, ttl, ack)
         lock._acquire(wait)
@@ -152,7 +156,7 @@ class Client:
                 response = _send(self._nodes[node], method, path, query, body, headers, silence)
             except _NoAnswer as failure:
                 may_have_happened |= is_write and failure.was_connected
-                error = ShiplogError("timeout", f"no answer from {self._nodes[node].hostname}: {failure}")
+                error = ShiplogError("timeout", f"no answer from {self._nodes[node].url.hostname}: {failure}")
                 _pause()
                 continue
             error = None if response.status == 200 else _error_of(response.status, response.body)
@@ -233,8 +237,14 @@ class Lock:
     def _write(self, condition, timeout=None):
         # The time counts from before the first attempt, because a retry may get that attempt's answer.
         sent = time.monotonic()
-        query = {"ttl": _duration(self._ttl), "ack": self._ack}
-        response = self._client._call("PUT", _path("set", self._key), query, b"held", condition, timeout)
+        query = {"ttl": _duration(self._ttl), "ack": self._ack or "step"}
+        try:
+            response = self._client._call("PUT", _path("set", self._key), query, b"held", condition, timeout)
+        except ShiplogError as error:
+            if self._ack or error.code != "bad-request":
+                raise
+            self._ack = 1
+            return self._write(condition, timeout)
         if not response.getheader("ETag"):
             raise ShiplogError("lock-lost", "got no ETag; check the lock's ack, and any proxy")
         self._etag = response.getheader("ETag")
@@ -254,6 +264,42 @@ class Lock:
         return self._safe_until - time.monotonic()
 
 
+class _Node:
+    """The address of a node, and the idle connections to it."""
+
+    def __init__(self, url, ca_file):
+        self.url = urllib.parse.urlsplit(url)
+        self._tls = ssl.create_default_context(cafile=ca_file) if self.url.scheme == "https" else None
+        # The connections are kept by process id, because a forked process must not use those of its parent.
+        self._idle = collections.defaultdict(list)
+
+    def take_connection(self, timeout):
+        with contextlib.suppress(IndexError):
+            while True:
+                connection = self._idle[os.getpid()].pop()
+                if not _was_closed(connection):
+                    connection.sock.settimeout(timeout)
+                    return connection
+                connection.close()
+        if self._tls:
+            return http.client.HTTPSConnection(self.url.netloc, timeout=timeout, context=self._tls)
+        return http.client.HTTPConnection(self.url.netloc, timeout=timeout)
+
+    def keep_connection(self, connection):
+        idle = self._idle[os.getpid()]
+        if connection.sock and len(idle) < IDLE_CONNECTIONS_MAX:
+            idle.append(connection)
+        else:
+            connection.close()
+
+
+def _was_closed(connection):
+    """An idle connection is readable only if the node has closed it."""
+    with selectors.DefaultSelector() as selector:
+        selector.register(connection.sock, selectors.EVENT_READ)
+        return bool(selector.select(0))
+
+
 class _NoAnswer(Exception):
     def __init__(self, cause, was_connected):
         super().__init__(cause)
@@ -262,16 +308,17 @@ class _NoAnswer(Exception):
 
 def _send(node, method, path, query, body, headers, silence):
     """Makes one attempt. Reads the response into its `body`, except for the stream of a watch."""
-    connection_type = http.client.HTTPSConnection if node.scheme == "https" else http.client.HTTPConnection
-    connection = connection_type(node.netloc, timeout=silence)
+    connection = node.take_connection(silence)
     parameters = urllib.parse.urlencode({name: value for name, value in query.items() if value is not None})
-    target = f"{node.path.rstrip('/')}{path}?{parameters}".removesuffix("?")
+    target = f"{node.url.path.rstrip('/')}{path}?{parameters}".removesuffix("?")
     socket = None
     try:
-        connection.connect()
+        if connection.sock is None:
+            connection.connect()
         socket = connection.sock
-        # With this header the response owns the socket, so closing the response closes the connection.
-        connection.request(method, target, body, {**headers, "Connection": "close"})
+        # With this header the response owns the socket, so closing a watch closes its connection.
+        closing = {"Connection": "close"} if path == "/watch" else {}
+        connection.request(method, target, body, {**headers, **closing})
         response = connection.getresponse()
         if path == "/watch" and response.status == 200:
             socket.settimeout(3 * HEARTBEAT_SECONDS)
@@ -282,6 +329,7 @@ def _send(node, method, path, query, body, headers, silence):
     except (OSError, http.client.HTTPException) as cause:
         connection.close()
         raise _NoAnswer(cause, was_connected=socket is not None) from cause
+    node.keep_connection(connection)
     if response.status == 400 and "bytes" in query and b'"unknown-parameter"' in response.body:
         # Nodes of 0.16 and earlier hold only text, and refuse the parameter.
         return _send(node, method, path, {**query, "bytes": None}, body, headers, silence)
@@ -361,7 +409,7 @@ def _pause(mean_seconds=0.1):
 
 
 def _tour(urls):
-    db = Client(urls, token=os.environ.get("EXAMPLE_TOKEN"))
+    db = Client(urls, token=os.environ.get("EXAMPLE_TOKEN"), ca_file=os.environ.get("EXAMPLE_CA_FILE"))
     prefix = f"example/{uuid.uuid4()}/"
 
     db.set(prefix + "greeting", "hello", ttl=60)

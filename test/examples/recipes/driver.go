@@ -33,7 +33,7 @@ func init() {
 		return
 	}
 	db = NewClient(options.URLs...)
-	db.Token, db.Timeout, db.LockAck = options.Token, options.TimeoutMs*time.Millisecond, "step"
+	db.Token, db.Timeout = options.Token, options.TimeoutMs*time.Millisecond
 	for input := json.NewDecoder(os.Stdin); input.More(); {
 		var next command
 		check(input.Decode(&next))

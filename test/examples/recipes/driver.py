@@ -28,7 +28,7 @@ def pairs_of(entries):
 
 def hold_lock(command):
     ttl, wait = command["ttlMs"] / 1000, command["waitMs"] / 1000
-    with db.lock(command["key"], ttl=ttl, wait=wait, ack="step") as lock:
+    with db.lock(command["key"], ttl=ttl, wait=wait) as lock:
         emit(command, event=lock.fence)
         while not release_requested.is_set():
             lock.check()

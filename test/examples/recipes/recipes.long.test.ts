@@ -1,10 +1,12 @@
 /** These tests run the recipes for Python and Go against a real pair, and against scripted rare answers. */
+import { expect } from 'chai';
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { expect } from 'chai';
+import { connect as connectClient } from '../../../lib/client/index.ts';
 import { type NodeProcess, TestCluster, eventually, pause } from '../../support/cluster.ts';
 import { requires } from '../../support/requires.ts';
 import { TcpProxy } from '../../support/tcp-proxy.ts';
+import { TestCa } from '../../support/test-ca.ts';
 import {
   type ClientOptions,
   LANGUAGES,
@@ -101,6 +103,29 @@ describe('the recipes', () => {
         expect(await db.call('get', key)).to.equal(null);
         await eventually(() => changesOf(watch).length > pairs.length);
         expect(changesOf(watch)).to.deep.equal([...pairs, [key, null]]);
+      });
+
+      it('trusts a CA of its own, keeps its connection, and locks on a single node', async () => {
+        const ca = new TestCa(cluster.directory, `${language}-ca`);
+        const { certFile, keyFile } = ca.issue(language);
+        const flags = { 'cert-file': certFile, 'key-file': keyFile, 'ack-default': 'step' };
+        const node = await cluster.spawn(`${language}-tls`, flags);
+        const db = connectClient(`https://127.0.0.1:${node.port}`, { ca: ca.certificate });
+        await db.set('ready', '', { timeout: '60s' });
+        const proxy = await TcpProxy.to(node.port);
+        cleanUps.push(() => proxy.close());
+        let connectionCount = 0;
+        proxy.faultOf = () => {
+          connectionCount += 1;
+          return {};
+        };
+        const [program, ...args] = recipe.tour;
+        const env = { ...process.env, EXAMPLE_CA_FILE: ca.certFile };
+        const { stdout } = await promisify(execFile)(program, [...args, proxy.url.replace('http', 'https')], {
+          env,
+        });
+        expect(stdout).to.contain('lock: held');
+        expect(connectionCount, 'one for the watch, and one for the calls').to.equal(2);
       });
 
       it('gives a key a deadline', async () => {
