@@ -47,6 +47,8 @@ services:
         umask 077
         test -s /etc/shiplog/tokens || shiplog token new >/etc/shiplog/tokens
         test -s /etc/shiplog/witness-token || shiplog token new client-write >/etc/shiplog/witness-token
+        test -s /etc/shiplog/redis-token || sed -n '/^client-write /{p;q}' /etc/shiplog/tokens >/etc/shiplog/redis-token
+        test -s /etc/shiplog/redis-password || node -p 'crypto.randomUUID()' >/etc/shiplog/redis-password
     volumes:
       - tokens:/etc/shiplog
 
@@ -84,6 +86,23 @@ services:
       - 127.0.0.1:4466:4455
     volumes:
       - node2:/var/lib/shiplog
+      - tokens:/etc/shiplog:ro
+
+  # The gateway for Redis clients starts with `--profile redis`.
+  redis:
+    <<: *server
+    profiles: [redis]
+    depends_on:
+      node1: { condition: service_healthy }
+    command: [redis, --host, 0.0.0.0, --port, '6379', --password-file, /etc/shiplog/redis-password]
+    healthcheck:
+      test: [CMD, node, -e, "net.connect(6379, '127.0.0.1').end()"]
+    environment:
+      SHIPLOG_URL: http://node1:4455,http://node2:4455
+      SHIPLOG_TOKEN_FILE: /etc/shiplog/redis-token
+    ports:
+      - 127.0.0.1:6379:6379
+    volumes:
       - tokens:/etc/shiplog:ro
 
 volumes:

@@ -24,7 +24,7 @@ interface Service {
   readonly environment?: Readonly<Record<string, string>>;
   readonly volumes: readonly string[];
   readonly depends_on?: Readonly<Record<string, unknown>>;
-  readonly healthcheck?: { readonly disable?: boolean };
+  readonly healthcheck?: { readonly disable?: boolean; readonly test?: readonly string[] };
 }
 
 const { services: SERVICES } = load(readFileSync(join(PROJECT, 'config/docker/compose.yaml'), 'utf8'), {
@@ -117,10 +117,16 @@ export class ComposeProject {
       await setTimeout(POLL_INTERVAL_MS);
     }
     // The image's own check runs only once, because each run starts a process.
-    await this.exec(name, IMAGE.healthCheck);
+    if (SERVICES[name]!.healthcheck === undefined) await this.exec(name, IMAGE.healthCheck);
   }
 
   #isHealthy(name: string): Promise<boolean> {
+    const ownCheck = SERVICES[name]!.healthcheck?.test?.slice(1);
+    if (ownCheck !== undefined)
+      return this.exec(name, ownCheck).then(
+        () => true,
+        () => false,
+      );
     return fetch(`${this.urlOf(name)}/healthz`, { method: 'HEAD' }).then(
       (response) => response.ok,
       () => false,
@@ -138,7 +144,8 @@ export class ComposeProject {
   }
 
   /** Replaces the paths and URLs that a service sees with those of this machine. */
-  #localize(name: string, text: string): string {
+  #localize(name: string, given: string): string {
+    const text = given.replace(/\b6379\b/, String(this.#ports.get('redis'))).replace('0.0.0.0', '127.0.0.1');
     let local = text;
     for (const { volume, path } of mountsOf(name)) local = local.replaceAll(path, this.directoryOf(volume));
     for (const other of this.#ports.keys()) {

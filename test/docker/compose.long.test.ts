@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import { type Client, connect } from '../../lib/client/index.ts';
 import type { NodeStatus } from '../../lib/protocol/status-document.ts';
 import { makeTemporaryDirectory } from '../env/temporary-directory.ts';
+import { Wire } from '../redis/wire.ts';
 import { ComposeProject } from './compose-project.ts';
 
 const MEMBERS = ['node1', 'node2'];
@@ -70,6 +71,14 @@ describe('the services of the Compose file, as processes', () => {
     const returned = connect(project.urlOf(primary), { token });
     expect(await returned.get('before the kill')).to.equal('kept');
     expect(await returned.get('after the kill')).to.equal('written');
+  });
+
+  it('serves Redis clients that know the password', async () => {
+    await readyPair();
+    using wire = new Wire(Number(new URL(project.urlOf('redis')).port));
+    await wire.call('auth', (await project.exec('redis', ['cat', '/etc/shiplog/redis-password'])).trim());
+    expect(await wire.call('set', 'color', 'blue')).to.equal('+OK');
+    expect(await client.get('redis/0/color')).to.equal('blue');
   });
 
   it('keeps data and tokens when all services stop and start again', async () => {

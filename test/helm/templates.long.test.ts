@@ -40,6 +40,15 @@ describe("the chart's templates", () => {
     ]);
   });
 
+  it('add Redis gateways on request, which know all nodes', () => {
+    expect(find(render(), 'Deployment')).to.equal(undefined);
+    const manifests = render({ redis: { enabled: true }, tls: { existingSecret: 'tls' } });
+    const [gateway] = find(manifests, 'Deployment')!.spec!.template!.spec.containers;
+    expect(gateway!.env).to.deep.equal([
+      { name: 'SHIPLOG_URL', value: configOfFirstPod(manifests).peers.join() },
+    ]);
+  });
+
   it('render the values that the manual shows', () => {
     const manual = readFileSync(join(PROJECT, 'docs/kubernetes.md'), 'utf8');
     const manifests = render(load(/```yaml\n(image:[^`]+)```/.exec(manual)![1]!) as object);

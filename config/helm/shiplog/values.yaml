@@ -45,6 +45,16 @@ archive:
   # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. A URL with &credentials=role needs none.
   existingSecret: ''
 
+# Gateways for Redis clients, behind the Service NAME-redis. Their token, which is also their password, is the
+# key "client-write" of the tokens' Secret.
+redis:
+  enabled: false
+  replicas: 2
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+
 serviceAccount:
   # For example eks.amazonaws.com/role-arn. A change restarts the pods one at a time.
   annotations: {}

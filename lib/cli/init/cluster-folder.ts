@@ -4,7 +4,7 @@
  *   cluster.json                  the machines and the stores
  *   ca.key, ca.pem                the CA
  *   admin.token, monitor.token    for operators and Prometheus
- *   client/                       for applications: ca.pem, write.token, read.token, urls
+ *   client/                       for applications: ca.pem, write.token, read.token, urls, and the Redis gateway's unit
  *   shared/                       what every node gets: tokens, credentials, the package
  *   NAME/                         one machine's files, with install.sh
  */
@@ -105,7 +105,7 @@ export class ClusterFolder {
     for (const machine of added) await this.#createMachine(cluster, machine, shared);
     await replaceFiles(this.#path(), { [DESCRIPTION_FILE]: jsonText(cluster) });
 
-    await this.#update('client', { urls: urlsOf(cluster) });
+    await this.#update('client', await this.#clientFiles(cluster));
     // The drop-ins of the other machines have to let a public address of a new one through.
     for (const machine of machinesOf(cluster)) {
       const dropIn = dropInOf({ cluster, machine, sharedNames: Object.keys(shared) });
@@ -135,7 +135,7 @@ export class ClusterFolder {
       });
       await this.renew(cluster, machine);
     }
-    await this.#update('client', { urls: urlsOf(cluster) });
+    await this.#update('client', await this.#clientFiles(cluster));
     await replaceFiles(this.#path(), { [DESCRIPTION_FILE]: jsonText(cluster) });
   }
 
@@ -201,7 +201,7 @@ export class ClusterFolder {
       'ca.pem': this.#authority.certificate,
       'write.token': secretOf(tokens, 'client-write'),
       'read.token': secretOf(tokens, 'client-read'),
-      urls: urlsOf(cluster),
+      ...(await this.#clientFiles(cluster)),
     });
     const nodeFiles = { ...shared, ...(await this.#createWitness(cluster, userFiles)) };
     await createFiles(this.#path('shared'), nodeFiles);
@@ -290,6 +290,15 @@ export class ClusterFolder {
     return SCOPES.map((scope) => newToken(scope, this.#context.environment.random));
   }
 
+  async #clientFiles({ nodes }: ClusterDescription): Promise<Files> {
+    const urls = nodes.map((node) => urlOfMachine(node));
+    return {
+      urls: `${urls.join('\n')}\n`,
+      'redis.env': `SHIPLOG_URL=${urls.join(',')}\n`,
+      ...(await readFiles(this.#options.systemdDirectory, ['shiplog-redis.service'])),
+    };
+  }
+
   #systemdFiles(): Promise<Files> {
     return readFiles(this.#options.systemdDirectory, SYSTEMD_FILES);
   }
@@ -316,8 +325,4 @@ function tokenFileOf(tokens: readonly AccessToken[]): string {
 
 function secretOf(tokens: readonly AccessToken[], scope: Scope): string {
   return `${tokens.find((token) => token.scope === scope)!.secret}\n`;
-}
-
-function urlsOf({ nodes }: ClusterDescription): string {
-  return nodes.map((node) => `${urlOfMachine(node)}\n`).join('');
 }

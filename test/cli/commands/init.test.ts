@@ -103,6 +103,8 @@ describe('shiplog init', () => {
       expect(readdirSync(folder.path('client'))).to.have.members([
         'ca.pem',
         'read.token',
+        'redis.env',
+        'shiplog-redis.service',
         'urls',
         'write.token',
       ]);
