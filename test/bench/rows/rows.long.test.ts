@@ -1,3 +1,4 @@
+import { expect } from 'chai';
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -5,11 +6,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect } from 'chai';
 import { requires } from '../../support/requires.ts';
-import { sectionOf, withSection } from '../markdown.ts';
 import { chooseGenerator } from '../load.ts';
+import { sectionOf, withSection } from '../markdown.ts';
 import { PEER } from '../peer.ts';
+import { cpuSeconds, memoryOf } from '../process-figures.ts';
 import { measureArchiveCost, renderArchiveCost } from './archive-cost.ts';
 import { measureBootstrap, renderBootstrap } from './bootstrap.ts';
 import { CALLS, loadByWrk, measureCalls, renderCalls } from './calls.ts';
@@ -18,22 +19,23 @@ import { measureClient, renderClient } from './client.ts';
 import { consoles } from './consoles.ts';
 import { assertRateKept, loadConstantly } from './constant-load.ts';
 import { measureDeletedKeys, renderDeletedKeys } from './deleted-keys.ts';
+import { measureEndurance, renderEndurance } from './endurance.ts';
 import { expectReport } from './expect-report.ts';
 import { renderFollowed } from './followed-load.ts';
-import { endReaders, startReaders } from './followers.ts';
 import { measureFollowerCost, renderFollowerCost } from './follower-cost.ts';
+import { endReaders, startReaders } from './followers.ts';
 import { measureHugeTable, renderHugeTable } from './get-10m.ts';
 import { UNCACHED_SERVERS, measureUncached, renderUncached } from './get-uncached.ts';
-import { measureImport, renderImport } from './import.ts';
 import { measureGuarded, renderGuarded } from './guarded.ts';
-import { measureLimitedToken, renderLimitedToken } from './limited-token.ts';
+import { measureImport, renderImport } from './import.ts';
 import { measureInStep, renderInStep } from './in-step.ts';
 import { measureKeyRanges, renderKeyRanges } from './key-ranges.ts';
 import { measureLargeTable, renderLargeTable } from './large-table.ts';
+import { measureLimitedToken, renderLimitedToken } from './limited-token.ts';
 import { measureManyReplicas } from './many-replicas.ts';
 import { massExpiry } from './mass-expiry.ts';
 import { measureMemory, renderMemory } from './memory.ts';
-import { cpuSeconds, memoryOf } from '../process-figures.ts';
+import { redisGateway } from './redis-gateway.ts';
 import { assertKeptApplying, measureReplicaGet, renderReplicaGet } from './replica-get.ts';
 import { measureRestore, renderRestore } from './restore.ts';
 import { Rig } from './rig.ts';
@@ -41,7 +43,6 @@ import { type RowsOptions, atLeast, atMost } from './row.ts';
 import { mergeRows, renderGoals } from './rows-section.ts';
 import { type MeasuredRow, ROWS, rowsNamed, runRows } from './rows.ts';
 import { sessionKey } from './session-keys.ts';
-import { measureEndurance, renderEndurance } from './endurance.ts';
 import { measureSessions, renderSessions } from './sessions.ts';
 import { measureShortDeadlines, renderShortDeadlines } from './short-deadlines.ts';
 import { measureSlowClients, renderSlowClients } from './slow-clients.ts';
@@ -396,6 +397,16 @@ describe('npm run bench -- --rows', () => {
       expectReport(renderLimitedToken([round!], options), 'GET with a limited token', '× a plain token');
     });
 
+    it('redis-gateway: beside direct HTTP and the peer', async function () {
+      requires(this, 'redis-server', 'openssl');
+      expectReport(
+        await withRig({}, (rig) => redisGateway.run(rig)),
+        'a lone GET: gateway',
+        '× HTTP',
+        'calls/s',
+      );
+    });
+
     it('get-uncached: reads from both nodes and both bare servers', async () => {
       const rounds = await withRig({}, measureUncached);
       expect(rounds).to.have.length(1);
@@ -569,7 +580,7 @@ describe('npm run bench -- --rows', () => {
     expect(stderr).to.equal(
       "npm run bench: there is no row 'disk', " +
         'expected some of ' +
-        'calls,value-sizes,guarded,limited-token,get-uncached,replica-get,in-step,get-10m,import,catch-up,bootstrap,follower-cost,many-replicas,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines,endurance,undo,restore,archive-cost\n',
+        'calls,value-sizes,guarded,limited-token,get-uncached,replica-get,in-step,get-10m,import,catch-up,bootstrap,follower-cost,many-replicas,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines,endurance,undo,restore,archive-cost,redis-gateway\n',
     );
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);

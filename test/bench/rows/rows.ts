@@ -8,6 +8,7 @@ import { catchUp } from './catch-up.ts';
 import { client } from './client.ts';
 import { consoles } from './consoles.ts';
 import { deletedKeys } from './deleted-keys.ts';
+import { endurance } from './endurance.ts';
 import { followerCost } from './follower-cost.ts';
 import { getHugeTable } from './get-10m.ts';
 import { getUncached } from './get-uncached.ts';
@@ -20,11 +21,11 @@ import { limitedToken } from './limited-token.ts';
 import { manyReplicas } from './many-replicas.ts';
 import { massExpiry } from './mass-expiry.ts';
 import { memory } from './memory.ts';
+import { redisGateway } from './redis-gateway.ts';
 import { replicaGet } from './replica-get.ts';
 import { restore } from './restore.ts';
 import { Rig } from './rig.ts';
 import type { Row, RowReport, RowsOptions } from './row.ts';
-import { endurance } from './endurance.ts';
 import { sessions } from './sessions.ts';
 import { shortDeadlines } from './short-deadlines.ts';
 import { slowClients } from './slow-clients.ts';
@@ -65,6 +66,7 @@ export const ROWS: readonly Row[] = [
   undo,
   restore,
   archiveCost,
+  redisGateway,
 ];
 
 /** Ends a row that hangs in a step without a timeout of its own. */
