@@ -124,8 +124,9 @@ export class Nodes {
   #unlessStale<Result>(read: ReadResponse<Result>): ReadResponse<Result> {
     return async (exchange) => {
       const doubt = exchange.headers.get('shiplog-step');
-      if (doubt == null || (doubt === 'alone' && !(await this.facts.failsOverByItself())))
+      if (doubt == null || (doubt === 'alone' && !(await this.facts.failsOverByItself()))) {
         return read(exchange);
+      }
       const error = new CodedError('not-in-step', 'no node is sure to have the latest writes', {
         status: 503,
       });

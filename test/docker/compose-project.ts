@@ -122,11 +122,12 @@ export class ComposeProject {
 
   #isHealthy(name: string): Promise<boolean> {
     const ownCheck = SERVICES[name]!.healthcheck?.test?.slice(1);
-    if (ownCheck !== undefined)
+    if (ownCheck !== undefined) {
       return this.exec(name, ownCheck).then(
         () => true,
         () => false,
       );
+    }
     return fetch(`${this.urlOf(name)}/healthz`, { method: 'HEAD' }).then(
       (response) => response.ok,
       () => false,

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CommandParser, type Words } from '../../lib/redis/resp/command-parser.ts';
 import { ReplyError } from '../../lib/redis/resp/reply.ts';
 import { encodeCommand } from './wire.ts';

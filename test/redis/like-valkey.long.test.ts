@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'chai';
 import { TestCluster } from '../support/cluster.ts';
 import { requires } from '../support/requires.ts';

@@ -1,5 +1,5 @@
 /** Random commands, transactions and scripts on a few keys. Many of them are wrong in some way. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 type Word = fc.Arbitrary<string | readonly string[]>;
 

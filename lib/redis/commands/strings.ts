@@ -84,8 +84,9 @@ function parseOptions(words: Bytes[], groups: OptionGroups): SetOptions {
     const name = word.toUpperCase();
     const group = groups[name];
     const value = name in TIME_UNITS || name === 'IFEQ' ? rest.next().value : '';
-    if (group === undefined || value === undefined || (options[group]?.name ?? name) !== name)
+    if (group === undefined || value === undefined || (options[group]?.name ?? name) !== name) {
       throw syntaxError();
+    }
     if (name === 'IFEQ' && options.condition !== undefined) throw syntaxError();
     options[group] = { name, value };
   }

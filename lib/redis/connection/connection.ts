@@ -56,8 +56,9 @@ export class Connection {
     this.#isServing = true;
     const session = this.#session;
     try {
-      for (let commands = this.#take(); commands.length > 0; commands = this.#take())
+      for (let commands = this.#take(); commands.length > 0; commands = this.#take()) {
         await this.#execute(commands);
+      }
     } catch (error) {
       // An error reply would say that a write has not happened. A closed connection leaves that open.
       if (error instanceof ReplyError) this.#send({ error: error.message });

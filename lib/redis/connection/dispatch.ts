@@ -60,15 +60,17 @@ export async function executePipeline(
 function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
   const { multi, shared } = session;
   const name = nameOf(words);
-  if (!session.isAuthenticated && !BEFORE_AUTH.has(name))
+  if (!session.isAuthenticated && !BEFORE_AUTH.has(name)) {
     throw new ReplyError('NOAUTH Authentication required.');
+  }
   const sessionCommand = SESSION_COMMANDS.get(name);
   const command = sessionCommand ?? DATA_COMMANDS.get(name);
   if (command === undefined) throw session.refusal(unknownCommand(name));
   if (!fitsArity(command, words)) throw wrongArity(name);
   if (multi !== undefined && !ENDING_MULTI.has(name)) {
-    if (!DATA_COMMANDS.has(name))
+    if (!DATA_COMMANDS.has(name)) {
       throw session.refusal(`ERR Command '${name}' not allowed inside a transaction`);
+    }
     return addToMulti(multi, shared.scripts.resolve(words));
   }
   if (sessionCommand !== undefined) return sessionCommand.run(session, argumentsOf(words));

@@ -43,8 +43,9 @@ function hello(session: Session, [version = String(session.version), ...options]
     else if (/^setname$/i.test(option) && options.length >= 1) session.name = options.shift()!;
     else throw new ReplyError(`ERR Syntax error in HELLO option '${option}'`);
   }
-  if (!session.isAuthenticated)
+  if (!session.isAuthenticated) {
     throw new ReplyError('NOAUTH HELLO needs its option AUTH, or an AUTH before it');
+  }
   session.version = version === '3' ? 3 : 2;
   const facts = { server: 'redis', version: REDIS_VERSION, proto: session.version, id: session.id };
   return { map: Object.entries({ ...facts, mode: 'standalone', role: 'master', modules: [] }) };
@@ -67,8 +68,9 @@ function authenticate(session: Session, args: Words): Reply {
 
 function select(session: Session, [text]: Arguments): Reply {
   const index = Number(parseInteger(text));
-  if (index < 0 || index >= GATEWAY_LIMITS.databaseCount)
+  if (index < 0 || index >= GATEWAY_LIMITS.databaseCount) {
     throw new ReplyError('ERR DB index is out of range');
+  }
   if (session.watched.size > 0 && index !== session.databaseIndex) {
     throw session.refusal('ERR a transaction stays in one database: UNWATCH before SELECT');
   }

@@ -43,7 +43,7 @@ async function run(rig: Rig): Promise<RowReport> {
   });
   const { runs, seconds } = rig.options;
   const conditions = {
-    text: `Medians of ${runs} interleaved rounds of ${seconds} s. Values of ${VALUE_BYTES} bytes.`,
+    text: `Medians of ${runs} interleaved rounds of ${seconds} s. Values of ${VALUE_BYTES} bytes`,
     isShort: seconds < 2,
   };
   const method = `The [pairs](#a-pair-as-it-is-deployed), the gateway and the generator share the cores. ${PEER.name}'s own benchmark sends the script, on 64 connections.`;
