@@ -1,5 +1,4 @@
 /** Channels on Node's own modules. `fetch` can't be told to trust another CA, and costs more for each request. */
-import type * as Http from 'node:http';
 import { CodedError } from '../../base/coded-error.ts';
 import type { Channel, HttpResponse } from './channel.ts';
 import { transportErrorOf } from './connection-failure.ts';
@@ -23,25 +22,23 @@ export function privateCaChannel(ca: string | Uint8Array, plain: Channel): Chann
   if (typeof globalThis.process?.getBuiltinModule !== 'function') {
     throw new CodedError('bad-config', 'ca needs Node.js 20.16 or later: here, let the runtime trust the CA');
   }
-  const https = process.getBuiltinModule('node:https');
   const tls = process.getBuiltinModule('node:tls');
   const trusted = [...(tls.getCACertificates?.('default') ?? tls.rootCertificates), pem];
-  const agent = new https.Agent({ keepAlive: true, timeout: IDLE_CONNECTION_MS, ca: trusted });
-  return channelOf('https:', https.request, agent, plain);
+  return channelOf('https:', plain, trusted);
 }
 
 /** Returns a channel that uses `fallback` only if the runtime lacks `node:http`. */
 export function nodeChannel(fallback: Channel): Channel {
   if (typeof globalThis.process?.getBuiltinModule !== 'function') return fallback;
-  const http = process.getBuiltinModule('node:http');
-  const https = process.getBuiltinModule('node:https');
-  const options = { keepAlive: true, timeout: IDLE_CONNECTION_MS };
-  const plain = channelOf('http:', http.request, new http.Agent(options), fallback);
-  return channelOf('https:', https.request, new https.Agent(options), plain);
+  return channelOf('https:', channelOf('http:', fallback));
 }
 
 /** Returns a channel for the URLs of one scheme. It leaves the others to `plain`. */
-function channelOf(scheme: string, open: typeof Http.request, agent: Http.Agent, plain: Channel): Channel {
+function channelOf(scheme: 'http:' | 'https:', plain: Channel, ca?: string[]): Channel {
+  const { Agent, request: open } =
+    scheme === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
+  const options = { keepAlive: true, timeout: IDLE_CONNECTION_MS, ca };
+  const agent = new Agent(options);
   return {
     timers: plain.timers,
     send(url, request, signal) {

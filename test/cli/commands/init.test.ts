@@ -390,7 +390,7 @@ describe('shiplog init', () => {
 
     it('adds a machine with the same CA, tokens and bucket, and leaves the others alone', async () => {
       const { stdout } = await folder.init('--add', '10.0.0.3');
-      expect(changedSince(before)).to.have.members(['cluster.json', 'client/urls']);
+      expect(changedSince(before)).to.have.members(['cluster.json', 'client/urls', 'client/redis.env']);
       for (const name of ['ca.pem', 'tokens', 'aws-credentials']) {
         expect(folder.read(`node3/${name}`)).to.equal(before[`node1/${name}`]);
       }
