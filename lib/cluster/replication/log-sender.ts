@@ -46,7 +46,7 @@ export interface LogSenderOptions {
   readonly followers: FollowerTable;
   readonly leases: Pick<
     LeaseGranter,
-    'minAppliedLsn' | 'sharedHeldLsn' | 'recordedIds' | 'mustAnnounce' | 'revoke' | 'isMuted'
+    'minAppliedLsn' | 'sharedHeldLsn' | 'recordedIds' | 'mustAnnounce' | 'noteSent' | 'revoke' | 'isMuted'
   >;
   readonly knownWrites: Pick<KnownWrites, 'refuseOutdated'>;
   /**

@@ -80,9 +80,9 @@ export class HolderGrace {
     const { clock, stalls } = this.#options;
     const nowMs = clock.monotonicMs();
     if (nowMs < this.#idleFromMs || stalls.wasMuted) return false;
-    return this.#graces
-      .values()
-      .every(({ sinceMs, leaseMs }) => leaseMs > 0 && nowMs - sinceMs < IDLE_INTERVAL_MS);
+    return [...this.#graces.values()].every(
+      ({ sinceMs, leaseMs }) => leaseMs > 0 && nowMs - sinceMs < IDLE_INTERVAL_MS,
+    );
   }
 
   #reviewAndWatch(): void {
