@@ -9,8 +9,8 @@ import { copyFileSync, mkdirSync, readFileSync, readdirSync, writeFileSync } fro
 import { dirname, join, relative } from 'node:path';
 import { transform } from 'esbuild';
 
-const SOURCE = 'dist';
-const TARGET = 'dist/commonjs';
+const SOURCE = process.argv[2] ?? 'dist';
+const TARGET = join(SOURCE, 'commonjs');
 /** Matches the folders that no program imports: the command line and the browser's console. */
 const UNEXPORTED = /^(cli|client\/console)\//;
 /** Matches the modules that run as programs of their own, in a thread or a child process. */

@@ -1,0 +1,122 @@
+// @ts-check
+/**
+ * Writes shiplog-VERSION-linux-ARCH.tar.gz, which runs wherever it is unpacked, and prints its path.
+ * Node.js and the dependencies are copied from the checkout, where `bin/setup` has installed the lock file.
+ */
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join, resolve } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { createGzip } from 'node:zlib';
+import { program } from 'commander';
+import { messageOf } from '../lib/base/errors.ts';
+import lock from '../package-lock.json' with { type: 'json' };
+import manifest from '../package.json' with { type: 'json' };
+
+const ROOT = resolve(import.meta.dirname, '..');
+const PLATFORM = `linux-${process.arch}`;
+const NAME = `shiplog-${manifest.version}-${PLATFORM}`;
+
+const options = program
+  .name('npm run bundle --')
+  .option('--out <directory>', 'where to write the archive', '.')
+  .option('--no-compression', 'write a larger archive in less time')
+  .parse()
+  .opts();
+if (process.platform !== 'linux') program.error('shiplog: a bundle can only be built on Linux');
+
+const staging = fs.mkdtempSync(join(tmpdir(), 'shiplog-bundle-'));
+try {
+  const bundle = join(staging, NAME);
+  const archive = resolve(options.out, `${NAME}.tar.gz`);
+  fs.mkdirSync(options.out, { recursive: true });
+  addDependencies(bundle);
+  addNode(bundle);
+  addProgram(bundle);
+  await writeArchive(bundle, archive);
+  console.log(archive);
+} catch (error) {
+  console.error(`shiplog: no bundle was written: ${messageOf(error)}`);
+  process.exitCode = 1;
+} finally {
+  fs.rmSync(staging, { recursive: true });
+}
+
+/** @param {string} bundle */
+function addDependencies(bundle) {
+  for (const [path, entry] of Object.entries(lock.packages)) {
+    if (path === '' || 'dev' in entry || 'devOptional' in entry) continue;
+    requireVersion(path, entry.version);
+    fs.cpSync(join(ROOT, path), join(bundle, path), { recursive: true, filter: isNeeded });
+  }
+}
+
+/**
+ * Rejects SQLite's sources, its binaries for other platforms, and nested packages, which the lock file lists
+ * separately.
+ * @param {string} path
+ */
+function isNeeded(path) {
+  if (dirname(path).endsWith('/better-sqlite3/prebuilds')) return basename(path) === `${PLATFORM}.node`;
+  return !/\/(node_modules|better-sqlite3\/(deps|src))$/.test(path);
+}
+
+/**
+ * Puts Node.js where a checkout has it, so that `bin/shiplog` finds it in the same way.
+ * @param {string} bundle
+ */
+function addNode(bundle) {
+  const source = `node_modules/node/node_modules/node-${PLATFORM}`;
+  requireVersion(source, lock.packages['node_modules/node'].version);
+  for (const file of ['bin/node', 'LICENSE']) {
+    fs.cpSync(join(ROOT, source, file), join(bundle, 'node_modules/node', file));
+  }
+  fs.mkdirSync(join(bundle, 'node_modules/.bin'));
+  fs.symlinkSync('../node/bin/node', join(bundle, 'node_modules/.bin/node'));
+}
+
+/**
+ * @param {string} path the folder of an installed package.
+ * @param {string} expected
+ */
+function requireVersion(path, expected) {
+  const file = join(ROOT, path, 'package.json');
+  const found = fs.existsSync(file) ? JSON.parse(fs.readFileSync(file, 'utf8')).version : 'missing';
+  if (found.replace(/^v/, '') === expected) return;
+  throw new Error(`${path} is ${found}, but the lock file has ${expected}: run 'npm ci'`);
+}
+
+/**
+ * Adds the same files that `npm pack` takes.
+ * @param {string} bundle
+ */
+function addProgram(bundle) {
+  for (const path of [...manifest.files, 'package.json', 'README.md', 'LICENSE']) {
+    if (path !== 'dist') fs.cpSync(join(ROOT, path), join(bundle, path), { recursive: true });
+  }
+  execFileSync('sh', [join(ROOT, 'bin/build'), bundle], { stdio: 'inherit' });
+}
+
+/**
+ * @param {string} bundle
+ * @param {string} archive
+ */
+async function writeArchive(bundle, archive) {
+  // When root unpacks an archive, tar restores owners and modes. So they must not depend on the builder.
+  const access = ['--owner=root:0', '--group=root:0', '--mode=u=rwX,go=rX,a-s'];
+  const tar = spawn('tar', ['-cf', '-', '--sort=name', ...access, '-C', dirname(bundle), basename(bundle)], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const gzip = createGzip(options.compression ? {} : { level: 0 });
+  const partial = `${archive}.partial`;
+  try {
+    const writing = pipeline(tar.stdout, gzip, fs.createWriteStream(partial));
+    const [[code, signal]] = await Promise.all([once(tar, 'close'), writing]);
+    if (code !== 0) throw new Error(`tar ended with ${signal ?? `exit code ${code}`}`);
+    fs.renameSync(partial, archive);
+  } finally {
+    fs.rmSync(partial, { force: true });
+  }
+}
