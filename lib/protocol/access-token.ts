@@ -11,6 +11,8 @@ export interface AccessToken {
   readonly name?: string;
   /** Limits the token to the keys that begin with one of these. Neither the list nor a prefix is empty. */
   readonly prefixes?: readonly string[];
+  /** While keys and values under the prefixes take this many bytes or more, the token may add no data. */
+  readonly quotaBytes?: number;
 }
 
 /** The scopes whose tokens may be limited to prefixes. The others concern the whole cluster. */

@@ -1,6 +1,6 @@
 /**
  * Parses the file of access tokens. Each token is one line: a scope (what the token allows), optionally a
- * name and prefixes, and the secret.
+ * name, prefixes and a quota, and the secret.
  *
  *   # for the backup
  *   client-read 6LqX…
@@ -55,7 +55,7 @@ export function parseTokens(file: string, text: string): readonly AccessToken[] 
     const token = tokenOf(words, fail);
     // If one line of a secret had prefixes and another had none, the limit would silently be void.
     if (!isDeepStrictEqual(formatTerms(earlier.get(token.secret) ?? token), formatTerms(token))) {
-      fail('repeats a token with another name or other prefixes, expected the same or another token');
+      fail('repeats a token with another name, quota or prefix, expected the same or another token');
     }
     earlier.set(token.secret, token);
     return token;

@@ -1,11 +1,13 @@
-/** Formats and parses the words between a token's scope and its secret: `name=shop prefix=shop/`. */
+/** Formats and parses the words between a token's scope and its secret: `name=shop prefix=shop/ quota=1GiB`. */
 import { type AccessToken, LIMITABLE_SCOPES, type Scope } from '../../protocol/access-token.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { Refusal, formatSize, size } from './option-types.ts';
 
-export type TokenTerms = Pick<AccessToken, 'name' | 'prefixes'>;
+export type TokenTerms = Pick<AccessToken, 'name' | 'prefixes' | 'quotaBytes'>;
 
 export const NAME_EXPECTED = '1 to 64 letters, digits or -._@';
 export const PREFIX_EXPECTED = `1 to ${LIMITS.keyBytesMax} bytes`;
+export const QUOTA_EXPECTED = 'a size above 0 in B, KiB, MiB or GiB, such as 10GiB';
 
 /** A prefix has these characters percent-encoded. Clients take a # for the start of a comment. */
 const ESCAPED = /[\s\p{C}%#]/gu;
@@ -19,10 +21,22 @@ export function isPrefix(text: string): boolean {
   return text !== '' && Buffer.byteLength(text) <= LIMITS.keyBytesMax;
 }
 
-export function formatTerms({ name, prefixes = [] }: TokenTerms): readonly string[] {
+/** Returns the bytes of a quota such as `10GiB`, or undefined if the text is not one. */
+export function parseQuota(text: string): number | undefined {
+  const bytes = size(1, Number.MAX_SAFE_INTEGER)(text);
+  return bytes instanceof Refusal ? undefined : bytes;
+}
+
+/** A quota needs prefixes to measure, and a name for status and metrics. */
+export function mayHaveQuota(scope: Scope, { name, prefixes }: TokenTerms): boolean {
+  return scope === 'client-write' && name !== undefined && prefixes !== undefined;
+}
+
+export function formatTerms({ name, prefixes = [], quotaBytes }: TokenTerms): readonly string[] {
   return [
     ...(name === undefined ? [] : [`name=${name}`]),
     ...prefixes.map((prefix) => `prefix=${prefix.replaceAll(ESCAPED, (each) => encodeURIComponent(each))}`),
+    ...(quotaBytes === undefined ? [] : [`quota=${formatSize(quotaBytes)}`]),
   ];
 }
 
@@ -40,8 +54,9 @@ export function parseTerms(
       decodePrefix(text) ??
       fail(`has an invalid prefix, expected ${PREFIX_EXPECTED}, with %20 for a space and %25 for %`),
   );
-  if (names.length + prefixes.length < words.length) {
-    fail('has an unknown word, expected only name=NAME and prefix=PREFIX between the scope and the token');
+  const quotas = valuesOf('quota=');
+  if (names.length + prefixes.length + quotas.length < words.length) {
+    fail('has an unknown word, expected only name=NAME, prefix=PREFIX and quota=SIZE before the token');
   }
   if (names.length > 1) fail('has several names, expected at most one');
   if (!names.every(isTokenName)) fail(`has an invalid name, expected ${NAME_EXPECTED}`);
@@ -49,7 +64,12 @@ export function parseTerms(
     fail(`has a prefix, which only ${LIMITABLE_SCOPES.join(' and ')} may have`);
   }
   const [name] = names;
-  return { ...(name !== undefined && { name }), ...(prefixes.length > 0 && { prefixes }) };
+  const terms = { ...(name !== undefined && { name }), ...(prefixes.length > 0 && { prefixes }) };
+  if (quotas.length === 0) return terms;
+  if (quotas.length > 1) fail('has several quotas, expected at most one');
+  if (!mayHaveQuota(scope, terms)) fail('has a quota, which needs client-write, a name and a prefix');
+  const quotaBytes = parseQuota(quotas[0]!) ?? fail(`has an invalid quota, expected ${QUOTA_EXPECTED}`);
+  return { ...terms, quotaBytes };
 }
 
 function decodePrefix(text: string): string | undefined {

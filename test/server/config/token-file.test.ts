@@ -52,6 +52,13 @@ describe('the file of access tokens', () => {
     expect(parseClientToken('t', line)).to.equal(token.secret);
   });
 
+  it('keeps a quota', () => {
+    const line = `client-write name=a prefix=a/ quota=10GiB ${ONE}`;
+    const [token] = parseTokens('t', line);
+    expect(token!.quotaBytes).to.equal(10 * 2 ** 30);
+    expect(formatToken(token!)).to.equal(line);
+  });
+
   const wrong: readonly (readonly [title: string, text: string, message: RegExp])[] = [
     ['nothing', '# nothing\n\n', /^t has no token/],
     [
@@ -71,6 +78,12 @@ describe('the file of access tokens', () => {
     ['a broken escape in a prefix', `client-read prefix=root%/ ${ONE}`, /^t: line 1 has an invalid prefix/],
     ['a prefix for the whole cluster', `admin prefix=root/ ${ONE}`, /^t: line 1 has a prefix, which only/],
     ['an invalid name', `admin name=root! ${ONE}`, /^t: line 1 has an invalid name/],
+    ['a quota without a name', `client-write prefix=a quota=1 ${ONE}`, /has a quota, which needs/],
+    ['a quota without a prefix', `client-write name=a quota=1 ${ONE}`, /has a quota, which needs/],
+    ['a quota for a reader', `client-read name=a prefix=a quota=1 ${ONE}`, /has a quota, which needs/],
+    ['a quota of nothing', `client-write name=a prefix=a quota=0 ${ONE}`, /has an invalid quota/],
+    ['a quota in an unknown unit', `client-write name=a prefix=a quota=1GB ${ONE}`, /has an invalid quota/],
+    ['two quotas', `client-write name=a prefix=a quota=1 quota=2 ${ONE}`, /has several quotas/],
     ['two names', `admin name=root name=b ${ONE}`, /^t: line 1 has several names/],
     [
       'a limited token that another line would widen',
