@@ -385,6 +385,36 @@ paths:
         4XX: { $ref: '#/components/responses/Refused' }
         5XX: { $ref: '#/components/responses/Failed' }
 
+  /usage:
+    get:
+      operationId: getUsage
+      tags: [bulk]
+      summary: Sum up keys and bytes by folder
+      description: The node reads every key under the prefix while writes go on, so the sums are not of one moment.
+      security: [{ token: [client-read] }, {}]
+      parameters:
+        - $ref: '#/components/parameters/prefix'
+        - name: delimiter
+          in: query
+          description: Ends the name of a folder. The default is `/`.
+          schema: { type: string, minLength: 1 }
+        - name: limit
+          in: query
+          description: The most folders to list. The default is 100.
+          schema: { type: integer, minimum: 1, maximum: 1000 }
+        - $ref: '#/components/parameters/min'
+        - $ref: '#/components/parameters/wait'
+        - $ref: '#/components/parameters/read'
+      responses:
+        '200':
+          description: The largest folders and the ten largest keys, largest first.
+          headers:
+            Shiplog-Step: { $ref: '#/components/headers/Step' }
+          content:
+            application/json: { schema: { $ref: '#/components/schemas/UsageReport' } }
+        4XX: { $ref: '#/components/responses/Refused' }
+        5XX: { $ref: '#/components/responses/Failed' }
+
   /export:
     get:
       operationId: exportKeys
@@ -1172,6 +1202,34 @@ components:
         position: { $ref: '#/components/schemas/Position', description: The position of the key's last write. }
         expires: { $ref: '#/components/schemas/Time' }
 
+    UsageReport:
+      type: object
+      description: '`total` is the sum of `folders`, `otherFolders` (those beyond the limit) and `direct` (keys in no folder).'
+      required: [prefix, delimiter, total, folders, otherFolders, direct, largestKeys]
+      properties:
+        prefix: { type: string }
+        delimiter: { type: string }
+        total: { $ref: '#/components/schemas/Usage' }
+        folders: { type: array, items: { $ref: '#/components/schemas/Usage' } }
+        otherFolders: { $ref: '#/components/schemas/Usage' }
+        direct: { $ref: '#/components/schemas/Usage' }
+        largestKeys: { type: array, items: { $ref: '#/components/schemas/KeySize' } }
+    Usage:
+      type: object
+      required: [keys, bytes, permanentKeys, permanentBytes]
+      properties:
+        prefix: { type: string, description: 'In `folders`, what the keys begin with.' }
+        count: { type: integer, format: int64, description: 'In `otherFolders`, the number of folders.' }
+        keys: { type: integer, format: int64 }
+        bytes: { type: integer, format: int64, description: The bytes of keys and values. }
+        permanentKeys: { type: integer, format: int64, description: The keys without a deadline. }
+        permanentBytes: { type: integer, format: int64 }
+    KeySize:
+      type: object
+      required: [key, bytes]
+      properties:
+        key: { $ref: '#/components/schemas/Key' }
+        bytes: { type: integer, format: int64 }
     DeletionLine:
       type: object
       required: [type, deleted, position]

@@ -35,6 +35,13 @@ export const LIMITS = {
   /** The default number of keys in one page of a listing. A client may ask for up to `listedKeysMax`. */
   listedKeys: 1_000,
   listedKeysMax: 10_000,
+  /** The default number of folders that `GET /usage` lists. A client may ask for up to `usageFoldersMax`. */
+  usageFolders: 100,
+  usageFoldersMax: 1_000,
+  /** The number of largest keys that `GET /usage` lists. */
+  usageKeys: 10,
+  /** The most calls of `GET /usage` that a node runs at once. */
+  usageScansMax: 4,
   /**
    * The most operations in one batch of an import. While one batch is being synced to disk, the import fills
    * the next. If batches were smaller, the next one would be full too soon, and the import would sit idle.

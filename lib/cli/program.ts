@@ -69,6 +69,7 @@ export async function createProgram(
       del: async () => (await import('./commands/del.ts')).addDelCommand(program, context),
       keys: async () =>
         (await import('./commands/keys.ts')).addKeysCommand(program, context, options.results),
+      du: async () => (await import('./commands/du.ts')).addDuCommand(program, context),
       watch: async () =>
         (await import('./commands/watch.ts')).addWatchCommand(program, context, options.results),
       incr: async () => (await import('./commands/incr.ts')).addIncrCommand(program, context),

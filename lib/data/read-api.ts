@@ -4,6 +4,7 @@ import type { Position } from '../protocol/position.ts';
 import type { RowContent } from '../protocol/row.ts';
 import type { Value } from '../protocol/value.ts';
 import type { HotReads } from '../storage/hot-reads.ts';
+import type { UsageDocument, UsageRequest } from '../protocol/usage-document.ts';
 
 export interface Reads {
   /** Returns the position of the newest operation that clients can read on this node. */
@@ -41,6 +42,12 @@ export interface Reads {
    * @throws ShiplogError with the same codes as `listKeys`.
    */
   countKeys(range: KeyRange): Promise<KeyCount>;
+
+  /**
+   * Sums up the keys under a prefix by folder, which takes time in proportion to their number.
+   * @throws ShiplogError `overloaded`, or with the codes of `listKeys`; the signal's reason.
+   */
+  measureUsage(request: UsageRequest, signal: AbortSignal): Promise<UsageDocument>;
 
   /**
    * Opens a copy of the table. The copy includes at least every write that clients can already read on this

@@ -19,6 +19,8 @@ import type { EngineSource } from './engine-source.ts';
 import type { TableExports } from './export/table-exports.ts';
 import { countKeys, listKeys, listedOf } from './keys/key-listing.ts';
 import type { KeyCount, KeyList, KeyListRequest, ReadResult, Reads, TableExport } from './read-api.ts';
+import { UsageScans } from './keys/usage-scans.ts';
+import type { UsageDocument, UsageRequest } from '../protocol/usage-document.ts';
 
 export interface ReadHost extends EngineSource {
   readonly clock: Clock;
@@ -30,11 +32,13 @@ export class ReadService implements Reads {
   readonly #host: ReadHost;
   readonly #awaited: AwaitedPositions;
   readonly #exports: TableExports;
+  readonly #usageScans: UsageScans;
 
   constructor(host: ReadHost, awaited: AwaitedPositions, exports: TableExports) {
     this.#host = host;
     this.#awaited = awaited;
     this.#exports = exports;
+    this.#usageScans = new UsageScans(host);
   }
 
   read(key: string): ReadResult | undefined {
@@ -86,6 +90,11 @@ export class ReadService implements Reads {
 
   async countKeys(range: KeyRange): Promise<KeyCount> {
     return countKeys(listedOf(await this.appliedEngine()), range);
+  }
+
+  async measureUsage(request: UsageRequest, signal: AbortSignal): Promise<UsageDocument> {
+    await this.appliedEngine();
+    return this.#usageScans.run(request, signal);
   }
 
   /**

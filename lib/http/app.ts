@@ -29,6 +29,7 @@ import { addOpenApiRoute } from './routes/openapi.ts';
 import { addOperationRoutes } from './routes/operations.ts';
 import { addStatusRoutes } from './routes/status.ts';
 import { addUndoRoute } from './routes/undo.ts';
+import { addUsageRoute } from './routes/usage.ts';
 import { addWatchRoute } from './routes/watch.ts';
 import { assertScopes } from './access/route-scopes.ts';
 import { WriteGuard } from './access/write-guard.ts';
@@ -92,6 +93,7 @@ const ROUTES = [
   addDataRoutes,
   addExportRoute,
   addKeysRoute,
+  addUsageRoute,
   addWatchRoute,
   addImportRoutes,
   addUndoRoute,

@@ -24,6 +24,12 @@ export interface UsageDocument {
   readonly largestKeys: readonly KeySize[];
 }
 
+export interface UsageRequest {
+  readonly prefix: string;
+  readonly delimiter: string;
+  readonly limit: number;
+}
+
 export interface Usage {
   readonly keys: number;
   /** The bytes of keys and values. On disk, indexes and the log come on top. */

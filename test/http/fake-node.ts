@@ -323,6 +323,10 @@ export class FakeNode implements NodeApi {
     return keysWithin(this.#stored(), { bounds: boundsOf(range), nowMs: undefined });
   }
 
+  measureUsage(): Promise<never> {
+    return Promise.reject(new Error('the fake node measures no usage'));
+  }
+
   async countKeys(range: KeyRange): Promise<KeyCount> {
     return { position: this.visiblePosition(), count: this.#keysWithin(range).length };
   }

@@ -62,6 +62,7 @@ function attemptsOn(team: string, start: string): Readonly<Record<string, readon
       [`/keys?${range}&reverse=true&after=z`],
       [`/keys?${range}&count=true`],
     ]),
+    'GET /usage': [[`/usage?prefix=${team}/`]],
     'GET /export': [[`/export?prefix=${team}/`]],
     'GET /watch': [
       [`/watch?prefix=shared/&prefix=${team}/&initial=true&wait=1ms`],
@@ -79,6 +80,7 @@ const TOO_WIDE: Readonly<Record<string, readonly Attempt[]>> = {
   'GET /keys': [['/keys'], ['/keys?count=true'], ['/keys?prefix=sh'], ['/keys?from=shop/']],
   'DELETE /keys': [['/keys?all=yes'], ['/keys?before=shop/z']],
   'POST /undo': [['/undo?all=yes&to=1.0000-0&dry-run=true']],
+  'GET /usage': [['/usage'], ['/usage?prefix=shop']],
   'GET /export': [['/export'], ['/export?prefix=']],
   'GET /watch': [['/watch?wait=1ms'], ['/watch?prefix=shop/&prefix=&wait=1ms']],
   'GET /snapshot': [['/snapshot']],

@@ -31,6 +31,13 @@ import type {
 import { TableDigester } from '../../lib/storage/table/table-digest.ts';
 import { keyPageOf, keysWithin } from './key-pages.ts';
 import { storedOf } from './log-writer.ts';
+import {
+  type SizedRow,
+  type UsageSlice,
+  type UsageSliceRequest,
+  usageSliceOf,
+} from '../../lib/storage/table/usage-slice.ts';
+import type { KeyBounds } from '../../lib/protocol/key-range.ts';
 
 /** One state of the table. Never changed: each transaction makes the next one. */
 interface TableState {
@@ -322,6 +329,20 @@ export class MemoryStore implements Store {
     const { applied, rows } = this.#newest;
     await nextTurn(this.#options.clock);
     return { lsn: applied.lsn, count: keysWithin(rows, range).length };
+  }
+
+  async usageSlice(request: UsageSliceRequest): Promise<UsageSlice> {
+    this.#assertOpen();
+    await nextTurn(this.#options.clock);
+    return usageSliceOf(this.#sizedRows(request.bounds), request);
+  }
+
+  #sizedRows(bounds: KeyBounds): readonly SizedRow[] {
+    const { rows } = this.#newest;
+    return keysWithin(rows, { bounds, nowMs: undefined }).map((key) => {
+      const { value, expiresAtMs } = rows.get(key)!;
+      return [key, Buffer.byteLength(key) + Buffer.byteLength(value), expiresAtMs];
+    });
   }
 
   async *rowsAfter(afterLsn: number): AsyncGenerator<KeyedRow, void> {

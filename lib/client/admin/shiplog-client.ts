@@ -6,6 +6,7 @@ import type { AckLevel } from '../../protocol/ack-level.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { FailoverPauseOutcome } from '../../protocol/failover-document.ts';
 import type { PromoteEvent, PromoteOptions } from '../../protocol/promotion-document.ts';
+import type { UsageDocument, UsageRequest } from '../../protocol/usage-document.ts';
 import type {
   Counted,
   IncrementOptions,
@@ -61,8 +62,8 @@ export interface DigestDocument {
  * when a write is slow, the caller gets the node's precise error instead of a plain client timeout.
  */
 const TIMEOUT_MS = 15_000;
-/** The timeout for a digest is long, because the node reads its whole table. */
-const DIGEST_TIMEOUT_MS = 30 * 60_000;
+/** The timeout for a digest or a usage is long, because the node reads its whole table. */
+const SCAN_TIMEOUT_MS = 30 * 60_000;
 /**
  * The client stops waiting for a promotion after this long without a progress event. A working promotion
  * sends its events more often.
@@ -140,6 +141,16 @@ export class ShiplogClient {
    */
   async countKeys(range: KeysRange): Promise<number> {
     return this.#run(calls.count(range), KEYS_TIMEOUT_MS);
+  }
+
+  /**
+   * Returns what takes the space under a prefix.
+   * @throws the same errors as `get`; `no-such-route` from a node before 0.24.
+   */
+  async usage(request: UsageRequest): Promise<UsageDocument> {
+    const usage = await this.#json<UsageDocument>(`/usage${calls.queryOf({ ...request })}`, SCAN_TIMEOUT_MS);
+    if (!Array.isArray(usage?.folders)) throw protocolError('the answer does not list the folders');
+    return usage;
   }
 
   /** Returns the position of the primary, also if this node is a replica that lags. It needs the right to write. */
@@ -220,7 +231,7 @@ export class ShiplogClient {
    * @throws ShiplogError `timeout` if the node does not reach `atLsn` in time.
    */
   async digest(atLsn: number): Promise<DigestDocument> {
-    return this.#json<DigestDocument>(`/peer/digest?at=${atLsn}`, DIGEST_TIMEOUT_MS);
+    return this.#json<DigestDocument>(`/peer/digest?at=${atLsn}`, SCAN_TIMEOUT_MS);
   }
 
   /**

@@ -35,6 +35,7 @@ export const PREFIX_RULES: Readonly<Record<string, PrefixRule>> = {
   'DELETE /keys': rangeInQuery,
   'POST /undo': keyOrRangeInQuery,
   'GET /export': prefixInQuery,
+  'GET /usage': prefixInQuery,
   'GET /watch': watchedKeys,
 
   'POST /mget': keysInBody,

@@ -10,6 +10,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /get/': 'client-read',
   'POST /mget': 'client-read',
   'GET /keys': 'client-read',
+  'GET /usage': 'client-read',
   'GET /watch': 'client-read',
   'GET /export': 'client-read',
   'GET /history/': 'client-read',

@@ -4,8 +4,8 @@
  *
  * The server normally finishes the request. In four cases it closes the connection instead:
  *
- * - The response is a stream, such as `/watch`, that may be silent for a long time. If the client has left,
- *   the stream would count against the limit on open requests until a send finally fails.
+ * - The response may be silent for a long time, as that of `/watch` or `/usage`. If the client has left,
+ *   the request would count against the limit on open requests until a send finally fails.
  * - The request is an undo. A user who interrupts a wrong undo expects it to stop at once.
  * - The request is a write that a replica has forwarded. A replica closes the connection only when it has
  *   given up on the write.
@@ -23,7 +23,7 @@ import { isDataTarget, parseRequestTarget } from '../request/request-target.ts';
 
 type ReceivedHead = Pick<IncomingMessage, 'method' | 'url' | 'headers'>;
 
-const SILENT_STREAM_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/snapshot', '/peer/']);
+const SILENT_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/snapshot', '/usage', '/peer/']);
 
 /**
  * Watches for a half-close (the client closes its sending side) during a request. Most requests carry on. For
@@ -50,7 +50,7 @@ export function handleHalfClose(res: ServerResponse, node: DataNode | undefined)
 function needsClient({ method, url, headers }: ReceivedHead, node: DataNode | undefined): boolean {
   try {
     const target = parseRequestTarget(url!);
-    if (SILENT_STREAM_ROUTES.has(target.route) || target.route === '/undo') return true;
+    if (SILENT_ROUTES.has(target.route) || target.route === '/undo') return true;
     if (headers[FORWARDED_HEADER] !== undefined) return true;
     if (node === undefined) return false;
 

@@ -81,6 +81,7 @@ const BULK_ROUTES: ReadonlySet<string> = new Set([
   '/keys',
   '/import',
   '/export',
+  '/usage',
   '/watch',
   '/undo',
 ]);

@@ -1,5 +1,5 @@
 /**
- * Lists and counts keys in byte order, one page at a time.
+ * Lists, counts and measures keys in byte order, one page at a time.
  *
  * All keys of a page come from the same moment. No transaction stays open between pages. The time to read a
  * page is proportional to the page's size.
@@ -8,8 +8,14 @@ import type { Database, Statement } from 'better-sqlite3';
 import { type KeyBounds, type KeyDetail, upperBoundOf, foldedKey } from '../../protocol/key-range.ts';
 import type { Value } from '../../protocol/value.ts';
 import { readAppliedState } from './schema.ts';
-import { KEYED_ROW_FIELDS } from './row-columns.ts';
+import { BYTES_FIELD, KEYED_ROW_FIELDS } from './row-columns.ts';
 import type { KeyPage, KeyPageRequest, ListedKey, ListedRange } from '../table/store.ts';
+import {
+  type SizedRow,
+  type UsageSlice,
+  type UsageSliceRequest,
+  usageSliceOf,
+} from '../table/usage-slice.ts';
 
 /**
  * The form in which a page is sent from one thread to another. An entry that has only a key is sent as a
@@ -36,6 +42,15 @@ export function countKeys(
       .get(...parametersOf(range))!;
     return { lsn: readAppliedState(database).lsn, count };
   });
+}
+
+export function readUsageSlice(database: Database, request: UsageSliceRequest): UsageSlice {
+  // The query includes expired keys, so that a long run of them can't prolong the read.
+  const range = { bounds: request.bounds, nowMs: undefined };
+  const statement = database.prepare<unknown[], SizedRow>(
+    `SELECT key, ${BYTES_FIELD}, expires_at_ms FROM kv WHERE ${conditionOf(range)} ORDER BY key`,
+  );
+  return usageSliceOf(statement.raw().iterate(...parametersOf(range)), request);
 }
 
 /**

@@ -26,6 +26,9 @@ export type RowTuple = readonly [
 export const TEXT_ROW_FIELDS = `value, ${NUMBER_FIELDS}`;
 export const IS_TEXT_ROW = 'digest IS NULL';
 
+/** The SQL expression for the bytes of a row's key and value. SQLite need not read the value for it. */
+export const BYTES_FIELD = 'octet_length(key) + octet_length(value)';
+
 /** The columns of an INSERT. */
 export const ROW_COLUMNS = ['key', 'value', 'lsn', 'expires_at_ms', 'digest'] as const;
 export const BINARY_MARK = 1;

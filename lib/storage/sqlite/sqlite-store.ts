@@ -4,7 +4,7 @@
  *   main thread    reads single rows for get() in a few microseconds, on a read-only connection
  *   writer         makes all changes, in one transaction per apply()
  *   checkpointer   copies SQLite's WAL into the database file while the writer continues
- *   lister         reads pages of keys
+ *   lister         reads pages of keys, and their sizes
  *   prefetchers    load rows into memory ahead of get(); used only when reads have been slow
  *   temporary      one thread for each export, digest or count
  *
@@ -61,6 +61,7 @@ import { stateOf } from './applied-record.ts';
 import type { ApplyRequest, KeyedRowsPage, OpenRequest, OpenedTable, RowsPage } from './store-calls.ts';
 import { errorOf, StoreThread } from './store-thread.ts';
 import { removeVacuumFile } from './table-vacuum.ts';
+import type { UsageSlice, UsageSliceRequest } from '../table/usage-slice.ts';
 
 /**
  * Creates an empty database for `clusterId`, and syncs the file. The caller must sync the directory.
@@ -533,6 +534,10 @@ export class SqliteStore implements Store {
 
   countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }> {
     return this.#list((thread) => thread.call('countKeys', range));
+  }
+
+  usageSlice(request: UsageSliceRequest): Promise<UsageSlice> {
+    return this.#list((thread) => thread.call('usageSlice', request));
   }
 
   async #list<Result>(

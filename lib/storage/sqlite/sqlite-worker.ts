@@ -13,7 +13,7 @@ import type { KeyedRow } from '../../protocol/row.ts';
 import { TableDigester } from '../table/table-digest.ts';
 import { adoptDatabaseFile, verifyDatabaseFile } from './database-file.ts';
 import { DEFAULT_IDEMPOTENCY_BOUNDS } from './idempotency-table.ts';
-import { countKeys, readKeyPage } from './key-pages.ts';
+import { countKeys, readKeyPage, readUsageSlice } from './key-pages.ts';
 import { KEYED_ROW_FIELDS, type RowTuple } from './row-columns.ts';
 import { RowHints } from './row-hints.ts';
 import { formatOf, givesSpaceBack, readAppliedRecord, readAppliedState } from './schema.ts';
@@ -88,6 +88,7 @@ class SqliteWorker {
     rowsByKey: (request) => this.#rowsByKey(request),
     keyPage: (request) => readKeyPage(this.#databaseOrThrow(), request),
     countKeys: (range) => countKeys(this.#databaseOrThrow(), range),
+    usageSlice: (request) => readUsageSlice(this.#databaseOrThrow(), request),
     prefetch: ({ keys }) => this.#prefetch(keys),
     countRows: () => this.#databaseOrThrow().prepare('SELECT count(*) FROM kv').pluck().get() as number,
     verifyFile: ({ path, check }) => verifyDatabaseFile(path, check),

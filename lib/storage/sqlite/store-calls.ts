@@ -9,6 +9,7 @@ import type { AppliedRecord } from './applied-record.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 import type { SentKeyPage } from './key-pages.ts';
 import type { RowTuple } from './row-columns.ts';
+import type { UsageSlice, UsageSliceRequest } from '../table/usage-slice.ts';
 
 export interface StoreCalls {
   /** Opens the thread's connection. Only `verifyFile`, `adoptFile` and `rewindFile` work without it. */
@@ -61,6 +62,7 @@ export interface StoreCalls {
   /** Reads one page of a table copy, in key order. */
   readonly rowsByKey: { readonly request: KeyedRowsRequest; readonly result: KeyedRowsPage };
   readonly keyPage: { readonly request: KeyPageRequest; readonly result: SentKeyPage };
+  readonly usageSlice: { readonly request: UsageSliceRequest; readonly result: UsageSlice };
   readonly countKeys: {
     readonly request: ListedRange;
     readonly result: { readonly lsn: number; readonly count: number };

@@ -14,6 +14,7 @@ import type { KeyBounds, KeyDetail } from '../../protocol/key-range.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { KeyedRow, StoredRow } from '../../protocol/row.ts';
 import type { Value } from '../../protocol/value.ts';
+import type { UsageSlice, UsageSliceRequest } from './usage-slice.ts';
 
 /** The metadata that the store updates in the same transaction as the rows. */
 export interface AppliedState extends LogPoint {
@@ -262,6 +263,12 @@ export interface Store {
    * @throws ShiplogError `store-failed`.
    */
   countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }>;
+
+  /**
+   * Sums up the first rows of a range by folder, in one short read.
+   * @throws ShiplogError `store-failed`.
+   */
+  usageSlice(request: UsageSliceRequest): Promise<UsageSlice>;
 
   /**
    * Yields the rows last written after `afterLsn`, in no particular order.

@@ -40,6 +40,7 @@ describe('shiplog', () => {
       ['keys'],
       ['touch'],
       ['incr'],
+      ['du'],
       ['edit'],
       ['export'],
       ['import'],

@@ -177,6 +177,8 @@ describe('real answers and the OpenAPI description', function () {
     await call(200, 'GET /watch?values=false&limit=1', { headers: events });
     await call(410, 'GET /watch?after=0.ffff-1');
     await call(200, 'GET /history/past/text');
+    expect((await call(200, 'GET /usage?prefix=p&delimiter=/&limit=1')).body).to.contain('"past/"');
+    for (const query of ['delimiter=', 'limit=0', 'limit=1001']) await call(400, `GET /usage?${query}`);
     await call(200, `POST /undo?all=yes&to=${good}&dry-run=true`);
     expect((await call(200, `POST /undo?prefix=past/&to=${good}&bytes=base64`)).body).to.contain('"base64"');
     await call(410, 'POST /undo?key=past/text&to=1000d+ago');

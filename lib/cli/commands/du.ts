@@ -1,0 +1,97 @@
+import type { Command } from 'commander';
+import { counted } from '../../base/counted.ts';
+import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { readableBytes } from '../../base/readable-units.ts';
+import { printable } from '../../env/observe/printable.ts';
+import type { Usage, UsageDocument } from '../../protocol/usage-document.ts';
+import {
+  CA_OPTION,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  integerIn,
+  parseText,
+} from '../arguments/common-options.ts';
+import type { CommandContext } from '../command-context.ts';
+import { clientOf } from '../connection/node-client.ts';
+import type { Terminal } from '../terminal/terminal.ts';
+
+interface DuOptions {
+  readonly url?: string;
+  readonly delimiter: string;
+  readonly limit: number;
+  readonly json?: boolean;
+}
+
+export function addDuCommand(program: Command, context: CommandContext): void {
+  program
+    .command('du')
+    .summary('show what takes the space')
+    .description(
+      'Prints the keys and bytes of each folder under a prefix, largest first, and the largest keys.',
+    )
+    .argument('[prefix]', 'what the keys begin with, as it is (not percent-encoded)', parseText)
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option('--delimiter <text>', "what ends a folder's name", parseText, '/')
+    .option('--limit <count>', 'list at most so many folders', integerIn(1, LIMITS.usageFoldersMax), 20)
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog du
+  $ shiplog du user/
+  $ shiplog du --delimiter : --json
+
+A size is that of keys and values; on disk, indexes and the log come on top. "no deadline" is the share of the size that never expires.`,
+    )
+    .action(async (prefix: string | undefined, { url, delimiter, limit, json }: DuOptions) => {
+      const { terminal } = context;
+      const client = clientOf(context, url);
+      const usage = await client.usage({ prefix: prefix ?? '', delimiter, limit }).catch(explainOldNode);
+      // JSON.stringify leaves some characters in keys that control a terminal.
+      if (json === true) terminal.write(`${printable(JSON.stringify(usage))}\n`);
+      else printUsage(terminal, usage);
+    });
+}
+
+function explainOldNode(error: unknown): never {
+  if (!isShiplogError(error, 'no-such-route')) throw error;
+  throw new ShiplogError('no-such-route', 'du needs a node of version 0.24 or newer', { cause: error });
+}
+
+function printUsage(
+  terminal: Terminal,
+  { folders, otherFolders, direct, total, largestKeys }: UsageDocument,
+): void {
+  const rowOf = (label: string, { keys, bytes, permanentBytes }: Usage): readonly string[] => [
+    label,
+    String(keys),
+    readableBytes(bytes),
+    shareOf(bytes, total.bytes),
+    shareOf(permanentBytes, bytes),
+  ];
+  const rows = folders.map((folder) => rowOf(folder.prefix, folder));
+  if (otherFolders.count > 0) {
+    rows.push(rowOf(`(${counted(otherFolders.count, 'more folder')})`, otherFolders));
+  }
+  if (direct.keys > 0) rows.push(rowOf('(in no folder)', direct));
+  rows.push(rowOf('(total)', total));
+  terminal.table(['folder', 'keys', 'size', 'share', 'no deadline'], rows, ['share']);
+  if (largestKeys.length === 0) return;
+  terminal.write('\n');
+  terminal.table(
+    ['largest keys', 'size'],
+    largestKeys.map(({ key, bytes }) => [key, readableBytes(bytes)]),
+  );
+}
+
+/** Formats a share so that 0% means none, and 100% means all. */
+function shareOf(part: number, whole: number): string {
+  if (whole === 0) return '-';
+  const percent = Math.floor((100 * part) / whole);
+  return percent === 0 && part > 0 ? '<1%' : `${percent}%`;
+}
