@@ -748,6 +748,20 @@ paths:
             application/json: { schema: { $ref: '#/components/schemas/Status' } }
         4XX: { $ref: '#/components/responses/Refused' }
 
+  /traffic:
+    get:
+      operationId: getTraffic
+      tags: [node]
+      summary: Get this node's busiest clients and keys, and its slow calls
+      description: A token that is limited to prefixes is refused.
+      security: [{ token: [client-read] }, {}]
+      responses:
+        '200':
+          description: The traffic of about the last minute.
+          content:
+            application/json: { schema: { $ref: '#/components/schemas/Traffic' } }
+        4XX: { $ref: '#/components/responses/Refused' }
+
   /metrics:
     get:
       operationId: getMetrics
@@ -1465,6 +1479,58 @@ components:
         base64: { $ref: '#/components/schemas/Base64' }
         isTruncated: { type: boolean, description: Only the beginning of the value is shown. }
         expires: { $ref: '#/components/schemas/Time' }
+
+    Traffic:
+      type: object
+      required: [windowMs, clients, keys, slowCallMs, slowCalls]
+      properties:
+        windowMs: { type: integer, description: The time that `clients` and `keys` cover. }
+        clients:
+          type: array
+          items:
+            type: object
+            required: [token, address, calls, refusals, receivedBytes, sentBytes]
+            properties:
+              token: { type: [string, 'null'], description: "The token's name, or else its scope." }
+              address: { type: [string, 'null'] }
+              calls: { type: integer }
+              refusals: { type: integer, description: The errors other than 404 and 412. }
+              receivedBytes: { type: integer }
+              sentBytes: { type: integer }
+        keys:
+          type: array
+          description: A busy node estimates these counts from a sample.
+          items:
+            type: object
+            required: [key, reads, writes]
+            properties:
+              key: { type: string }
+              reads: { type: integer }
+              writes: { type: integer }
+        slowCallMs: { type: integer }
+        slowCalls:
+          type: array
+          description: The latest slow calls, newest first.
+          items:
+            type: object
+            required: [time, call, key, token, address, status, durationMs, phases]
+            properties:
+              time: { type: string, format: date-time }
+              call: { type: string }
+              key: { type: [string, 'null'] }
+              token: { type: [string, 'null'] }
+              address: { type: [string, 'null'] }
+              status: { type: [integer, 'null'] }
+              durationMs: { type: integer }
+              phases:
+                type: object
+                required: [queueMs]
+                properties:
+                  uploadMs: { type: integer }
+                  queueMs: { type: integer }
+                  diskMs: { type: integer }
+                  replicaMs: { type: integer }
+                  primaryMs: { type: integer }
 
     Status:
       description: These are the members that clients need. The document has more for operators.

@@ -193,6 +193,8 @@ export const LIMITS = {
   keepAliveTimeoutMs: 75_000,
   /** A request body must make progress at least this often. */
   bodyIdleMs: 10_000,
+  /** A data call that takes at least this long is logged. */
+  slowCallMs: 250,
   /** If a client reads nothing of a response for this long, the node closes the connection. */
   answerIdleMs: 30_000,
   cleanStopMs: 10_000,

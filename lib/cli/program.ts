@@ -87,6 +87,7 @@ export async function createProgram(
     },
     'Operations:': {
       status: async () => (await import('./commands/status.ts')).addStatusCommand(program, context),
+      top: async () => (await import('./commands/top.ts')).addTopCommand(program, context),
       promote: async () => (await import('./commands/promote.ts')).addPromoteCommand(program, context),
       failover: async () => (await import('./commands/failover.ts')).addFailoverCommand(program, context),
       rejoin: async () => (await import('./commands/rejoin.ts')).addRejoinCommand(program, context),

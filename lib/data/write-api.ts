@@ -1,11 +1,12 @@
 /** The writes that a client can request, and their results. */
+import type { ForwardListener, ForwardedWrite, WriteRoute } from '../cluster/forwarding/forwarded-write.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
 import type { EncodedPuts } from '../protocol/operation-codec.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RequestedOperation } from '../protocol/requested-operation.ts';
-import type { ForwardListener, ForwardedWrite, WriteRoute } from '../cluster/forwarding/forwarded-write.ts';
+import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
 
 /** Executes writes on this node, which has to be the primary. */
@@ -25,6 +26,9 @@ export interface Writes {
    * - `outcome-unknown`: the write may or may not survive.
    */
   execute(write: WriteRequest): void;
+
+  /** Explains a recent write that arrived at the monotonic time `sinceMs`. A node without data returns nothing. */
+  syncTimesOf(lsn: number, sinceMs: number): SyncTimes | undefined;
 
   /**
    * Returns whether idempotency keys may be stored under ordered ids (see http/request/request-ids.ts). This

@@ -10,21 +10,17 @@
  */
 import { ShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { type Clock, deadlineAfter } from '../env/time/clock.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
 import { type ByteRange, type ValueRange, textOf, valueOfRange } from '../protocol/operation-codec.ts';
 import { type RequestedOperation, setsBinaryValue, setsDeadline } from '../protocol/requested-operation.ts';
-import { type Clock, deadlineAfter } from '../env/time/clock.ts';
 import type { Engine } from '../storage/engine.ts';
+import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
-import {
-  type AckPolicy,
-  type AckSettings,
-  type AcknowledgementWaiter,
-  type ReplicaLevel,
-} from '../write/ack-policy.ts';
+import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from '../write/ack-policy.ts';
 import type {
   BatchOutcome,
   CommitOutcome,
@@ -108,6 +104,10 @@ export class WriteService implements Writes {
       default:
         return unreachable(write);
     }
+  }
+
+  syncTimesOf(lsn: number, sinceMs: number): SyncTimes | undefined {
+    return this.#host.engine()?.wal.syncs.timesOf(lsn, sinceMs);
   }
 
   async untilBacklogApplied(signal: AbortSignal): Promise<void> {

@@ -2,22 +2,23 @@
  * The Koa application. It translates between HTTP and the node, which makes all decisions about data.
  *
  * A request passes through these middleware, in order:
+ * - `metering` counts the request for `/traffic`.
  * - `answers` turns errors into JSON error responses, and closes the connection if a body is left unread.
  * - `admission` checks the URL, the Host and Expect headers, the client certificate, the access token and
  *   its prefixes, and the origin of a write.
  * - The router runs the matching route. If there is none, `unrouted` responds with 404 or 405.
  */
 import { createRequire } from 'node:module';
-import type * as KoaRouter from '@koa/router';
-import Koa from 'koa';
-
 import { messageOf } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { PacedClock } from '../env/time/paced-clock.ts';
+import { assertScopes } from './access/route-scopes.ts';
+import { WriteGuard } from './access/write-guard.ts';
 import type { HttpState, RouteOptions } from './http-context.ts';
 import { admission } from './middleware/admission.ts';
 import { answers } from './middleware/answers.ts';
+import { metering } from './middleware/metering.ts';
 import { unrouted } from './middleware/unrouted.ts';
-import { PacedClock } from '../env/time/paced-clock.ts';
 import { addConsoleRoute } from './routes/console.ts';
 import { addDataRoutes } from './routes/data.ts';
 import { addExportRoute } from './routes/export.ts';
@@ -28,11 +29,12 @@ import { addNodeRoutes } from './routes/nodes.ts';
 import { addOpenApiRoute } from './routes/openapi.ts';
 import { addOperationRoutes } from './routes/operations.ts';
 import { addStatusRoutes } from './routes/status.ts';
+import { addTrafficRoute } from './routes/traffic.ts';
 import { addUndoRoute } from './routes/undo.ts';
 import { addUsageRoute } from './routes/usage.ts';
 import { addWatchRoute } from './routes/watch.ts';
-import { assertScopes } from './access/route-scopes.ts';
-import { WriteGuard } from './access/write-guard.ts';
+import type * as KoaRouter from '@koa/router';
+import Koa from 'koa';
 
 /**
  * The router is loaded with `require`. Its ES module build imports node:http in a way that adds 5% to the
@@ -78,6 +80,7 @@ export function createApp({
   assertScopes(router);
 
   const app = new Koa<HttpState>();
+  app.use(metering(options));
   app.use(answers(options));
   app.use(admission(options, new WriteGuard(allowedHosts)));
   app.use(router.routes());
@@ -99,6 +102,7 @@ const ROUTES = [
   addUndoRoute,
   addHistoryRoute,
   addStatusRoutes,
+  addTrafficRoute,
   addConsoleRoute,
   addOpenApiRoute,
   addNodeRoutes,

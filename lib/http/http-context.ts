@@ -1,13 +1,14 @@
 import type Koa from 'koa';
 
 import type { BodyBudget } from '../base/body-budget.ts';
-import type { NodeApi } from '../node/node-api.ts';
 import type { Logger } from '../env/observe/logger.ts';
+import type { NodeApi } from '../node/node-api.ts';
 import type { AccessGuard } from './access/access-guard.ts';
 import type { CertificateGuard } from './access/certificate-guard.ts';
 import type { Grant } from './access/grant.ts';
 import type { Lingering } from './connection/lingering-close.ts';
 import type { OpenStreams } from './connection/open-streams.ts';
+import type { CallAccounting } from './data/call-accounting.ts';
 import type { DataCalls } from './data/data-calls.ts';
 import type { RequestTarget } from './request/request-target.ts';
 
@@ -27,6 +28,8 @@ export interface HttpState {
    * this server may disagree about where the next request begins.
    */
   isAmbiguous?: true;
+  /** Set once the request has gone to `DataCalls`, which counts it. */
+  isDataCall?: true;
 }
 
 export type HttpContext = Koa.ParameterizedContext<HttpState>;
@@ -45,6 +48,7 @@ export interface RouteOptions extends Lingering {
   readonly certificates: CertificateGuard | undefined;
   /** Executes data requests such as `/get` and `/set`. Connections that bypass Koa use the same instance. */
   readonly calls: DataCalls;
+  readonly accounting: CallAccounting;
   readonly requestBodies: BodyBudget;
   readonly bodyIdleMs: number;
 }

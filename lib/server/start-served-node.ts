@@ -1,26 +1,29 @@
 /** Wires a node to its HTTP listener. Both `shiplog serve` and the embedded replica start their node here. */
 import { resolve } from 'node:path';
-import type { AccessToken } from '../protocol/access-token.ts';
 import { restoreTable } from '../archive/restore/restore-archive.ts';
+import { BodyBudget } from '../base/body-budget.ts';
 import { LIMITS } from '../base/limits.ts';
+import { createMetrics } from '../env/observe/prometheus-metrics.ts';
+import { AccessGuard } from '../http/access/access-guard.ts';
+import { CertificateGuard } from '../http/access/certificate-guard.ts';
+import { WriteGuard } from '../http/access/write-guard.ts';
+import { createApp } from '../http/app.ts';
+import { HttpListener, type ListenerOptions } from '../http/connection/listener.ts';
+import { OpenStreams } from '../http/connection/open-streams.ts';
+import { CallAccounting } from '../http/data/call-accounting.ts';
+import { DataCalls } from '../http/data/data-calls.ts';
+import { SlowCalls } from '../http/traffic/slow-calls.ts';
+import { TrafficMeter } from '../http/traffic/traffic-meter.ts';
+import type { LiveNodeOptions } from '../node/node-options.ts';
+import { Node } from '../node/node.ts';
+import type { AccessToken } from '../protocol/access-token.ts';
+import { sqliteStores } from '../storage/store-provider.ts';
 import { openConfiguredArbiter } from './arbiter/configured-arbiter.ts';
 import { openConfiguredArchive } from './archive/configured-archive.ts';
 import { CertificateCheck } from './certificate-check.ts';
 import { type Config, urlOf } from './config/schema.ts';
 import { expiryOf } from './config/tls-files.ts';
-import { DataCalls } from '../http/data/data-calls.ts';
-import { AccessGuard } from '../http/access/access-guard.ts';
-import { createApp } from '../http/app.ts';
-import { BodyBudget } from '../base/body-budget.ts';
-import { CertificateGuard } from '../http/access/certificate-guard.ts';
 import { findPort } from './find-port.ts';
-import { HttpListener, type ListenerOptions } from '../http/connection/listener.ts';
-import { OpenStreams } from '../http/connection/open-streams.ts';
-import { WriteGuard } from '../http/access/write-guard.ts';
-import type { LiveNodeOptions } from '../node/node-options.ts';
-import { Node } from '../node/node.ts';
-import { sqliteStores } from '../storage/store-provider.ts';
-import { createMetrics } from '../env/observe/prometheus-metrics.ts';
 import type { ServeInput, ServedNode } from './served-node.ts';
 
 export async function startServedNode({
@@ -94,7 +97,13 @@ export async function startServedNode({
     checkSources: [certificateCheck],
     live: liveOptions(config),
   });
-  const calls = new DataCalls({ node, clock, logger, requestBodies, metrics });
+  const meter = new TrafficMeter(environment);
+  meter.setTokens(access.labels);
+  const slowCalls = new SlowCalls(clock, logger);
+  slowCalls.thresholdMs = config.slowCallMs;
+  metrics.readTrafficFrom(() => ({ byToken: meter.totals(), slowCallCount: slowCalls.count }));
+  const accounting = new CallAccounting(meter, slowCalls, node.writes);
+  const calls = new DataCalls({ node, accounting, clock, logger, requestBodies, metrics });
   const streams = new OpenStreams();
   const ownHosts = ({ allowedHosts }: Config): readonly string[] => [
     ...allowedHosts,
@@ -111,6 +120,7 @@ export async function startServedNode({
       certificates,
       requestBodies,
       calls,
+      accounting,
       streams,
       bodyIdleMs: changed.bodyIdleMs,
     }).callback();
@@ -162,11 +172,13 @@ export async function startServedNode({
     proveAlive: () => node.proveAlive(),
     applyConfig: (changed) => {
       node.reconfigure(liveOptions(changed));
+      slowCalls.thresholdMs = changed.slowCallMs;
       handler = handlerFor(changed);
       guard = new WriteGuard(ownHosts(changed));
     },
     applyTokens: (changed) => {
       access = new AccessGuard(changed);
+      meter.setTokens(access.labels);
       peerTokens = peerTokensIn(changed);
       streams.cutUnless((request) => access.allowsStill(request));
       listener.cutUnless((request) => access.allowsStill(request));

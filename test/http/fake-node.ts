@@ -145,6 +145,8 @@ export class FakeNode implements NodeApi {
 
   async untilBacklogApplied(): Promise<void> {}
 
+  syncTimesOf(): undefined {}
+
   mayOrderRequestIds(): boolean {
     return true;
   }

@@ -17,7 +17,13 @@ const GET = 'GET /get/key HTTP/1.1\r\n';
 const SET = 'POST /set/key HTTP/1.1\r\n';
 const HOST = 'Host: localhost\r\n';
 const LENGTH = 'Content-Length: 5\r\n';
-const SOURCE: Requester = { isGone: false, onAnswer: () => {}, onGone: () => () => {}, access: () => OPEN };
+const SOURCE: Requester = {
+  address: null,
+  isGone: false,
+  onAnswer: () => {},
+  onGone: () => () => {},
+  access: () => OPEN,
+};
 const OPEN = new AccessGuard(undefined);
 const GUARD = new WriteGuard([]);
 

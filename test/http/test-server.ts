@@ -1,19 +1,22 @@
 import { expect } from 'chai';
-
-import type { AccessToken } from '../../lib/protocol/access-token.ts';
-import { LIMITS } from '../../lib/base/limits.ts';
-import type { Clock } from '../../lib/env/time/clock.ts';
-import { NO_TLS, type TlsCredentials } from '../../lib/env/network/tls-credentials.ts';
-import { AccessGuard } from '../../lib/http/access/access-guard.ts';
-import { type AppOptions, createApp } from '../../lib/http/app.ts';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
+import { LIMITS } from '../../lib/base/limits.ts';
+import { NO_TLS, type TlsCredentials } from '../../lib/env/network/tls-credentials.ts';
+import type { LogFields, Logger } from '../../lib/env/observe/logger.ts';
+import { RealRandom } from '../../lib/env/real-random.ts';
+import type { Clock } from '../../lib/env/time/clock.ts';
+import { AccessGuard } from '../../lib/http/access/access-guard.ts';
 import { CertificateGuard } from '../../lib/http/access/certificate-guard.ts';
+import { WriteGuard } from '../../lib/http/access/write-guard.ts';
+import { type AppOptions, createApp } from '../../lib/http/app.ts';
 import type { ListenerLimits } from '../../lib/http/connection/listener-limits.ts';
 import { HttpListener } from '../../lib/http/connection/listener.ts';
-import { DataCalls } from '../../lib/http/data/data-calls.ts';
 import { OpenStreams } from '../../lib/http/connection/open-streams.ts';
-import { WriteGuard } from '../../lib/http/access/write-guard.ts';
-import type { LogFields, Logger } from '../../lib/env/observe/logger.ts';
+import { CallAccounting } from '../../lib/http/data/call-accounting.ts';
+import { DataCalls } from '../../lib/http/data/data-calls.ts';
+import { SlowCalls } from '../../lib/http/traffic/slow-calls.ts';
+import { TrafficMeter } from '../../lib/http/traffic/traffic-meter.ts';
+import type { AccessToken } from '../../lib/protocol/access-token.ts';
 import { FakeNode } from './fake-node.ts';
 import { type RawAnswer, RawClient } from './raw-client.ts';
 import { RunningClock } from './test-clock.ts';
@@ -75,7 +78,10 @@ export class TestServer {
     const requestBodies = app.requestBodies ?? new BodyBudget(LIMITS.requestBodiesBytesMax);
     const access = { guard: new AccessGuard(tokens) };
     const certificates = tls.clientCas === undefined ? undefined : new CertificateGuard(clock);
+    const meter = new TrafficMeter({ clock, random: new RealRandom() });
+    const accounting = new CallAccounting(meter, new SlowCalls(clock, logger), node.writes);
     const calls = new DataCalls({
+      accounting,
       node,
       clock,
       logger,
@@ -90,6 +96,7 @@ export class TestServer {
       certificates,
       access: () => access.guard,
       calls,
+      accounting,
       ...app,
       requestBodies,
     }).callback();

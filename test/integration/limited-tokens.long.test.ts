@@ -85,6 +85,7 @@ const TOO_WIDE: Readonly<Record<string, readonly Attempt[]>> = {
   'GET /watch': [['/watch?wait=1ms'], ['/watch?prefix=shop/&prefix=&wait=1ms']],
   'GET /snapshot': [['/snapshot']],
   'GET /metrics': [['/metrics']],
+  'GET /traffic': [['/traffic']],
 };
 
 /** These routes take no keys, and answer a limited token. Each has a test of its own below. */

@@ -199,7 +199,16 @@ export class StampedCalls {
       };
       const keyEnd = rawKey.length;
       this.#calls.execute(
-        new DataRequest(call, head, { ...CLIENT, onAnswer }, bytes, 0, keyEnd, keyEnd, bytes.length),
+        new DataRequest(
+          call,
+          head,
+          { ...CLIENT, address: null, onAnswer },
+          bytes,
+          0,
+          keyEnd,
+          keyEnd,
+          bytes.length,
+        ),
       );
     });
     if (!expected.includes(answer.status)) throw new Error(`${method} ${target}: ${answer.body}`);

@@ -217,10 +217,14 @@ export class Screen {
     this.#stream = stream;
   }
 
+  get rows(): number {
+    return this.#stream.rows || ROWS_DEFAULT;
+  }
+
   paint(text: string): void {
     const lines = text.trimEnd().split('\n');
     // Reserve one row for the cursor. If the text scrolled, it could not be repainted in place.
-    const rowsMax = Math.max(2, (this.#stream.rows || ROWS_DEFAULT) - 1);
+    const rowsMax = Math.max(2, this.rows - 1);
     const shown =
       lines.length <= rowsMax
         ? lines

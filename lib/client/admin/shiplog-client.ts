@@ -2,11 +2,14 @@
  * A client for a single node, without retries. It offers the reads and writes of `client/calls/calls.ts`, and the
  * calls for operators, such as status and promote.
  */
-import type { AckLevel } from '../../protocol/ack-level.ts';
 import { messageOf } from '../../base/errors.ts';
+import type { Transport } from '../../env/network/transport.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { AckLevel } from '../../protocol/ack-level.ts';
 import type { FailoverPauseOutcome } from '../../protocol/failover-document.ts';
 import type { PromoteEvent, PromoteOptions } from '../../protocol/promotion-document.ts';
 import type { UsageDocument, UsageRequest } from '../../protocol/usage-document.ts';
+import type { TrafficDocument } from '../../protocol/traffic-document.ts';
 import type {
   Counted,
   IncrementOptions,
@@ -19,19 +22,17 @@ import type {
   WriteOptions,
   Written,
 } from '../call-types.ts';
-import type { Clock } from '../../env/time/clock.ts';
-import type { Transport } from '../../env/network/transport.ts';
 import { checkWriteOptions } from '../calls/arguments.ts';
 import { askingForBytes, sendable } from '../calls/bytes.ts';
-import * as calls from '../calls/calls.ts';
 import { outcomeUnknown, protocolError } from '../errors.ts';
 import type { Channel } from '../request/channel.ts';
 import { Exchange, type ExchangeOptions } from '../request/exchange.ts';
 import { jsonLines } from '../request/json-lines.ts';
 import { isResponseLost } from './lost-response.ts';
-import { type StatusDocument, readStatus } from './status-document.ts';
 import { probePrimary } from './probe-primary.ts';
+import { type StatusDocument, readStatus } from './status-document.ts';
 import { transportChannel } from './transport-channel.ts';
+import * as calls from '../calls/calls.ts';
 
 export interface ShiplogClientOptions {
   readonly transport: Transport;
@@ -206,6 +207,10 @@ export class ShiplogClient {
   async incr(key: string, options: IncrementOptions = {}): Promise<Counted> {
     checkWriteOptions(options);
     return this.#run(calls.incr(key, options));
+  }
+
+  traffic(): Promise<TrafficDocument> {
+    return this.#json<TrafficDocument>('/traffic', this.#timeoutMs);
   }
 
   async status(): Promise<StatusDocument> {

@@ -7,6 +7,7 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { Counter, Gauge, Registry } from 'prom-client';
 import type { Metrics, NodeGauges, RequestCounts } from './metrics.ts';
 import { registerHistograms } from './plain-histograms.ts';
+import { type TrafficTotals, registerTraffic } from './traffic-metrics.ts';
 
 /** The part of `Clock` that the metrics need. */
 export interface MonotonicClock {
@@ -20,6 +21,8 @@ export interface PrometheusMetricsOptions {
 }
 
 export interface PrometheusMetrics extends Metrics {
+  /** Adds the metrics by token. Call it once. */
+  readTrafficFrom(read: () => TrafficTotals): void;
   /** Stops monitoring the event loop. */
   close(): void;
 }
@@ -117,6 +120,7 @@ export function createMetrics(options: PrometheusMetricsOptions): PrometheusMetr
     readRequestsFrom: (read) => {
       readRequests = read;
     },
+    readTrafficFrom: (read) => registerTraffic(registry, read),
     readCertificateExpiryFrom: (read) => {
       readCertificateExpiry = read;
     },

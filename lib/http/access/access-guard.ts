@@ -36,7 +36,7 @@ export class AccessGuard {
    */
   check(authorization: string | undefined, needed: Scope | 'open'): Grant {
     if (this.#tokens === undefined || needed === 'open') return Grant.ANONYMOUS;
-    const secret = /^Bearer +([\x21-\x7e]+)$/i.exec(authorization ?? '')?.[1];
+    const secret = secretIn(authorization);
     if (secret === undefined) {
       throw new ShiplogError(
         'token-required',
@@ -52,6 +52,16 @@ export class AccessGuard {
       'scope-required',
       `the access token is for ${held.scopes.join(' and ')}, expected one for ${needed}`,
     );
+  }
+
+  /** The labels of all tokens (see `Grant.label`). */
+  get labels(): readonly string[] {
+    return [...(this.#tokens?.values() ?? [])].map(({ grant }) => grant.label!);
+  }
+
+  /** Returns the label of a request's token, even if that token does not allow the request. */
+  labelOf(authorization: string | undefined): string | null {
+    return this.#tokens?.get(digestOf(secretIn(authorization) ?? ''))?.grant.label ?? null;
   }
 
   /** Checks a request like `check`, and remembers its grant for `allowsStill`. */
@@ -85,6 +95,10 @@ function indexOf(tokens: readonly AccessToken[]): ReadonlyMap<string, KnownToken
     index.set(digest, { scopes: lines.map(({ scope }) => scope), grant: new Grant(lines[0]!) });
   }
   return index;
+}
+
+function secretIn(authorization: string | undefined): string | undefined {
+  return /^Bearer +([\x21-\x7e]+)$/i.exec(authorization ?? '')?.[1];
 }
 
 function digestOf(secret: string): string {

@@ -10,6 +10,8 @@ export class Grant {
   static readonly ANONYMOUS = new Grant({});
 
   readonly name: string | undefined;
+  /** Stands for the token in traffic figures: its name, or else its scope. It is null without a token. */
+  readonly label: string | null;
   /** The prefixes that the token is limited to, or undefined if it may use all keys. */
   readonly prefixes: readonly string[] | undefined;
   /**
@@ -21,7 +23,8 @@ export class Grant {
   readonly namespace: string;
   readonly #encodedPrefixes: readonly Buffer[];
 
-  constructor({ name, prefixes }: Pick<AccessToken, 'name' | 'prefixes'>) {
+  constructor({ name, prefixes, scope }: Partial<Omit<AccessToken, 'secret'>>) {
+    this.label = name ?? scope ?? null;
     this.name = name;
     this.prefixes = prefixes;
     const owner = name ?? (prefixes && JSON.stringify(prefixes.toSorted()));

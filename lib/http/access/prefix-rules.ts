@@ -1,6 +1,6 @@
 /**
  * Says how each route respects the prefixes of a limited token. A route that needs a token and is missing
- * from the table refuses such a token: `/snapshot` and `/metrics` do, because they tell of all keys.
+ * from the table refuses such a token: `/snapshot`, `/metrics` and `/traffic` do, as they tell of all keys.
  *
  * A rule is applied before the route runs: by middleware/admission.ts to every request behind Koa, and by
  * `DataCalls` to every data call, whether it comes from Koa, the fast path or a replica.

@@ -16,6 +16,8 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /history/': 'client-read',
   // Backups download a snapshot. Read access is enough, because a snapshot has the same rows as `/export`.
   'GET /snapshot': 'client-read',
+  // The traffic names keys, so a monitor may not see it.
+  'GET /traffic': 'client-read',
 
   // These routes describe the node and its cluster, and reveal no keys or values.
   'GET /status': 'monitor',

@@ -56,6 +56,7 @@ export interface ConnectionOwner {
 }
 
 export class FastConnection implements Requester {
+  readonly address: string | null;
   readonly access: () => AccessGuard;
   readonly #socket: Socket;
   readonly #path: ConnectionOwner;
@@ -105,6 +106,7 @@ export class FastConnection implements Requester {
 
   /** @param hasSentData whether the client has already sent requests on this connection. */
   constructor(socket: Socket, path: ConnectionOwner, nowMs: number, hasSentData: boolean) {
+    this.address = socket.remoteAddress ?? null;
     this.access = path.host.access;
     this.#socket = socket;
     this.#path = path;

@@ -13,10 +13,9 @@
  *   after its client has given up.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-
 import type { DataNode } from '../data/data-request.ts';
-import { FORWARDED_HEADER } from '../data/forwarded-write.ts';
 import { isFresh } from '../data/until-shown.ts';
+import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 import { parametersOf } from '../request/parameters.ts';
 import { Query } from '../request/query.ts';
 import { isDataTarget, parseRequestTarget } from '../request/request-target.ts';

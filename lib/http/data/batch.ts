@@ -11,7 +11,6 @@ import {
   setsBinaryValue,
 } from '../../protocol/requested-operation.ts';
 import type { BatchResult, BatchWrite, WriteCondition } from '../../data/write-api.ts';
-import type { Grant } from '../access/grant.ts';
 import {
   type DataAnswer,
   UsualAnswer,
@@ -56,7 +55,10 @@ export function admitBatch({ head }: DataRequest): void {
 function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { request } = call;
   const writes = plainSetsIn(body!) ?? batchIn(body!);
-  if (request.grant.isLimited) checkKeys(request.grant, writes);
+  forEachKey(writes, (key) => {
+    request.grant.checkKey(key);
+    call.noteKey(key);
+  });
   call.hasBinaryValue = !('payload' in writes) && writes.some(({ operation }) => setsBinaryValue(operation));
   return () => ({
     kind: 'batch',
@@ -68,13 +70,15 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   });
 }
 
-/** @throws ShiplogError `prefix-required` unless the token covers all keys of the batch. */
-function checkKeys(grant: Grant, writes: readonly BatchWrite[] | EncodedPuts): void {
+function forEachKey(
+  writes: readonly BatchWrite[] | EncodedPuts,
+  visit: (key: string | ByteRange) => void,
+): void {
   if ('payload' in writes) {
     const put = new OperationCursor(writes.payload);
-    while (put.next()) grant.checkKey({ bytes: writes.payload, start: put.keyStart, end: put.valueStart });
+    while (put.next()) visit({ bytes: writes.payload, start: put.keyStart, end: put.valueStart });
   } else {
-    for (const { operation } of writes) grant.checkKey(operation.key);
+    for (const { operation } of writes) visit(operation.key);
   }
 }
 

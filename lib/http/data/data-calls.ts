@@ -10,10 +10,11 @@
  */
 import { BodyBudget } from '../../base/body-budget.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock } from '../../env/time/clock.ts';
-import { PacedClock } from '../../env/time/paced-clock.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { BulkHistogram, Metrics } from '../../env/observe/metrics.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { PacedClock } from '../../env/time/paced-clock.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { BYTES_PARAMETER, acceptsBase64 } from '../answer/binary-value.ts';
 import { type DataAnswer, STEP_HEADER, problemAnswer, withHeader } from '../answer/data-answer.ts';
 import { logIfInternal } from '../answer/problem.ts';
@@ -21,6 +22,7 @@ import { stepStamp } from '../answer/step-stamp.ts';
 import { COUNTING_PARAMETERS } from '../request/counting.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { admitBatch, batch } from './batch.ts';
+import type { CallAccounting } from './call-accounting.ts';
 import type { CallContext, DataCall, DataNode, DataRequest } from './data-request.ts';
 import { del } from './del.ts';
 import { get } from './get.ts';
@@ -85,6 +87,7 @@ export interface DataCallsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly requestBodies: BodyBudget;
+  readonly accounting?: CallAccounting;
   readonly metrics?: Pick<Metrics, 'callSeconds'>;
   /** The memory budget for large responses (64 KiB or more) that are not sent yet. Default: 256 MiB. */
   readonly largeAnswers?: BodyBudget;
@@ -95,16 +98,21 @@ export class DataCalls implements CallContext {
   readonly clock: PacedClock;
   readonly largeAnswers: BodyBudget;
   readonly #logger: Logger;
+  readonly #accounting: CallAccounting | undefined;
   readonly #seconds: ReadonlyMap<DataCall, BulkHistogram | undefined>;
   readonly #writeBodies: BodyBudget;
   readonly #readBodies = new BodyBudget(LIMITS.readRequestBodiesBytesMax);
   /** Counts the requests that the running `executeAll` call has answered. Undefined outside such a call. */
   #answeredTogether: number | undefined;
+  /** The last request that `executeAll` has answered stands for its group in the log of slow calls. */
+  #lastRequest: DataRequest | undefined;
+  #lastAnswer: DataAnswer | undefined;
 
   constructor(options: DataCallsOptions) {
     this.node = options.node;
     this.clock = new PacedClock(options.clock);
     this.largeAnswers = options.largeAnswers ?? new BodyBudget(LIMITS.requestBodiesBytesMax);
+    this.#accounting = options.accounting;
     this.#logger = options.logger;
     this.#seconds = new Map(
       DATA_CALLS.map((call) => [call, options.metrics?.callSeconds(call.route.replaceAll('/', ''))]),
@@ -172,8 +180,24 @@ export class DataCalls implements CallContext {
     const beganMs = this.clock.monotonicMs();
     this.#answeredTogether = 0;
     for (const request of requests) this.execute(request, beganMs);
-    this.#observe(requests[0]!, this.#answeredTogether);
+    const nowMs = this.clock.monotonicMs();
+    this.#observe(requests[0]!, this.#answeredTogether, nowMs);
+    if (this.#lastRequest !== undefined) {
+      this.#accounting?.noteDuration(this.#lastRequest, this.#lastAnswer, nowMs);
+    }
+    this.#lastRequest = this.#lastAnswer = undefined;
     this.#answeredTogether = undefined;
+  }
+
+  noteKey(request: DataRequest, key: string | ByteRange): void {
+    this.#accounting?.noteKey(request, key);
+  }
+
+  prefetch(request: DataRequest, keys: readonly string[]): Promise<void> | undefined {
+    const prefetching = this.node.reads.hotReads()?.prefetchFromDisk(keys);
+    if (prefetching === undefined) return undefined;
+    const beganMs = this.clock.monotonicMs();
+    return prefetching.then(() => void (request.diskMs = this.clock.monotonicMs() - beganMs));
   }
 
   respond(request: DataRequest, answer: DataAnswer): void {
@@ -189,13 +213,22 @@ export class DataCalls implements CallContext {
   }
 
   #end(request: DataRequest, answer: DataAnswer | undefined): void {
-    if (this.#answeredTogether === undefined) this.#observe(request, 1);
-    else this.#answeredTogether += 1;
+    if (this.#answeredTogether === undefined) {
+      const nowMs = this.clock.monotonicMs();
+      this.#observe(request, 1, nowMs);
+      this.#accounting?.noteAnswer(request, answer, nowMs);
+      this.#accounting?.noteDuration(request, answer, nowMs);
+    } else {
+      this.#answeredTogether += 1;
+      this.#accounting?.noteAnswer(request, answer, request.beganMs);
+      this.#lastRequest = request;
+      this.#lastAnswer = answer;
+    }
     request.requester.onAnswer(request, answer);
   }
 
-  #observe({ call, beganMs }: DataRequest, count: number): void {
-    this.#seconds.get(call)?.observe((this.clock.monotonicMs() - beganMs) / 1_000, count);
+  #observe({ call, beganMs }: DataRequest, count: number, nowMs: number): void {
+    this.#seconds.get(call)?.observe((nowMs - beganMs) / 1_000, count);
   }
 }
 

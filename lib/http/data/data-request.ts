@@ -1,8 +1,8 @@
 import type { BodyBudget } from '../../base/body-budget.ts';
-import { type ByteRange, copyBytes } from '../../protocol/operation-codec.ts';
-import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { PacedClock } from '../../env/time/paced-clock.ts';
 import type { NodeApi } from '../../node/node-api.ts';
+import { type ByteRange, copyBytes, textOf } from '../../protocol/operation-codec.ts';
+import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { Grant } from '../access/grant.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import type { StampedRequest } from '../answer/step-stamp.ts';
@@ -13,6 +13,8 @@ import type { RequestHead } from '../request/request-head.ts';
 
 /** The connection on which a data request arrived, and on which its response leaves. */
 export interface Requester extends Client {
+  /** The client's IP address, or null if it is not known. */
+  readonly address: string | null;
   /**
    * Reads the body. This function is absent if the body arrived together with the head.
    * @throws the error that `bounds.tooLarge` returns, if the body is too large.
@@ -68,6 +70,10 @@ export interface CallContext {
   readonly clock: PacedClock;
   /** The memory budget for large responses that clients have not read yet. */
   readonly largeAnswers: BodyBudget;
+  /** Counts one use of a key, for the list of the busiest. */
+  noteKey(request: DataRequest, key: string | ByteRange): void;
+  /** Returns a promise only if the rows of these keys have to come from the disk. */
+  prefetch(request: DataRequest, keys: readonly string[]): Promise<void> | undefined;
   /** Sends the response. Adds the warning header `Shiplog-Step` if needed (see step-stamp.ts). */
   respond(request: DataRequest, answer: DataAnswer): void;
   /** Responds with the problem document for an error. */
@@ -114,6 +120,14 @@ export class DataRequest implements WaitingRequest {
   isVerified = false;
   earlierDoubt: StepDoubt | undefined;
   beganMs = 0;
+  /** The key that names this request in the log of slow calls. A `/get` needs none, because it keeps its bytes. */
+  firstKey: string | undefined;
+  /** This is set if the body was read separately, with `readBody`. */
+  upload: { readonly bytes: number; readonly durationMs: number } | undefined;
+  /** How long a read has waited for rows from the disk. */
+  diskMs = 0;
+  /** The monotonic time at which this node forwarded the write to the primary. */
+  forwardedMs: number | undefined;
   /** A finished response waits here until the connection has sent all earlier responses. */
   answer: DataAnswer | undefined;
   #bytes: Buffer;
@@ -160,6 +174,16 @@ export class DataRequest implements WaitingRequest {
    */
   get key(): ByteRange {
     return (this.#key ??= decodeKey({ bytes: this.#bytes, start: this.#keyStart, end: this.#keyEnd }));
+  }
+
+  /** Returns the key in the path, or null if there is no valid one. */
+  keyText(): string | null {
+    if (this.#keyStart === this.#keyEnd) return null;
+    try {
+      return textOf(this.key);
+    } catch {
+      return null;
+    }
   }
 
   get search(): string {

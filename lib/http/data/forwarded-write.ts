@@ -1,9 +1,9 @@
 /**
  * Converts a client's request into a forwarded write, and the primary's response into the client's response.
  */
+import type { ForwardedResponse, ForwardedWrite } from '../../cluster/forwarding/forwarded-write.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
-import type { ForwardedResponse, ForwardedWrite } from '../../cluster/forwarding/forwarded-write.ts';
 import {
   ACK_HEADER,
   DATA_HEADERS,
@@ -16,11 +16,10 @@ import {
   writtenAnswer,
 } from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
+import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 import { IDEMPOTENCY_HEADER } from '../request/idempotency-key.ts';
 import type { DataRequest } from './data-request.ts';
 
-/** This header marks a request as forwarded. Its value is the id of the forwarding node. */
-export const FORWARDED_HEADER = 'shiplog-forwarded';
 /** This header names the cluster of the forwarding node. Nodes up to 0.4.0 don't send it. */
 export const CLUSTER_HEADER = 'shiplog-cluster';
 

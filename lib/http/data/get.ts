@@ -28,11 +28,12 @@ export function get(request: DataRequest, calls: CallContext): Answering {
     head: { reading },
     key,
   } = request;
+  calls.noteKey(request, key);
   if (!isFresh(node, reading)) return readAfter(untilShown(request, node, reading), request, calls, false);
   const cached = cachedRow(node.reads, key);
   if (cached !== undefined) return whenEverywhere(cached ?? undefined, request, calls, false);
   const text = textOf(key);
-  const prefetching = node.reads.hotReads()?.prefetchFromDisk([text]);
+  const prefetching = calls.prefetch(request, [text]);
   if (prefetching !== undefined) return readAfter(prefetching, request, calls, false);
   return whenEverywhere(rowOf(node.reads.read(text)), request, calls, false);
 }

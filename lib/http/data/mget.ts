@@ -18,7 +18,9 @@ export async function mget(request: DataRequest, calls: CallContext): Promise<Da
   request.keep();
   const keys = keysIn(await request.body(BOUNDS));
   for (const key of keys) request.grant.checkKey(key);
-  const prefetching = calls.node.reads.hotReads()?.prefetchFromDisk(keys);
+  request.firstKey = keys[0];
+  for (const key of keys) calls.noteKey(request, key);
+  const prefetching = calls.prefetch(request, keys);
   if (prefetching !== undefined) await prefetching;
   await untilShown(request, calls.node, request.head.reading);
   return answerWith(keys, request, calls);

@@ -4,16 +4,16 @@
  * promise.
  */
 import { assert } from '../../base/errors.ts';
-import type { EpochHistory } from '../../protocol/epoch-history.ts';
-import type { ByteRange } from '../../protocol/operation-codec.ts';
-import type { Position } from '../../protocol/position.ts';
-import type { AliasedRequest } from '../../protocol/requested-operation.ts';
 import type {
   ForwardListener,
   ForwardedResponse,
   WriteRoute,
 } from '../../cluster/forwarding/forwarded-write.ts';
 import type { PlainSet, PlainSetListener, WriteRequest, WriteResult } from '../../data/write-api.ts';
+import type { EpochHistory } from '../../protocol/epoch-history.ts';
+import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
+import type { Position } from '../../protocol/position.ts';
+import type { AliasedRequest } from '../../protocol/requested-operation.ts';
 import { type DataAnswer, putAnswer, withReplay, writtenAnswer } from '../answer/data-answer.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 import { type RequestContent, idempotentRequestOf } from '../request/idempotency-key.ts';
@@ -57,6 +57,7 @@ export class WriteCall implements PlainSetListener, ForwardListener {
   begin(parse: ParseWrite, bounds?: BodyBounds): void {
     const { request } = this;
     const { head, requester, call } = request;
+    if (call.route.endsWith('/')) this.noteKey(request.key);
     const route =
       requester.readBody === undefined && head.writing.min === undefined
         ? routeAtOnce(this.#calls.node)
@@ -96,6 +97,7 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     const { node } = this.#calls;
     if (route.kind === 'local') this.#execute();
     else if (route.kind === 'forward') {
+      request.forwardedMs = this.#calls.clock.monotonicMs();
       const write = forwardedWriteOf(request, body);
       node.routing.forward(
         route.primaryUrl,
@@ -119,6 +121,12 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     if (idempotencyKey === undefined) return undefined;
     const form = this.#calls.node.writes.mayOrderRequestIds() ? 'ordered' : 'hashed';
     return idempotentRequestOf(idempotencyKey, head, content, form, grant.namespace);
+  }
+
+  /** Counts a key of this write. The first one is copied, because the next request may overwrite its bytes. */
+  noteKey(key: string | ByteRange): void {
+    this.request.firstKey ??= typeof key === 'string' ? key : textOf(key);
+    this.#calls.noteKey(this.request, key);
   }
 
   visiblePosition(): Position {

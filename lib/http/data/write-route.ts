@@ -3,15 +3,16 @@
  * client.
  */
 import { ShiplogError } from '../../base/errors.ts';
-import type { NodeApi } from '../../node/node-api.ts';
 import type { WriteRoute } from '../../cluster/forwarding/forwarded-write.ts';
+import type { NodeApi } from '../../node/node-api.ts';
 import { type DataAnswer, FOUND, UsualAnswer, withHeader } from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
+import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import type { RequestHead } from '../request/request-head.ts';
 import { targetForRedirect } from '../request/request-target.ts';
 import type { WaitingRequest } from './data-request.ts';
-import { CLUSTER_HEADER, FORWARDED_HEADER } from './forwarded-write.ts';
+import { CLUSTER_HEADER } from './forwarded-write.ts';
 
 type RoutingNode = Pick<NodeApi, 'clusterId' | 'reads' | 'routing'>;
 
@@ -47,7 +48,7 @@ export async function routeOfWrite(
   // - The write comes directly from a client, not from a forwarding replica.
   // A client may close only its sending side and still want the response. A replica that disconnects has
   // given up on the write, and has reported that to its own client.
-  if (requester.isGone && (known?.kind !== 'local' || head.headers[FORWARDED_HEADER] !== undefined)) {
+  if (requester.isGone && (known?.kind !== 'local' || head.isForwarded)) {
     throw new ClientGoneError();
   }
   checkForwarded(head, route, node);

@@ -1,5 +1,8 @@
 import type { IncomingHttpHeaders } from 'node:http';
 
+/** This header marks a request as forwarded. Its value is the id of the forwarding node. */
+export const FORWARDED_HEADER = 'shiplog-forwarded';
+
 const REQUEST_HEADERS = [
   'accept',
   'authorization',

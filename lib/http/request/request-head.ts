@@ -1,19 +1,18 @@
 import type { IncomingHttpHeaders } from 'node:http';
-
-import { type Expiry, parseTtl } from '../../protocol/expiry.ts';
 import type { WriteCondition } from '../../data/write-api.ts';
+import { type Expiry, parseTtl } from '../../protocol/expiry.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { Grant } from '../access/grant.ts';
 import { type PrefixRule, prefixRuleOf } from '../access/prefix-rules.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
-import { forwardedHeadersOf } from './forwarded-headers.ts';
 import { writeConditionOf } from './conditions.ts';
-import { type ValueFormat, negotiateFormat } from './media-type.ts';
 import { type Counting, countingOf } from './counting.ts';
+import { forwardedHeadersOf, FORWARDED_HEADER } from './forwarded-headers.ts';
+import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
+import { type ValueFormat, negotiateFormat } from './media-type.ts';
 import { type DataParameters, READ_PARAMETERS, WRITE_PARAMETERS, parametersOf } from './parameters.ts';
 import { Query } from './query.ts';
-import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
 import { type BodyKind, bodyKindOf } from './value.ts';
 
 /**
@@ -29,6 +28,8 @@ export class RequestHead {
   /** The request's headers, with names in lower case. */
   readonly headers: IncomingHttpHeaders;
   readonly isConditional: boolean;
+  /** True if a replica has forwarded this write. */
+  readonly isForwarded: boolean;
   /** True if the request has `Connection: close`. */
   readonly isLast: boolean;
   readonly idempotencyKey: string | undefined;
@@ -69,6 +70,7 @@ export class RequestHead {
     this.search = search;
     this.headers = headers;
     this.isConditional = headers['if-match'] !== undefined || headers['if-none-match'] !== undefined;
+    this.isForwarded = headers[FORWARDED_HEADER] !== undefined;
     this.isLast = headers.connection?.toLowerCase() === 'close';
     this.idempotencyKey = headers[IDEMPOTENCY_HEADER] as string | undefined;
   }

@@ -25,16 +25,30 @@ export function addDataRoutes(
       const { promise, resolve } = Promise.withResolvers<DataAnswer | undefined>();
       const { head, requester: client } = requestOf(ctx, call.parameters);
       const requester = Object.assign(client, {
-        readBody: async (bounds: BodyBounds) =>
-          rangeOf(
-            await readRequestBody(ctx.req, ctx.res, { reservation, clock, idleMs: bodyIdleMs, ...bounds }),
-          ),
+        address: ctx.req.socket.remoteAddress ?? null,
+        readBody: async (bounds: BodyBounds) => {
+          const beganMs = clock.monotonicMs();
+          let body: Buffer | undefined;
+          try {
+            body = await readRequestBody(ctx.req, ctx.res, {
+              reservation,
+              clock,
+              idleMs: bodyIdleMs,
+              ...bounds,
+            });
+            return rangeOf(body);
+          } finally {
+            request.upload = { bytes: body?.length ?? 0, durationMs: clock.monotonicMs() - beganMs };
+          }
+        },
         onAnswer: (_request: DataRequest, answer: DataAnswer | undefined) =>
           resolve(answer && copyOf(answer)),
       });
       const key = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
+      const request = new DataRequest(call, head, requester, key, 0, key.length, key.length, key.length);
+      ctx.state.isDataCall = true;
       try {
-        calls.execute(new DataRequest(call, head, requester, key, 0, key.length, key.length, key.length));
+        calls.execute(request);
         const answer = await promise;
         if (answer === undefined) throw new ClientGoneError();
         if (answer.memory === undefined) show(ctx, answer);

@@ -2,7 +2,6 @@
  * Executes the client writes that replicas forward to this node. A write must be allowed both by the client's
  * access token and by the certificate of the replica's connection.
  */
-import type { Scope } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type {
@@ -11,12 +10,13 @@ import type {
   ForwardedWriteSender,
   ReceivedWrite,
 } from '../../cluster/forwarding/forwarded-write.ts';
+import type { Scope } from '../../protocol/access-token.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import { DATA_HEADERS, type DataAnswer, positionOfPut, problemAnswer } from '../answer/data-answer.ts';
 import { DATA_CALLS } from '../data/data-calls.ts';
 import { DataRequest, type Requester } from '../data/data-request.ts';
-import { FORWARDED_HEADER } from '../data/forwarded-write.ts';
 import type { RouteOptions } from '../http-context.ts';
+import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 import { RequestHead } from '../request/request-head.ts';
 import { parseRequestTarget } from '../request/request-target.ts';
 
@@ -106,6 +106,7 @@ export class ForwardedWrites {
  * in place of a client connection.
  */
 class Replica implements Requester {
+  readonly address = null;
   readonly #writes: ForwardedWrites;
   readonly #sender: ForwardedWriteSender;
 

@@ -67,7 +67,7 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
   }
 }
 
-const FRESH = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' } as const;
+export const FRESH = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' } as const;
 
 function showVerdict(ctx: HttpContext, { ok, reason }: Verdict): void {
   showText(ctx, ok ? 200 : 503, `${reason}\n`);

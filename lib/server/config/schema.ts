@@ -156,6 +156,13 @@ export const OPTIONS = {
     live: true,
     description: 'least important messages to log: error, warn, info or debug',
   }),
+  slowCallMs: option({
+    type: duration(1, 3_600_000),
+    fallback: LIMITS.slowCallMs,
+    group: 'node',
+    live: true,
+    description: 'a read or write that takes this long is logged, with its key and where its time went',
+  }),
   logFormat: option({
     type: oneOf('auto', 'human', 'json'),
     fallback: 'auto',

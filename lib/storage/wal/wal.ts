@@ -13,17 +13,17 @@
  *
  * A full disk does not poison the log. The file is truncated to its last durable byte instead.
  */
-import type { EpochHistory, EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
+import { Watermark } from '../../base/async/watermark.ts';
 import { ShiplogError, assert, messageOf, isDiskFull } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
-import type { Batch, ControlOperation, EpochEndOperation, Operation } from '../../protocol/operation.ts';
-import { checkOperations, encodeOperations } from '../../protocol/operation-codec.ts';
-import { Watermark } from '../../base/async/watermark.ts';
-import type { Clock } from '../../env/time/clock.ts';
 import { type Disk, type DiskFile, writeFully } from '../../env/disk/disk.ts';
-import type { Random } from '../../env/random.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
+import type { Random } from '../../env/random.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { EpochHistory, EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
+import { checkOperations, encodeOperations } from '../../protocol/operation-codec.ts';
+import type { Batch, ControlOperation, EpochEndOperation, Operation } from '../../protocol/operation.ts';
 import {
   FRAME_HEADER_BYTES,
   type FrameHeader,
@@ -36,12 +36,13 @@ import { endAfter, historyAfter } from './history-check.ts';
 import { damaged } from './log-damage.ts';
 import { MARK_BYTES, type MarkKind, encodeMark } from './mark.ts';
 import { type LogNeeds, type RetentionRules, type RetentionState, planRetention } from './retention.ts';
-import { Segment } from './segment.ts';
 import { SegmentFile, fewZerosBytes } from './segment-file.ts';
 import { SALT_BYTES, SEGMENT_HEADER_BYTES, encodeSegmentHeader, segmentFileName } from './segment-header.ts';
 import { SegmentReader } from './segment-reader.ts';
-import { WalTail } from './wal-tail.ts';
+import { Segment } from './segment.ts';
+import { SyncTimeline } from './sync-timeline.ts';
 import { type RecoveredLog, recoverLog } from './wal-recovery.ts';
+import { WalTail } from './wal-tail.ts';
 
 const SPARE_NAME = 'next.spare';
 const RESERVE_NAME = 'reserve.spare';
@@ -126,6 +127,7 @@ export interface WalOptions {
 export class Wal {
   readonly directory: string;
   readonly durable: Watermark;
+  readonly syncs: SyncTimeline;
   readonly #options: WalOptions;
   readonly #tail: WalTail;
   /**
@@ -154,6 +156,7 @@ export class Wal {
 
   private constructor(options: WalOptions, recovered: RecoveredLog) {
     this.#options = options;
+    this.syncs = new SyncTimeline(options.clock);
     this.directory = options.directory;
     this.#segments = [...recovered.segments];
     this.#end = recovered.end;
@@ -312,9 +315,12 @@ export class Wal {
   async #appendGroup(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
     const segment = this.#segments.at(-1)!;
     const group = this.#encodeGroup(sources, segment);
-    const startedMs = this.#options.clock.monotonicMs();
-    await this.#writeDurably(group.bytes);
-    this.#options.metrics.syncSeconds.observe((this.#options.clock.monotonicMs() - startedMs) / 1000);
+    this.syncs.begin(this.durable.lsn);
+    try {
+      await this.#writeDurably(group.bytes);
+    } finally {
+      this.#options.metrics.syncSeconds.observe(this.syncs.end() / 1000);
+    }
     this.#options.metrics.groupBytes.observe(group.bytes.length);
     this.#tail.add(segment, segment.sizeBytes, group.bytes.length);
     segment.sizeBytes += group.bytes.length;

@@ -44,6 +44,7 @@ const LENIENT_ROUTES = new Set([
   'GET /openapi.json',
   'GET /status',
   'GET /metrics',
+  'GET /traffic',
   'GET /livez',
   'GET /healthz',
   'GET /primary',
@@ -188,6 +189,7 @@ describe('real answers and the OpenAPI description', function () {
     await call(200, 'GET /');
     await call(200, 'GET /', { headers: { accept: 'text/html' } });
     await call(200, 'GET /metrics');
+    await call(200, 'GET /traffic');
     await call(200, 'GET /livez', { node: outsider });
     await call(200, 'GET /status?count=true');
     await call(200, 'GET /status', { node: replica });

@@ -1,0 +1,49 @@
+/** Lays out the traffic of all nodes as the tables of `shiplog top`. */
+import { readableBytes } from '../../base/readable-units.ts';
+import { type SlowCall, type TrafficDocument, sumClients, sumKeys } from '../../protocol/traffic-document.ts';
+import { localTime } from '../terminal/local-time.ts';
+import type { Terminal } from '../terminal/terminal.ts';
+
+export interface NodeTraffic {
+  readonly name: string;
+  readonly traffic: TrafficDocument;
+}
+
+export function trafficTables(terminal: Terminal, nodes: readonly NodeTraffic[], rowsMax: number): string {
+  const clients = sumClients(nodes.flatMap(({ traffic }) => traffic.clients)).map((client) => [
+    client.token ?? '-',
+    client.address ?? '(others)',
+    String(client.calls),
+    String(client.refusals),
+    readableBytes(client.receivedBytes),
+    readableBytes(client.sentBytes),
+  ]);
+  const keys = sumKeys(nodes.flatMap(({ traffic }) => traffic.keys)).map(({ key, reads, writes }) => [
+    key,
+    String(reads),
+    String(writes),
+  ]);
+  const slowCalls = nodes
+    .flatMap(({ name, traffic }) => traffic.slowCalls.map((call) => ({ name, call })))
+    .sort((one, other) => other.call.time.localeCompare(one.call.time))
+    .map(({ name, call }) => slowCallRow(name, call));
+  const table = (heading: string[], rows: string[][], spare?: string[]): string[] =>
+    rows.length === 0 ? [] : [terminal.tableText(heading, rows.slice(0, rowsMax), spare)];
+  return [
+    ...table(['token', 'address', 'calls', 'refused', 'received', 'sent'], clients),
+    ...table(['key', 'reads', 'writes'], keys),
+    ...table(['time', 'node', 'slow call', 'token', 'took', 'mostly'], slowCalls, ['token', 'node']),
+  ].join(terminal.isInteractive ? '' : '\n');
+}
+
+function slowCallRow(node: string, { time, call, key, token, durationMs, phases }: SlowCall): string[] {
+  const [longest] = Object.entries<number>({ ...phases }).sort((one, other) => other[1] - one[1]);
+  return [
+    localTime(time),
+    node,
+    key === null ? call : `${call} ${key}`,
+    token ?? '-',
+    `${durationMs} ms`,
+    longest![0].replace(/Ms$/, ''),
+  ];
+}
