@@ -228,7 +228,7 @@ paths:
             application/json: { schema: { $ref: '#/components/schemas/Digits' } }
         '307': { $ref: '#/components/responses/Redirect' }
         '409':
-          description: The value is `not-a-number`, or the result would be `out-of-range`.
+          description: The value is `not-a-number`, the result would be `out-of-range`, or the token gets `quota-exceeded`.
           headers:
             Shiplog-Position: { $ref: '#/components/headers/Position' }
             Shiplog-Step: { $ref: '#/components/headers/Step' }
@@ -1555,6 +1555,19 @@ components:
           type: array
           items: { $ref: '#/components/schemas/Check' }
         token: { $ref: '#/components/schemas/LimitedToken' }
+        quotas:
+          description: The quotas of tokens. A token with prefixes gets only its own.
+          type: array
+          items: { $ref: '#/components/schemas/Quota' }
+    Quota:
+      type: object
+      required: [name, quotaBytes, usedBytes, isCounting, refusals]
+      properties:
+        name: { type: string }
+        quotaBytes: { type: integer, format: int64 }
+        usedBytes: { type: integer, format: int64 }
+        isCounting: { type: boolean, description: The node has not yet counted all keys into `usedBytes`. }
+        refusals: { type: integer, format: int64 }
     Check:
       type: object
       required: [name, verdict, ageMs, cause, remedy]
@@ -1655,6 +1668,7 @@ components:
         | 406 | `binary-value` | The value of `key` is binary, and the request admits only text. |
         | 408 | `head-timeout`, `body-timeout` | The request came too slowly. Retry. |
         | 409 | `not-a-number`, `out-of-range` | The node can not add to this value. |
+        | 409 | `quota-exceeded` | The write adds data, and the token has used up its quota. Do not repeat it. |
         | 410 | `position-lost` | A failover lost this position. |
         | 410 | `position-compacted` | The log no longer reaches back so far. Watch with `initial=true`. |
         | 410 | `not-archived` | The archive does not have this moment. |

@@ -215,3 +215,15 @@ tests:
         exp_alerts:
           - exp_labels: { job: shiplog, severity: warning }
             exp_annotations: { summary: 'The nodes of shiplog have run different releases for an hour. Finish the upgrade.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_quota_bytes{job="shiplog", instance="a", token="crawler"}', values: 100x20 }
+      - { series: 'shiplog_quota_used_bytes{job="shiplog", instance="a", token="crawler"}', values: 79x9 90x10 }
+    alert_rule_test:
+      - { alertname: ShiplogQuotaNearlyUsed, eval_time: 9m }
+      - alertname: ShiplogQuotaNearlyUsed
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { job: shiplog, token: crawler, severity: warning }
+            exp_annotations: { summary: 'The token crawler uses 90% of its quota. Run shiplog du.' }

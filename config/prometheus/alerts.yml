@@ -136,6 +136,13 @@ groups:
         annotations:
           summary: 'The check {{ $labels.check }} has had no verdict on {{ $labels.instance }} for an hour. Run shiplog status.'
 
+      - alert: ShiplogQuotaNearlyUsed
+        expr: max by (job, token) (shiplog_quota_used_bytes / shiplog_quota_bytes) >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The token {{ $labels.token }} uses {{ $value | humanizePercentage }} of its quota. Run shiplog du.'
+
       - alert: ShiplogMixedVersions
         expr: group by (job) (shiplog_check{verdict="failed", check="versions"} == 1)
         for: 60m

@@ -55,6 +55,8 @@ export const ERROR_KINDS = {
   'duplicate-node': { status: 409, title: 'Another live stream has this node id', retryable: true },
   'not-a-number': { status: 409, title: 'The value is not a number that can be added to', retryable: false },
   'out-of-range': { status: 409, title: 'The number would leave the range of counters', retryable: false },
+  // No client repeats a 409. One that has gathered calls sends them apart, so that its deletes still succeed.
+  'quota-exceeded': { status: 409, title: 'The access token has used up its quota', retryable: false },
   'promotion-refused': { status: 409, title: 'The promotion was refused', retryable: false },
   'promotion-under-way': {
     status: 409,

@@ -19,7 +19,7 @@ export interface Writes {
    *
    * This method does not throw. It passes a ShiplogError to `onFailed`:
    * - `not-primary`, `overloaded`, `disk-full`, `stopping`, `too-few-members`, `too-few-replicas`,
-   *   `outdated-member`, `batch-too-large`: nothing was written.
+   *   `outdated-member`, `batch-too-large`, `quota-exceeded`: nothing was written.
    * - `not-a-number`, `out-of-range`, `limit-reached`: an increment was refused, and nothing was written.
    * - `idempotency-key-reused`: a different request has used this idempotency key, and nothing was written.
    * - `ack-timeout`: the write is stored here, but too few replicas have confirmed it.
@@ -83,7 +83,7 @@ export type WriteRequest = PlainSet | SingleWrite | Batch;
  * A write of one value, without a condition. This common case has its own type for
  * speed: the object goes into the commit queue as it is, without being converted.
  */
-export interface PlainSet extends PlainSetCommit {
+export interface PlainSet extends PlainSetCommit, UnderQuota {
   readonly durability: WriteDurability;
   readonly listener: PlainSetListener;
 }
@@ -123,7 +123,12 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
   readonly awaitsSync?: boolean | undefined;
 }
 
-interface WriteOptions {
+export interface UnderQuota {
+  /** The name of the client's token, if that token has a quota. */
+  readonly quotaName?: string | undefined;
+}
+
+interface WriteOptions extends UnderQuota {
   readonly durability: WriteDurability;
   /**
    * Present if the request has an idempotency key. Such a request is executed only once, and a retry gets the
@@ -245,7 +250,7 @@ export function executeBatch(
   writes: Pick<Writes, 'execute'>,
   batch: Batch['writes'],
   durability: WriteDurability = {},
-  options: Pick<Batch, 'awaitsSync' | 'request'> = {},
+  options: Pick<Batch, 'awaitsSync' | 'request' | 'quotaName'> = {},
 ): Promise<BatchResult> {
   return new Promise((onResult, onFailed) =>
     writes.execute({ kind: 'batch', writes: batch, durability, ...options, onResult, onFailed }),

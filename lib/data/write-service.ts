@@ -30,6 +30,7 @@ import type {
   SyncListener,
 } from '../write/commit-request.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
+import type { QuotaKeeper } from '../write/quota-keeper.ts';
 import type { EngineSource } from './engine-source.ts';
 import { listedOf } from './keys/key-listing.ts';
 import { deleteKeys } from './keys/key-removal.ts';
@@ -41,6 +42,7 @@ import type {
   PlainSet,
   PlainSetListener,
   SingleWrite,
+  UnderQuota,
   WriteDurability,
   WriteRequest,
   WriteResult,
@@ -72,6 +74,7 @@ export interface WriteTarget {
   readonly engine: Engine;
   readonly groupCommit: Pick<GroupCommit, 'execute'>;
   readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;
+  readonly quotas: Pick<QuotaKeeper, 'reached'>;
 }
 
 type RoleSettling = Pick<WriteRouter, 'isPrimaryChanging' | 'untilRoleSettled'>;
@@ -129,7 +132,12 @@ export class WriteService implements Writes {
     const host = this.#host;
     const target = host.target();
     const level = this.#levelOf(write.durability);
-    if (host.state() !== 'primary' || target === undefined || level === 'memory') {
+    if (
+      host.state() !== 'primary' ||
+      target === undefined ||
+      level === 'memory' ||
+      target.quotas.reached(write.quotaName) !== undefined
+    ) {
       return this.execute(singleWriteOf(write));
     }
     try {
@@ -145,9 +153,9 @@ export class WriteService implements Writes {
   }
 
   /** Executes a write of one key at `ack=local` on the primary. For speed, it uses no promises. */
-  #executeSingleLocally({ operation, condition, request, onResult, onFailed }: SingleWrite): void {
+  #executeSingleLocally({ operation, condition, request, quotaName, onResult, onFailed }: SingleWrite): void {
     try {
-      const { engine, groupCommit, ackBoundKeeper } = this.#writable([operation], request);
+      const { engine, groupCommit, quotas, ackBoundKeeper } = this.#writable([operation], request);
       ackBoundKeeper.noteLocalWrite();
       groupCommit.execute({
         kind: 'single',
@@ -155,6 +163,7 @@ export class WriteService implements Writes {
         condition: commitCondition(condition, engine),
         awaitsSync: true,
         request,
+        reachedQuota: quotas.reached(quotaName),
         onResult: (outcome) => {
           if (outcome.outcome === 'not-counted') onFailed(notCounted(outcome.refusal));
           else onResult(resultOf(outcome, 'local', engine));
@@ -166,9 +175,15 @@ export class WriteService implements Writes {
     }
   }
 
-  async #executeSingle({ operation, condition, durability, request }: SingleWrite): Promise<WriteResult> {
+  async #executeSingle({
+    operation,
+    condition,
+    durability,
+    request,
+    quotaName,
+  }: SingleWrite): Promise<WriteResult> {
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
-    const { engine, groupCommit } = this.#writable([operation], request);
+    const { engine, groupCommit, quotas } = this.#writable([operation], request);
     const level = this.#admit(durability.ack);
     const result = await new Promise<CommitOutcome>((onResult, onFailed) =>
       groupCommit.execute({
@@ -177,6 +192,7 @@ export class WriteService implements Writes {
         condition: commitCondition(condition, engine),
         awaitsSync: level !== 'memory',
         request,
+        reachedQuota: quotas.reached(quotaName),
         onResult,
         onFailed,
       }),
@@ -193,7 +209,13 @@ export class WriteService implements Writes {
     return resultOf(result, ack, engine);
   }
 
-  async #executeBatch({ writes: batch, durability, awaitsSync, request }: Batch): Promise<BatchResult> {
+  async #executeBatch({
+    writes: batch,
+    durability,
+    awaitsSync,
+    request,
+    quotaName,
+  }: Batch): Promise<BatchResult> {
     // Slow down bulk imports (the only batches that set `awaitsSync`) while storage is behind. They wait
     // here, before the commit queue, because a batch that waits inside the queue holds up other clients'
     // writes.
@@ -201,7 +223,7 @@ export class WriteService implements Writes {
     if (throttled !== undefined) await throttled;
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
     const writes = 'payload' in batch ? [] : batch;
-    const { engine, groupCommit } = this.#writable(
+    const { engine, groupCommit, quotas } = this.#writable(
       writes.map((write) => write.operation),
       request,
     );
@@ -212,7 +234,8 @@ export class WriteService implements Writes {
       condition: commitCondition(condition, engine),
     }));
     const result = await new Promise<BatchOutcome>((onResult, onFailed) => {
-      const options = { awaitsSync: level !== 'memory', request, onResult, onFailed };
+      const reachedQuota = quotas.reached(quotaName);
+      const options = { awaitsSync: level !== 'memory', request, reachedQuota, onResult, onFailed };
       groupCommit.execute(
         'payload' in batch
           ? { kind: 'plain-batch', puts: batch, ...options }
@@ -272,17 +295,23 @@ export class WriteService implements Writes {
    */
   async executeGuarded(
     scanned: Engine,
-    writes: Pick<GuardedCommit, 'operations' | 'shouldWrite'>,
+    { quotaName, ...writes }: Pick<GuardedCommit, 'operations' | 'shouldWrite'> & UnderQuota,
     durability: WriteDurability,
   ): Promise<GuardedOutcome> {
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
-    const { engine, groupCommit } = this.#writable(writes.operations, undefined);
+    const { engine, groupCommit, quotas } = this.#writable(writes.operations, undefined);
     if (engine !== scanned) {
       throw new ShiplogError('not-primary', 'this node replaced its data with a snapshot during the request');
     }
     const level = this.#admitSynced(durability);
     const outcome = await new Promise<GuardedOutcome>((onResult, onFailed) =>
-      groupCommit.execute({ kind: 'guarded', ...writes, onResult, onFailed }),
+      groupCommit.execute({
+        kind: 'guarded',
+        ...writes,
+        reachedQuota: quotas.reached(quotaName),
+        onResult,
+        onFailed,
+      }),
     );
     if (outcome.endLsn !== null) await this.#acknowledged(outcome.endLsn, level, durability, true);
     return outcome;
@@ -358,9 +387,18 @@ export class WriteService implements Writes {
 
 /**
  * Converts a `PlainSet`, the speed-optimized form of a simple put, into the general form of a write. This is
- * needed where the optimized code does not apply: at `ack=memory`, or on a node that is not the primary.
+ * needed where the optimized code does not apply: at `ack=memory`, above a quota, or on a node that is not
+ * the primary.
  */
-function singleWriteOf({ key, value, ttlMs, request, durability, listener }: PlainSet): SingleWrite {
+function singleWriteOf({
+  key,
+  value,
+  ttlMs,
+  request,
+  quotaName,
+  durability,
+  listener,
+}: PlainSet): SingleWrite {
   const content = { key: textOf(key), value: valueOfRange(value) };
   return {
     kind: 'single',
@@ -369,6 +407,7 @@ function singleWriteOf({ key, value, ttlMs, request, durability, listener }: Pla
         ? { kind: 'put', ...content }
         : { kind: 'timed-put', ...content, expiry: { ttlMs } },
     condition: {},
+    quotaName,
     durability,
     request,
     onResult: (result) => listener.onResult(result),

@@ -158,6 +158,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     mayArchive: () => arbitration === undefined || arbitration.proof.isProven,
     lastHeartbeat: () => upstream.lastHeartbeat,
     queueBytesMax: () => live().queueBytesMax,
+    quotas: () => live().quotas ?? [],
   });
   role.changes.listen(() => generation.current?.archiving?.noteRole(role.state));
 

@@ -4,6 +4,7 @@ import type { RestoreOrder } from '../archive/restore/restore-order.ts';
 import type { AckLevel } from '../protocol/ack-level.ts';
 import type { CheckSource } from '../protocol/check-document.ts';
 import type { ClusterOptions } from '../cluster/cluster-options.ts';
+import type { Quota } from '../protocol/quota.ts';
 
 export interface NodeOptions extends ClusterOptions {
   readonly dataDirectory: string;
@@ -53,4 +54,6 @@ export interface LiveNodeOptions {
   readonly ackDefault: AckLevel;
   /** The lowest ack level allowed. A write that asks for a lower level gets this level instead. */
   readonly ackMinimum: AckLevel;
+  /** The quotas of the access tokens. Default: none. */
+  readonly quotas?: readonly Quota[];
 }

@@ -177,6 +177,7 @@ export class NodeReport {
       failover: this.#options.arbitration?.status() ?? null,
       archive: this.role === 'primary' ? this.#withFoundingWarning(archiving?.status() ?? null) : null,
       checks: this.#options.checkSources().flatMap((source) => source?.checks() ?? []),
+      quotas: generation.current?.quotas.status() ?? [],
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
       salvage: this.#options.salvage.pending,
       tasks: [...snapshots.tasks, ...replacement.tasks, ...(archiving?.tasks ?? [])],
@@ -303,7 +304,7 @@ export class NodeReport {
     const { engine } = generation;
     const upstream = this.#upstreamStatus();
     const disk = this.#diskStatus();
-    const { failover, archive, checks } = this.status();
+    const { failover, archive, checks, quotas } = this.status();
     const endLsn = engine?.wal.end.lsn ?? 0;
     return {
       isPrimary: this.role === 'primary',
@@ -329,6 +330,7 @@ export class NodeReport {
       failover,
       archive,
       checks,
+      quotas,
       requestBodyBytes: node.requestBodyBytes?.() ?? 0,
       upstreamLagOperations: upstream?.lagOperations ?? null,
       upstreamLagSeconds: upstream?.lagMs == null ? null : upstream.lagMs / 1000,

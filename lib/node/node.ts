@@ -364,6 +364,7 @@ export class Node implements NodeApi {
   /** Applies the options that may change while the node runs. */
   reconfigure(live: LiveNodeOptions): void {
     this.#live = live;
+    this.#cluster.generation.current?.quotas.apply(live.quotas ?? []);
   }
 
   // ——— status ———

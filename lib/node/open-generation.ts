@@ -13,6 +13,7 @@ import type { HolderFence } from '../cluster/step/holder-fence.ts';
 import type { LongLeases } from '../cluster/step/long-leases.ts';
 import type { Check } from '../protocol/check-document.ts';
 import type { EpochRef } from '../protocol/epoch-history.ts';
+import type { Quota } from '../protocol/quota.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { Engine } from '../storage/engine.ts';
 import type { ClusterTime } from '../storage/table/cluster-time.ts';
@@ -21,6 +22,7 @@ import { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { Acknowledgements } from '../write/acknowledgements.ts';
 import { Expirer } from '../write/expirer.ts';
 import { GroupCommit } from '../write/group-commit.ts';
+import { QuotaKeeper } from '../write/quota-keeper.ts';
 import { missingArchiveCheck } from './archive-standby.ts';
 import { Archiving } from './archiving.ts';
 import type { NodeOptions } from './node-options.ts';
@@ -56,6 +58,7 @@ export interface OpenGenerationOptions {
   /** Returns true if this node may append writes to the log's current epoch. */
   readonly mayCommit: () => boolean;
   readonly queueBytesMax: () => number;
+  readonly quotas: () => readonly Quota[];
   /**
    * Returns true if this node is configured for `ack=step`. At that ack level, a write waits until every
    * up-to-date replica can serve it. A replica counts as up to date while it holds a lease from the primary.
@@ -82,6 +85,7 @@ export class OpenGeneration {
   readonly engine: Engine;
   readonly groupCommit: GroupCommit;
   readonly ackBoundKeeper: AckBoundKeeper;
+  readonly quotas: QuotaKeeper;
   /** This is undefined if the node has no archive. */
   readonly archiving: Archiving | undefined;
   readonly #options: OpenGenerationOptions;
@@ -123,6 +127,8 @@ export class OpenGeneration {
       isWritable: options.mayCommit,
       onSecond: options.onSecond,
     });
+    this.quotas = new QuotaKeeper({ store: engine.store, clock: environment.clock, logger });
+    this.quotas.apply(options.quotas());
     this.archiving = options.node.archive && this.#newArchiving(options.node.archive);
   }
 
@@ -329,6 +335,7 @@ export class OpenGeneration {
     this.dropFollowers(reason);
     this.#downstream = undefined;
     this.#expirer.stop();
+    this.quotas.stop();
     this.engine.beginClose();
     await this.groupCommit.close();
   }

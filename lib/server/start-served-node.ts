@@ -17,6 +17,7 @@ import { TrafficMeter } from '../http/traffic/traffic-meter.ts';
 import type { LiveNodeOptions } from '../node/node-options.ts';
 import { Node } from '../node/node.ts';
 import type { AccessToken } from '../protocol/access-token.ts';
+import { quotasOf } from '../protocol/quota.ts';
 import { sqliteStores } from '../storage/store-provider.ts';
 import { openConfiguredArbiter } from './arbiter/configured-arbiter.ts';
 import { openConfiguredArchive } from './archive/configured-archive.ts';
@@ -55,6 +56,7 @@ export async function startServedNode({
   const requestBodies = new BodyBudget(config.requestBodiesBytesMax);
   let access = new AccessGuard(tokens);
   let peerTokens = peerTokensIn(tokens);
+  let live = { ...liveOptions(config), quotas: quotasOf(tokens) };
   const certificates = tls.clientCas === undefined ? undefined : new CertificateGuard(clock);
   const node = await Node.start({
     environment,
@@ -95,7 +97,7 @@ export async function startServedNode({
     peerTokens: () => peerTokens,
     triesDisk: true,
     checkSources: [certificateCheck],
-    live: liveOptions(config),
+    live,
   });
   const meter = new TrafficMeter(environment);
   meter.setTokens(access.labels);
@@ -171,7 +173,8 @@ export async function startServedNode({
     handOver: () => node.admin.handOver(),
     proveAlive: () => node.proveAlive(),
     applyConfig: (changed) => {
-      node.reconfigure(liveOptions(changed));
+      live = { ...live, ...liveOptions(changed) };
+      node.reconfigure(live);
       slowCalls.thresholdMs = changed.slowCallMs;
       handler = handlerFor(changed);
       guard = new WriteGuard(ownHosts(changed));
@@ -180,6 +183,8 @@ export async function startServedNode({
       access = new AccessGuard(changed);
       meter.setTokens(access.labels);
       peerTokens = peerTokensIn(changed);
+      live = { ...live, quotas: quotasOf(changed) };
+      node.reconfigure(live);
       streams.cutUnless((request) => access.allowsStill(request));
       listener.cutUnless((request) => access.allowsStill(request));
     },

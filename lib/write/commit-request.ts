@@ -44,7 +44,21 @@ export interface ResultCallbacks<Result> {
   readonly onFailed: (error: unknown) => void;
 }
 
-export interface CommitOptions {
+/** A quota that is used up. */
+export interface ReachedQuota {
+  /** Counts a refusal, and returns its error. */
+  refuse(): Error;
+}
+
+export interface QuotaBound {
+  /**
+   * Set if the client's quota was used up when the write arrived. The write is then refused if it adds data.
+   * The queue decides that last, so a retry still gets the outcome of its first attempt.
+   */
+  readonly reachedQuota?: ReachedQuota | undefined;
+}
+
+export interface CommitOptions extends QuotaBound {
   /**
    * If true, the write's result is reported only after the log is synced to disk.
    *
@@ -83,7 +97,7 @@ export interface PlainBatchCommit extends CommitOptions, ResultCallbacks<BatchOu
  * Writes keys that the caller has looked up, for expiry, a range delete or an undo. Each key that a client
  * has written since then is skipped, and the others are still written.
  */
-export interface GuardedCommit extends ResultCallbacks<GuardedOutcome> {
+export interface GuardedCommit extends QuotaBound, ResultCallbacks<GuardedOutcome> {
   readonly kind: 'guarded';
   /** The operations, each on a different key. */
   readonly operations: readonly DataOperation[];

@@ -34,6 +34,7 @@ import type {
   CommitRequest,
   NotWritten,
   PlainSetCommit,
+  ReachedQuota,
 } from './commit-request.ts';
 import type { Committer } from '../storage/committer.ts';
 import {
@@ -53,6 +54,7 @@ import {
   encodeRequested,
 } from './queued-writes.ts';
 import { replayedBatch, replayedPutLsn, replayedWrite } from './idempotent-replay.ts';
+import { growthOf } from './growth.ts';
 
 export interface GroupCommitOptions {
   readonly committer: Committer;
@@ -210,7 +212,8 @@ export class GroupCommit {
   /**
    * Queues a write. The result is reported once the write is synced, or earlier if there is nothing to write.
    * This method does not throw. It passes a ShiplogError to `onFailed` instead:
-   * - `overloaded`, `stopping`, `not-primary`, `disk-full`, `batch-too-large`: nothing was written.
+   * - `overloaded`, `stopping`, `not-primary`, `disk-full`, `batch-too-large`, `quota-exceeded`: nothing was
+   *   written.
    * - `outcome-unknown`: the write may or may not survive.
    */
   execute(write: CommitRequest): void {
@@ -263,6 +266,7 @@ export class GroupCommit {
       !write.awaitsSync &&
       write.request === undefined &&
       isUnconditional(write) &&
+      write.reachedQuota === undefined &&
       this.#refusalOfPuts === undefined
     ) {
       write.resolve({ outcome: 'accepted' });
@@ -270,7 +274,14 @@ export class GroupCommit {
     this.#enqueue(write);
   }
 
-  #queueBatch({ operations, request, awaitsSync, onResult: resolve, onFailed: reject }: BatchCommit): void {
+  #queueBatch({
+    operations,
+    request,
+    awaitsSync,
+    reachedQuota,
+    onResult: resolve,
+    onFailed: reject,
+  }: BatchCommit): void {
     const operationCount = operations.length;
     const payload = encodeRequested(operations, request);
     checkBatchSize(operationCount, payload.length);
@@ -281,6 +292,7 @@ export class GroupCommit {
       payload,
       operationCount,
       awaitsSync,
+      reachedQuota,
       resolve,
       reject,
     });
@@ -435,6 +447,10 @@ export class GroupCommit {
           return entry;
         case 'idempotent-put':
         case 'put-batch':
+          if (entry.kind === 'put-batch' && entry.reachedQuota !== undefined) {
+            const puts = decodeOperations(entry.payload, entry.operationCount) as PutOperation[];
+            this.#checkQuota(entry.reachedQuota, puts, group.earlier);
+          }
           if (entry.request !== undefined) group.requestIds.add(entry.request.requestId);
           group.earlier.note(entry);
           return entry;
@@ -444,6 +460,7 @@ export class GroupCommit {
           return this.#decideBatchEntry(entry, group);
         case 'guarded':
           if (entry.dropOvertaken((key) => group.earlier.last(key))) {
+            if (entry.reachedQuota) this.#checkQuota(entry.reachedQuota, entry.operations, group.earlier);
             group.earlier.note(entry);
             return entry;
           }
@@ -453,8 +470,8 @@ export class GroupCommit {
           return unreachable(entry);
       }
     } catch (error) {
-      // Reading the current row from SQLite failed, or a batch has turned out too large. Reject only this
-      // entry, which has written nothing.
+      // Reading the current row from SQLite failed, a batch has turned out too large, or a quota is used up.
+      // Reject only this entry, which has written nothing.
       entry.reject(error);
       return 'answered';
     }
@@ -489,6 +506,9 @@ export class GroupCommit {
       this.#refusal(write, earlier) ??
       (isDerived(operation) ? this.#derive(write, operation, earlier, frames.length === 0) : undefined);
     if (refusal === 'depends') return refusal;
+    if (write.reachedQuota && refusal === undefined && operation.kind === 'put') {
+      this.#checkQuota(write.reachedQuota, [operation], earlier);
+    }
     if (request !== undefined && refusal?.outcome !== 'not-counted') requestIds.add(request.requestId);
     if (refusal !== undefined) {
       if (request !== undefined && refusal.outcome !== 'not-counted') {
@@ -540,9 +560,15 @@ export class GroupCommit {
     // that value, so a long value could overflow a shared log frame. Such a touch therefore waits until the
     // writes before it are on disk.
     if (requested.kind === 'touch' && !isFirst && put.value.length > TOUCHED_LENGTH_MAX) return 'depends';
+    if (write.reachedQuota) this.#checkQuota(write.reachedQuota, [put], earlier);
     write.become(put);
     earlier.noteResult(write, put);
     return undefined;
+  }
+
+  /** @throws ShiplogError `quota-exceeded` if the operations together add data. */
+  #checkQuota(quota: ReachedQuota, operations: readonly DataOperation[], earlier: EarlierWrites): void {
+    if (growthOf(operations, (key) => this.#present(key, earlier.last(key))) > 0) throw quota.refuse();
   }
 
   /**
@@ -608,6 +634,12 @@ export class GroupCommit {
     }
     if (!hasRoom(group, decided.bytesMax)) return 'depends';
     const { isWritten, counts } = decided;
+    if (batch.reachedQuota) {
+      const written = decided.operations.flatMap(({ operation }, index) =>
+        isWritten[index] ? [operation] : [],
+      );
+      this.#checkQuota(batch.reachedQuota, written, group.earlier);
+    }
     if (request !== undefined) group.requestIds.add(request.requestId);
     if (!batch.awaitsSync) {
       batch.resolve({ outcome: 'accepted', isWritten, ...(counts !== undefined && { counts }) });

@@ -30,6 +30,8 @@ import type {
   GuardedOutcome,
   PlainBatchCommit,
   PlainSetCommit,
+  QuotaBound,
+  ReachedQuota,
   SingleCommit,
   SyncListener,
 } from './commit-request.ts';
@@ -65,6 +67,7 @@ export class QueuedWrite implements SharedWrites {
   readonly condition: CommitCondition | undefined;
   readonly awaitsSync: boolean;
   readonly request: IdempotentRequest | undefined;
+  readonly reachedQuota: ReachedQuota | undefined;
   readonly resolve: (outcome: CommitOutcome) => void;
   readonly reject: (error: unknown) => void;
   #count: string | undefined;
@@ -83,6 +86,7 @@ export class QueuedWrite implements SharedWrites {
     }
     this.operationCount = write.request === undefined ? 1 : 2;
     this.request = write.request;
+    this.reachedQuota = write.reachedQuota;
     this.condition = write.condition;
     this.awaitsSync = write.awaitsSync;
     this.resolve = write.onResult;
@@ -285,13 +289,15 @@ export class QueuedIdempotentPut implements SharedWrites {
 /** A `GuardedCommit` in the queue. It loses the operations whose keys were written while it waited. */
 export class QueuedGuardedWrites implements SharedWrites {
   readonly kind = 'guarded';
+  readonly reachedQuota: ReachedQuota | undefined;
   readonly reject: (error: unknown) => void;
   readonly #shouldWrite: (key: string) => boolean;
   readonly #resolve: (outcome: GuardedOutcome) => void;
   operations: readonly DataOperation[];
   payload: Buffer;
 
-  constructor({ operations, shouldWrite, onResult, onFailed }: GuardedCommit) {
+  constructor({ operations, shouldWrite, reachedQuota, onResult, onFailed }: GuardedCommit) {
+    this.reachedQuota = reachedQuota;
     this.operations = operations;
     this.#shouldWrite = shouldWrite;
     this.payload = encodeOperations(operations);
@@ -338,7 +344,7 @@ export type QueueEntry =
   | QueuedPutBatch
   | QueuedGuardedWrites;
 
-export interface QueuedBatch extends Encoded {
+export interface QueuedBatch extends Encoded, QuotaBound {
   readonly kind: 'batch';
   readonly request: IdempotentRequest | undefined;
   readonly operations: readonly BatchedOperation[];
@@ -355,6 +361,7 @@ export interface QueuedBatch extends Encoded {
  */
 export class QueuedPutBatch implements Encoded {
   readonly kind = 'put-batch';
+  readonly reachedQuota: ReachedQuota | undefined;
   readonly payload: Buffer;
   readonly operationCount: number;
   readonly request: IdempotentRequest | undefined;
@@ -362,7 +369,8 @@ export class QueuedPutBatch implements Encoded {
   readonly reject: (error: unknown) => void;
   readonly #awaitsSync: boolean;
 
-  constructor({ puts, request, awaitsSync, onResult, onFailed }: PlainBatchCommit) {
+  constructor({ puts, request, awaitsSync, reachedQuota, onResult, onFailed }: PlainBatchCommit) {
+    this.reachedQuota = reachedQuota;
     this.payload = puts.payload;
     this.operationCount = puts.operationCount;
     this.request = request;

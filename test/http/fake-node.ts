@@ -325,7 +325,7 @@ export class FakeNode implements NodeApi {
     return keysWithin(this.#stored(), { bounds: boundsOf(range), nowMs: undefined });
   }
 
-  measureUsage(): Promise<never> {
+  measureUsage(_request: unknown, _signal: AbortSignal): Promise<never> {
     return Promise.reject(new Error('the fake node measures no usage'));
   }
 
@@ -482,6 +482,7 @@ export class FakeNode implements NodeApi {
       failover: this.failover,
       archive: null,
       checks: [],
+      quotas: [],
       salvage: [],
       log: { segments: 1, bytes: 0, firstLsn: 1 },
       disk: { usedBytes: 0, freeBytes: null },

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { stub } from 'sinon';
 import type { HotReads } from '../../lib/storage/hot-reads.ts';
 import { settled, until } from '../support/until.ts';
 import type { RawClient } from './raw-client.ts';
@@ -44,6 +45,15 @@ describe('a client of node:http that closes its sending side', () => {
       expect(await client.ended()).to.equal('');
     });
   }
+
+  it('has left if it waits for /usage, which ends the scan', async () => {
+    const measure = stub(server.node.reads, 'measureUsage').returns(new Promise(() => {}));
+    client.socket.write(requestOf('GET /usage'));
+    await until(() => measure.called);
+    client.socket.end();
+    expect(await client.answer()).to.equal(undefined);
+    await until(() => measure.firstCall.args[1].aborted);
+  });
 
   it('has left if its write waits for a position', async () => {
     const shown = Promise.withResolvers<void>();

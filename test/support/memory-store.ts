@@ -21,6 +21,7 @@ import type {
   KeyPage,
   KeyPageRequest,
   ListedRange,
+  PrefixSizes,
   RowsCheck,
   SnapshotFile,
   Store,
@@ -37,7 +38,7 @@ import {
   type UsageSliceRequest,
   usageSliceOf,
 } from '../../lib/storage/table/usage-slice.ts';
-import type { KeyBounds } from '../../lib/protocol/key-range.ts';
+import { type KeyBounds, boundsOf } from '../../lib/protocol/key-range.ts';
 
 /** One state of the table. Never changed: each transaction makes the next one. */
 interface TableState {
@@ -69,6 +70,7 @@ export class MemoryStore implements Store {
   readonly #options: MemoryStoreOptions;
   /** What the last checkpoint made safe, then each transaction since. A crash leaves one of them. */
   #states: TableState[];
+  #metered: readonly string[] = [];
   #applying = false;
   #pinning = false;
   #closed = false;
@@ -335,6 +337,18 @@ export class MemoryStore implements Store {
     this.#assertOpen();
     await nextTurn(this.#options.clock);
     return usageSliceOf(this.#sizedRows(request.bounds), request);
+  }
+
+  get prefixSizes(): PrefixSizes {
+    const bytesUnder = (prefix: string): number =>
+      this.#sizedRows(boundsOf({ prefix })).reduce((sum, [, bytes]) => sum + bytes, 0);
+    return new Map(this.#metered.map((prefix) => [prefix, { bytes: bytesUnder(prefix), isCounting: false }]));
+  }
+
+  async meterPrefixes(prefixes: readonly string[]): Promise<void> {
+    this.#assertOpen();
+    await nextTurn(this.#options.clock);
+    this.#metered = prefixes;
   }
 
   #sizedRows(bounds: KeyBounds): readonly SizedRow[] {

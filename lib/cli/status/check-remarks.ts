@@ -5,6 +5,7 @@ import type { Safeguard } from '../../protocol/safeguards.ts';
 import { archiveSummary } from './archive-remarks.ts';
 import { ClusterChecks, type NodeCheck, type Standing } from './cluster-checks.ts';
 import { failoverReadiness } from './failover-remarks.ts';
+import { remarksOnQuotas } from './quota-remarks.ts';
 import type { NodeAnswer } from './status-survey.ts';
 import { remarksOn } from './status-table.ts';
 
@@ -35,6 +36,7 @@ export function remarksOnChecks(
       ...remarksOnDoubts(checks.all, remarksOn(answers, false)),
       ...(hasSubject ? remarksOnMissing(checks) : []),
       ...claims,
+      ...remarksOnQuotas(checks.statuses),
     ],
     assurances: [...(hasSubject && checks.verdict === 'ok' ? [allHold] : []), ...summaries('proven')],
   };

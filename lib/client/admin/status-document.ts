@@ -1,6 +1,7 @@
 import type { ArchiveStatus } from '../../protocol/archive-document.ts';
 import type { Check } from '../../protocol/check-document.ts';
 import type { FailoverStatus } from '../../protocol/failover-document.ts';
+import type { QuotaStatus } from '../../protocol/quota.ts';
 
 /**
  * The fields of a node's `GET /status` response that clients use. Log positions are strings such as
@@ -76,6 +77,8 @@ export interface StatusDocument {
   readonly archive?: ArchiveStatus | null;
   /** The node's own checks. Earlier releases omit them, and a token with prefixes does not get them. */
   readonly checks?: readonly Check[];
+  /** The quotas of tokens. Nodes before version 0.24 omit them. */
+  readonly quotas?: readonly QuotaStatus[];
   readonly table: {
     readonly verdict: string;
     readonly position: string | null;

@@ -23,6 +23,7 @@ const REFUSALS_AFTER_LOOKUP: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'limit-reached',
   'not-a-number',
   'out-of-range',
+  'quota-exceeded',
 ]);
 
 /** One attempt to send a write. */

@@ -1,10 +1,10 @@
 /** Bulk imports of JSON lines, as the HTTP layer sees them. */
 import type { BodyBudget } from '../../base/body-budget.ts';
 import type { ShiplogError } from '../../base/errors.ts';
-import type { WriteDurability } from '../write-api.ts';
+import type { UnderQuota, WriteDurability } from '../write-api.ts';
 import type { Position } from '../../protocol/position.ts';
 
-export interface ImportOptions {
+export interface ImportOptions extends UnderQuota {
   /** The client can ask for the import's outcome by this id later. */
   readonly id: string | undefined;
   readonly durability: WriteDurability;

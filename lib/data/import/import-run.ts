@@ -237,9 +237,10 @@ export class ImportRun implements RunningImport {
   }
 
   async #commit(writes: readonly BatchWrite[]): Promise<Position | null> {
+    const { durability, quotaName } = this.#options;
     const result = await whileOverloaded(
       this.#clock,
-      () => executeBatch(this.#node.writes, writes, this.#options.durability, { awaitsSync: true }),
+      () => executeBatch(this.#node.writes, writes, durability, { awaitsSync: true, quotaName }),
       this.#stopped.signal,
     );
     if (result.outcome !== 'written') {

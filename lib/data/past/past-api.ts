@@ -4,7 +4,7 @@ import type { KeyRange } from '../../protocol/key-range.ts';
 import type { Moment } from '../../protocol/moment.ts';
 import type { Position } from '../../protocol/position.ts';
 import type { RangeChange, UndoCounts, UndoProgress, UndoSample } from '../../protocol/undo-document.ts';
-import type { WriteDurability } from '../write-api.ts';
+import type { UnderQuota, WriteDurability } from '../write-api.ts';
 
 /** A request may give a moment as an age. The node then goes by the cluster's clock, not by the client's. */
 export type RequestedMoment = Moment | { readonly kind: 'age'; readonly ageMs: number };
@@ -28,7 +28,7 @@ export interface NodePast {
   history(request: HistoryRequest, listener: HistoryListener): Promise<Omit<HistoryDone, 'type'>>;
 }
 
-export interface UndoRequest {
+export interface UndoRequest extends UnderQuota {
   readonly range: KeyRange;
   readonly to: RequestedMoment;
   /** Keys that are written after this moment stay as they are. Default: now. */

@@ -96,8 +96,9 @@ export class UndoWriter {
   /** Returns the operations that were written. The others have given way to a client's write. */
   async #commit(pending: ReadonlyMap<string, PendingWrite>): Promise<readonly DataOperation[]> {
     const { engine, clock, writes } = this.#parts;
-    const { durability, signal } = this.#request;
+    const { durability, quotaName, signal } = this.#request;
     const guarded = {
+      quotaName,
       operations: Array.from(pending.values(), ({ operation }) => operation),
       shouldWrite: (key: string) => !pending.get(key)!.changed.isWrittenLater,
     };

@@ -107,6 +107,13 @@ export interface NodeGauges {
   readonly failover: FailoverGauges | null;
   /** The state of the archive, or null if the node has no archive or is not the primary. */
   readonly archive: ArchiveGauges | null;
+  /** The token file bounds the number of names. */
+  readonly quotas: readonly {
+    readonly name: string;
+    readonly quotaBytes: number;
+    readonly usedBytes: number;
+    readonly refusals: number;
+  }[];
   /** Names and verdicts are safe to use as metric labels, because there are only a few of them. */
   readonly checks: readonly {
     readonly name: string;

@@ -248,6 +248,7 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
   );
   const fillFollowers = followerGauges(registry);
   const fillChecks = checkGauges(registry);
+  const fillQuotas = quotaMetrics(registry);
   const fillFailover = failoverGauges(registry);
   const fillArchive = archiveGauges(registry);
 
@@ -277,6 +278,7 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
     setOrRemove(upstreamLagSeconds, node.upstreamLagSeconds);
     fillFollowers(node.followers);
     fillChecks(node.checks);
+    fillQuotas(node.quotas);
     fillFailover(node.failover);
     fillArchive(node.archive);
   };
@@ -371,6 +373,34 @@ function checkGauges(registry: Registry): (checks: NodeGauges['checks']) => void
     for (const { name, verdict, ageMs } of checks) {
       verdicts.set({ check: name, verdict }, 1);
       if (ageMs !== null) ages.set({ check: name }, ageMs / 1000);
+    }
+  };
+}
+
+function quotaMetrics(registry: Registry): (quotas: NodeGauges['quotas']) => void {
+  const byToken = { labelNames: ['token'], registers: [registry] };
+  const limits = new Gauge({
+    name: 'shiplog_quota_bytes',
+    help: 'Bytes that the quota of each token allows.',
+    ...byToken,
+  });
+  const used = new Gauge({
+    name: 'shiplog_quota_used_bytes',
+    help: 'Bytes of keys and values under the prefixes of each token with a quota.',
+    ...byToken,
+  });
+  const refused = new Counter({
+    name: 'shiplog_quota_refusals_total',
+    help: 'Requests that this node refused with quota-exceeded.',
+    ...byToken,
+  });
+
+  return (quotas) => {
+    for (const metric of [limits, used, refused]) metric.reset();
+    for (const { name: token, quotaBytes, usedBytes, refusals } of quotas) {
+      limits.set({ token }, quotaBytes);
+      used.set({ token }, usedBytes);
+      refused.inc({ token }, refusals);
     }
   };
 }

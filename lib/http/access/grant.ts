@@ -12,6 +12,8 @@ export class Grant {
   readonly name: string | undefined;
   /** Stands for the token in traffic figures: its name, or else its scope. It is null without a token. */
   readonly label: string | null;
+  /** The token's name if it has a quota, and otherwise undefined. */
+  readonly quotaName: string | undefined;
   /** The prefixes that the token is limited to, or undefined if it may use all keys. */
   readonly prefixes: readonly string[] | undefined;
   /**
@@ -23,9 +25,10 @@ export class Grant {
   readonly namespace: string;
   readonly #encodedPrefixes: readonly Buffer[];
 
-  constructor({ name, prefixes, scope }: Partial<Omit<AccessToken, 'secret'>>) {
+  constructor({ name, prefixes, quotaBytes, scope }: Partial<Omit<AccessToken, 'secret'>>) {
     this.label = name ?? scope ?? null;
     this.name = name;
+    this.quotaName = quotaBytes === undefined ? undefined : name;
     this.prefixes = prefixes;
     const owner = name ?? (prefixes && JSON.stringify(prefixes.toSorted()));
     this.namespace = owner === undefined ? '' : `${owner}\n`;

@@ -5,7 +5,10 @@ import type { Grant } from './grant.ts';
  * Returns what a limited token may see of a node's status. The fields are copied one by one, so that a new
  * field stays hidden until it is added here.
  */
-export function limitedStatusOf(status: NodeStatus, { name, prefixes = [] }: Grant): LimitedStatus {
+export function limitedStatusOf(
+  status: NodeStatus,
+  { name, prefixes = [], quotaName }: Grant,
+): LimitedStatus {
   return {
     name: status.name,
     nodeId: status.nodeId,
@@ -29,6 +32,7 @@ export function limitedStatusOf(status: NodeStatus, { name, prefixes = [] }: Gra
     fence: status.fence,
     failover: status.failover,
     table: status.table,
+    quotas: status.quotas.filter((quota) => quota.name === quotaName),
     tasks: [],
     salvage: [],
     token: { name: name ?? null, prefixes },

@@ -64,6 +64,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     kind: 'batch',
     writes,
     durability: request.head.writing.durability,
+    quotaName: request.grant.quotaName,
     request: call.idempotentRequestOf([body!]),
     onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),
     onFailed: (error) => call.onFailed(error),

@@ -83,6 +83,7 @@ export function singleWrite(call: WriteCall, operation: RequestedOperation): Par
       operation,
       condition: head.writeCondition,
       durability: head.writing.durability,
+      quotaName: call.request.grant.quotaName,
       request: call.idempotentRequestOf(content),
       onResult: (result) => call.respond(withReplay(answerTo(result, operation, call), result)),
       onFailed: (error) => call.onFailed(error),

@@ -57,6 +57,7 @@ function plainSetOf(
     ttlMs,
     request,
     durability: head.writing.durability,
+    quotaName: call.request.grant.quotaName,
     listener: call,
   };
 }

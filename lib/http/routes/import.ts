@@ -55,6 +55,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     const run = node.imports.begin({
       id,
       durability,
+      quotaName: grant.quotaName,
       skip,
       body,
       budget: requestBodies,

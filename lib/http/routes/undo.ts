@@ -42,7 +42,7 @@ export function addUndoRoute(
     const caller = callerOf(ctx);
     const logFields = (): LogFields => ({ ...caller, ...logFieldsOf(undo!, asked.range) });
     try {
-      await node.past.undo({ ...asked, signal }, async (begun) => {
+      await node.past.undo({ ...asked, quotaName: request.grant.quotaName, signal }, async (begun) => {
         undo = begun;
         if (!asked.isDryRun) logger.info('an undo begins', logFields());
         await progress.follow(() => {

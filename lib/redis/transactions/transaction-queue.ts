@@ -5,6 +5,7 @@
  * Transactions on the same key would spoil each other's attempts. So they wait in line, and then form a group that
  * shares one read and one batch.
  */
+import { isShiplogError } from '../../base/coded-error.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/command-parser.ts';
 import type { Bytes } from '../resp/reply.ts';
@@ -102,7 +103,7 @@ export class TransactionQueue {
       for (const refusal of refusals) this.#parts.warnOnce(refusal);
       for (const [index, job] of jobs.entries()) job.resolve(results[index]);
     } catch (error) {
-      if (jobs.length > 1 && error instanceof Overtaxed) {
+      if (jobs.length > 1 && (error instanceof Overtaxed || isShiplogError(error, 'quota-exceeded'))) {
         await this.#settle(jobs.slice(0, jobs.length >> 1));
         await this.#settle(jobs.slice(jobs.length >> 1));
       } else {

@@ -41,6 +41,7 @@ import type {
   KeyPage,
   KeyPageRequest,
   ListedRange,
+  PrefixSizes,
   RowsCheck,
   SnapshotFile,
   Store,
@@ -58,7 +59,14 @@ import { assertSqliteVersion, openPointReader } from './sqlite-connection.ts';
 import { WAL_BYTES_MAX } from './sqlite-checkpointer.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 import { stateOf } from './applied-record.ts';
-import type { ApplyRequest, KeyedRowsPage, OpenRequest, OpenedTable, RowsPage } from './store-calls.ts';
+import type {
+  ApplyRequest,
+  ApplyResult,
+  KeyedRowsPage,
+  OpenRequest,
+  OpenedTable,
+  RowsPage,
+} from './store-calls.ts';
 import { errorOf, StoreThread } from './store-thread.ts';
 import { removeVacuumFile } from './table-vacuum.ts';
 import type { UsageSlice, UsageSliceRequest } from '../table/usage-slice.ts';
@@ -161,6 +169,7 @@ export class SqliteStore implements Store {
   readonly #copies = new Map<StoreThread, string>();
   #applied: AppliedState;
   #rollingDigest: DigestPoint | undefined;
+  #prefixSizes: PrefixSizes = new Map();
   #isApplying = false;
   #shared = new SharedArrayBuffer(0);
   /**
@@ -284,9 +293,7 @@ export class SqliteStore implements Store {
     const { request, next } = joined(this.#applied, batches, (bytes) => this.#sharedBytes(bytes));
     this.#isApplying = true;
     try {
-      const { digest, freeBytes, writtenBytes } = await this.#earlyFlush.during(
-        this.#writer.call('apply', request),
-      );
+      const { digest, freeBytes, writtenBytes } = await this.#earlyFlush.during(this.#applyInWriter(request));
       this.#reader.noteApplied();
       this.#applied = next;
       this.#freeBytes = freeBytes;
@@ -298,6 +305,13 @@ export class SqliteStore implements Store {
     } finally {
       this.#isApplying = false;
     }
+  }
+
+  /** Takes the sizes as soon as the writer answers, so that they can't replace those of a later answer. */
+  async #applyInWriter(request: ApplyRequest): Promise<ApplyResult> {
+    const result = await this.#writer.call('apply', request);
+    this.#prefixSizes = result.prefixSizes;
+    return result;
   }
 
   /**
@@ -314,6 +328,18 @@ export class SqliteStore implements Store {
       this.#shared = new SharedArrayBuffer(2 * bytes);
     }
     return new Uint8Array(this.#shared, 0, bytes);
+  }
+
+  get prefixSizes(): PrefixSizes {
+    return this.#prefixSizes;
+  }
+
+  async meterPrefixes(prefixes: readonly string[]): Promise<void> {
+    try {
+      this.#prefixSizes = await this.#writer.call('meterPrefixes', { prefixes });
+    } catch (error) {
+      throw storeError(error, `can't read ${this.#path}`);
+    }
   }
 
   async checkRows(): Promise<RowsCheck | undefined> {

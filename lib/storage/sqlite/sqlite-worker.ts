@@ -43,6 +43,8 @@ import {
 import { rewindDatabaseFile } from './table-rewind.ts';
 import { TableVacuum } from './table-vacuum.ts';
 import { measureWalGrowth } from './wal-growth.ts';
+import { PrefixMeters } from './prefix-meters.ts';
+import type { PrefixSizes } from '../table/store.ts';
 
 /**
  * A worker sends at most this many rows to the main thread in one message. It sends fewer once their keys and
@@ -58,6 +60,8 @@ const PAGE_LENGTH_MAX = 1024 * 1024;
  */
 const NICENESS = 10;
 
+const COUNTED_ROWS_PER_OPERATION = 4;
+
 const port = parentPort;
 assert(port !== null, 'sqlite-worker.ts runs as a worker thread only');
 
@@ -67,6 +71,7 @@ class SqliteWorker {
   #hints: RowHints | undefined;
   #idempotencyBounds = DEFAULT_IDEMPOTENCY_BOUNDS;
   #vacuum: TableVacuum | undefined;
+  readonly #meters = new PrefixMeters();
 
   readonly calls: {
     readonly [Name in StoreCallName]: (request: StoreCalls[Name]['request']) => StoreCalls[Name]['result'];
@@ -74,6 +79,7 @@ class SqliteWorker {
     open: (request) => this.#open(request),
     apply: (request) => this.#apply(request),
     checkRows: () => this.#writerOrThrow().checkRows(),
+    meterPrefixes: ({ prefixes }) => this.#meterPrefixes(prefixes),
     emptyWal: (request) => this.#writerOrThrow().emptyWal(request),
     emptyWalOrSync: () => this.#writerOrThrow().emptyWalOrSync(),
     vacuum: () => this.#stepVacuum(),
@@ -113,7 +119,10 @@ class SqliteWorker {
     if (mode === 'write') {
       this.#hints = new RowHints(hints);
       this.#idempotencyBounds = idempotencyBounds;
-      this.#writer = new SqliteWriter(this.#database, this.#hints, { idempotencyBounds });
+      this.#writer = new SqliteWriter(this.#database, this.#hints, {
+        idempotencyBounds,
+        meters: this.#meters,
+      });
     }
     return {
       ...readAppliedRecord(this.#database),
@@ -140,11 +149,24 @@ class SqliteWorker {
 
   #apply(request: ApplyRequest): ApplyResult {
     const database = this.#databaseOrThrow();
+    // Under load, few calls of `meterPrefixes` get between the transactions. The count must outrun the writes.
+    this.#meters.count(database, COUNTED_ROWS_PER_OPERATION * (request.end.lsn - request.after.lsn));
     const { result: digest, writtenBytes } = measureWalGrowth(database, () =>
       this.#writerOrThrow().apply(request),
     );
     this.#vacuum?.apply(request);
-    return { digest, writtenBytes, freeBytes: freeBytesAfterCheckpoint(database) };
+    return {
+      digest,
+      writtenBytes,
+      prefixSizes: this.#meters.sizes,
+      freeBytes: freeBytesAfterCheckpoint(database),
+    };
+  }
+
+  #meterPrefixes(prefixes: readonly string[]): PrefixSizes {
+    this.#meters.choose(prefixes);
+    this.#meters.count(this.#databaseOrThrow());
+    return this.#meters.sizes;
   }
 
   #stepVacuum(): boolean {
@@ -169,6 +191,7 @@ class SqliteWorker {
     this.#writer = new SqliteWriter(this.#database, this.#hints!, {
       idempotencyBounds: this.#idempotencyBounds,
       digestSum: writer.digestSum,
+      meters: this.#meters,
     });
     return true;
   }

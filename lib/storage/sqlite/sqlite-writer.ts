@@ -21,8 +21,9 @@ import {
 } from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 import type { ApplyRequest, EmptyWalRequest } from './store-calls.ts';
-import { KEYED_ROW_FIELDS, parametersOf } from './row-columns.ts';
+import { BYTES_FIELD, KEYED_ROW_FIELDS, parametersOf } from './row-columns.ts';
 import { RowUpserts } from './row-upserts.ts';
+import { PrefixMeters } from './prefix-meters.ts';
 
 /**
  * How long `emptyWal` waits for readers before it gives up. Single-row reads finish well within this time. A
@@ -64,6 +65,8 @@ export interface SqliteWriterOptions {
    * writer. The old writer's checksum is then passed to the new writer through this option.
    */
   readonly digestSum?: number | undefined;
+  /** The sizes of prefixes that the writer keeps up to date. They outlive a vacuum as well. */
+  readonly meters?: PrefixMeters;
 }
 
 export class SqliteWriter {
@@ -78,6 +81,8 @@ export class SqliteWriter {
   readonly #readAfter: Statement<[number], KeyedRow & { readonly rowId: number }>;
   readonly #digest: RollingDigest;
   readonly #hints: RowHints;
+  readonly #meters: PrefixMeters;
+  readonly #bytesOfRow: Statement<[number], number>;
   readonly #records: IdempotencyTable;
   readonly #sleeps = new ShortSleeps();
   #scannedRows = 0;
@@ -86,13 +91,21 @@ export class SqliteWriter {
    */
   #owesSpace: boolean;
 
-  constructor(database: Database, hints: RowHints, { idempotencyBounds, digestSum }: SqliteWriterOptions) {
+  constructor(
+    database: Database,
+    hints: RowHints,
+    { idempotencyBounds, digestSum, meters = new PrefixMeters() }: SqliteWriterOptions,
+  ) {
     this.#database = database;
     database.pragma(`cache_size = -${PAGE_CACHE_KIB}`);
     this.#records = new IdempotencyTable(database, idempotencyBounds);
     this.#owesSpace = database.pragma('auto_vacuum', { simple: true }) === INCREMENTAL;
     this.#digest = new RollingDigest((rowId) => digestOfRow(this.#read.get(rowId)!), digestSum);
     this.#hints = hints;
+    this.#meters = meters;
+    this.#bytesOfRow = database
+      .prepare<[number], number>(`SELECT ${BYTES_FIELD} FROM kv WHERE rowid = ?`)
+      .pluck();
     const ofKey = Array.from({ length: KEYS_PER_LOOKUP }, () => '(SELECT rowid FROM kv WHERE key = ?)');
     this.#find = database.prepare<[(string | null)[]], (number | null)[]>(`SELECT ${ofKey.join(', ')}`).raw();
     this.#lastRowId = database.prepare<[], number | null>('SELECT max(rowid) FROM kv').pluck();
@@ -176,10 +189,12 @@ export class SqliteWriter {
       this.#writeRows(request);
       if (request.epochs !== null) replaceEpochs(this.#database, request.epochs);
       this.#database.exec('COMMIT');
+      this.#meters.noteCommit();
       this.#digest.settle();
     } catch (error) {
       this.#digest.forget();
       this.#records.noteRollback();
+      this.#meters.noteRollback();
       this.#textUpserts.noteRollback();
       this.#binaryUpserts.noteRollback();
       // After some errors (a full disk is one) SQLite has rolled back by itself.
@@ -294,6 +309,7 @@ export class SqliteWriter {
       const index = last.indexes[place]!;
       const isNew = rowIds[place] === noRow;
       operation.goTo(last.offsets[place]!);
+      if (!this.#meters.isEmpty) this.#meter(key, operation, isNew ? undefined : rowIds[place]);
       if (!operation.isPut) {
         if (!isNew) this.#deleteRow(rowIds[place]!);
         continue;
@@ -315,6 +331,12 @@ export class SqliteWriter {
     if (hasBinaryValue) allowBinaryValues(this.#database);
     this.#textUpserts.flush();
     this.#binaryUpserts.flush();
+  }
+
+  /** Tells the meters of an operation. The key's old row, if it has one, must still be in the table. */
+  #meter(key: string, { isPut, keyStart, end }: OperationCursor, oldRowId: number | undefined): void {
+    const newBytes = isPut ? end - keyStart : 0;
+    this.#meters.note(key, () => newBytes - (oldRowId === undefined ? 0 : this.#bytesOfRow.get(oldRowId)!));
   }
 
   #rowIdsOf(keys: readonly string[], noRow: number): Float64Array {

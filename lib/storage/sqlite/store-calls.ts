@@ -4,7 +4,7 @@
  */
 import type { Epoch, LogPoint } from '../../protocol/epoch-history.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
-import type { KeyPageRequest, ListedRange, RowsCheck, TableRewind } from '../table/store.ts';
+import type { KeyPageRequest, ListedRange, PrefixSizes, RowsCheck, TableRewind } from '../table/store.ts';
 import type { AppliedRecord } from './applied-record.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 import type { SentKeyPage } from './key-pages.ts';
@@ -62,6 +62,10 @@ export interface StoreCalls {
   /** Reads one page of a table copy, in key order. */
   readonly rowsByKey: { readonly request: KeyedRowsRequest; readonly result: KeyedRowsPage };
   readonly keyPage: { readonly request: KeyPageRequest; readonly result: SentKeyPage };
+  readonly meterPrefixes: {
+    readonly request: { readonly prefixes: readonly string[] };
+    readonly result: PrefixSizes;
+  };
   readonly usageSlice: { readonly request: UsageSliceRequest; readonly result: UsageSlice };
   readonly countKeys: {
     readonly request: ListedRange;
@@ -144,6 +148,7 @@ export interface EmptyWalRequest {
 }
 
 export interface ApplyResult {
+  readonly prefixSizes: PrefixSizes;
   /** The number of bytes that the transaction added to SQLite's WAL. */
   readonly writtenBytes: number;
   /** The checksum of all rows after the transaction. Null until the first full table scan has finished. */

@@ -129,6 +129,15 @@ export interface KeyPage {
   readonly isLast: boolean;
 }
 
+export interface PrefixSize {
+  /** The bytes of keys and values, also of expired keys that are not deleted yet. */
+  readonly bytes: number;
+  /** True while `bytes` covers only the first keys under the prefix. */
+  readonly isCounting: boolean;
+}
+
+export type PrefixSizes = ReadonlyMap<string, PrefixSize>;
+
 export interface Store {
   /** The position and epoch history after the last transaction that `apply` has completed. */
   readonly applied: AppliedState;
@@ -269,6 +278,16 @@ export interface Store {
    * @throws ShiplogError `store-failed`.
    */
   usageSlice(request: UsageSliceRequest): Promise<UsageSlice>;
+
+  /** The sizes of the prefixes last given to `meterPrefixes`. Each transaction brings them up to date. */
+  readonly prefixSizes: PrefixSizes;
+
+  /**
+   * Chooses the prefixes of `prefixSizes`, and counts the next few thousand rows that are not counted yet.
+   * Repeat the call while any size `isCounting`.
+   * @throws ShiplogError `store-failed`.
+   */
+  meterPrefixes(prefixes: readonly string[]): Promise<void>;
 
   /**
    * Yields the rows last written after `afterLsn`, in no particular order.

@@ -65,6 +65,21 @@ describe('the checks in shiplog status', () => {
     });
   }
 
+  it('hold beside the warnings of quotas', async () => {
+    const quotas = [79, 80, 100].map((usedBytes) => ({ name: `t${usedBytes}`, usedBytes, quotaBytes: 100 }));
+    const followers = [{ nodeId: 'r', name: 'r', connected: true, lagOperations: 0 }];
+    const result = await statusOf(
+      { clusterId: 'c', quotas: quotas.slice(0, 2) },
+      { clusterId: 'c', quotas, followers },
+    );
+    expect(result).to.deep.include({ ticks: [ALL, FAILOVER, ARCHIVE], exitCode: undefined });
+    expect(result.stderr.match(/.*quota.*/g)).to.deep.equal([
+      'the token t80 uses 80% of its quota of 100 B',
+      'the token t100 uses 100% of its quota of 100 B, and may add no data: delete keys, or raise the quota',
+      'r has another quota for the token t100, or none: compare the token files',
+    ]);
+  });
+
   it('keep the ticks if a replica fails that never takes over', async () => {
     const followers = [{ nodeId: 'r', name: 'r', connected: true, lagOperations: 0, neverTakesOver: true }];
     expect(await statusOf(failing('disk-space'), { followers })).to.deep.include({

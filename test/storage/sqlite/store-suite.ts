@@ -59,6 +59,57 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       expect(await store.countRows()).to.equal(2);
     });
 
+    it('sums up the bytes of live keys by folder', async () => {
+      await store.apply([
+        log.beginEpoch(1),
+        log.write(
+          put('a:b::é', '\0é'),
+          put('a:b::2', Buffer.from([255, 0]), 11),
+          put('a:c::', 'old', 10),
+          put('a:d', ''),
+          put('b', 'x'),
+        ),
+      ]);
+      const request = { bounds: boundsOf({ prefix: 'a:' }), prefix: 'a:', delimiter: '::', nowMs: 10 };
+      expect(await store.usageSlice(request)).to.deep.equal({
+        folders: [{ prefix: 'a:b::', keys: 2, bytes: 18, permanentKeys: 1, permanentBytes: 10 }],
+        direct: { keys: 1, bytes: 3, permanentKeys: 1, permanentBytes: 3 },
+        largestKeys: [
+          { key: 'a:b::é', bytes: 10 },
+          { key: 'a:b::2', bytes: 8 },
+          { key: 'a:d', bytes: 3 },
+        ],
+        next: undefined,
+      });
+    });
+
+    it('keeps the exact sizes of prefixes whose keys change while they are counted', async () => {
+      // JavaScript and SQLite order the last two folders differently.
+      const folders = ['a/\0', 'b', 'a/\uffff', 'a/😀'];
+      const keyAt = (index: number): string => `${folders[index % folders.length]}${index}`;
+      const prefixes = ['a/', 'a/😀', 'b', 'none'];
+      const keys = Array.from({ length: 5_000 }, (_, index) => keyAt(index));
+      await store.apply([log.beginEpoch(1), ...keys.slice(0, 4_500).map((key) => log.write(put(key, 'é')))]);
+      for (let round = 0; round < 4; round += 1) {
+        await store.meterPrefixes(prefixes);
+        const changed = keys.filter((_, index) => index % 97 === round % 2);
+        const values = [undefined, 'longer é', BINARY];
+        const operations = changed.map((key, index) => {
+          const value = values[(index + round) % values.length];
+          return value === undefined ? del(key) : put(key, value, 1);
+        });
+        await store.apply([log.write(...operations)]);
+      }
+      for (const prefix of prefixes) {
+        const bytes = keys
+          .filter((key) => key.startsWith(prefix) && store.get(key) !== undefined)
+          .reduce((sum, key) => sum + Buffer.byteLength(key) + Buffer.byteLength(store.get(key)!.value), 0);
+        expect(store.prefixSizes.get(prefix), prefix).to.deep.equal({ bytes, isCounting: false });
+      }
+      await store.meterPrefixes([]);
+      expect(store.prefixSizes.size).to.equal(0);
+    });
+
     it('keeps the deadline of a row, in copies too, until a put without one', async () => {
       await store.apply([
         log.beginEpoch(1),
