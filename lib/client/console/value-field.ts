@@ -10,6 +10,8 @@ const SHOWN_LENGTH_MAX = 50_000;
 const SHOWN_BYTES_MAX = 4_096;
 /** Longer JSON has no colours, because the field paints them anew at each keystroke. */
 const COLORED_LENGTH_MAX = 10_000;
+/** A narrower field has no room for the usual 16 bytes in a line of hex. */
+const WIDE_PIXELS_MIN = 520;
 
 export type StoredValue = string | Uint8Array;
 
@@ -20,10 +22,12 @@ export class ValueField {
   #stored: StoredValue = '';
   /** True if the stored value is JSON on one line. The field offers to indent only such a value. */
   #isJsonLine = false;
+  #lineBytes = 16;
 
   constructor() {
     this.#text.addEventListener('input', () => this.#paint());
     this.#indent.addEventListener('change', () => this.#toggleIndent());
+    new ResizeObserver(() => this.#fitHex()).observe(this.#text.parentElement!);
   }
 
   /** The value to store. Indented JSON goes back onto one line, and an unedited value stays as it is. */
@@ -47,6 +51,7 @@ export class ValueField {
   show(value: StoredValue): string {
     const obstacle = obstacleOf(value);
     const isText = typeof value === 'string';
+    this.#fitHex();
     this.#stored = value;
     this.#isJsonLine =
       isText && value.length <= SHOWN_LENGTH_MAX && !value.trimEnd().includes('\n') && isJsonDocument(value);
@@ -73,8 +78,17 @@ export class ValueField {
 
   #storedText(isIndented: boolean): string {
     const stored = this.#stored;
-    if (typeof stored !== 'string') return hexDump(stored.subarray(0, SHOWN_BYTES_MAX), hexLineBytes());
+    if (typeof stored !== 'string') return hexDump(stored.subarray(0, SHOWN_BYTES_MAX), this.#lineBytes);
     return isIndented ? indentJson(stored) : stored.slice(0, SHOWN_LENGTH_MAX);
+  }
+
+  /** Chooses the number of bytes in a line of hex. The style sheet then shrinks the font until a line fits. */
+  #fitHex(): void {
+    const lineBytes = this.#text.parentElement!.offsetWidth < WIDE_PIXELS_MIN ? 8 : 16;
+    if (lineBytes === this.#lineBytes) return;
+    this.#lineBytes = lineBytes;
+    this.#text.style.setProperty('--line-bytes', String(lineBytes));
+    if (typeof this.#stored !== 'string') this.#text.value = this.#storedText(false);
   }
 
   #toggleIndent(): void {
@@ -95,11 +109,6 @@ export class ValueField {
     colors.hidden = text.length > COLORED_LENGTH_MAX || !isJsonDocument(text);
     colors.replaceChildren(...(colors.hidden ? [] : coloredJson(text)));
   }
-}
-
-/** A narrow window has no room for the usual 16 bytes in a line. */
-function hexLineBytes(): number {
-  return matchMedia('(width < 48rem)').matches ? 8 : 16;
 }
 
 function obstacleOf(value: StoredValue): string {

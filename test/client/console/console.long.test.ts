@@ -1,15 +1,15 @@
 /** Tests the web console in Chromium. take-pictures.ts renews the manual's pictures. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import axe from 'axe-core';
 import { expect } from 'chai';
-import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import { type Client, connect } from '../../../lib/client/index.ts';
 import { launchChromium } from '../../support/chromium.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { failoverStatus } from '../../support/failover-status.ts';
 import { requires } from '../../support/requires.ts';
+import { openConsole, stepsOn } from './page-steps.ts';
 
 describe('the console', () => {
   let browser: Browser | undefined;
@@ -43,23 +43,10 @@ describe('the console', () => {
     fragment = '',
   ): Promise<void> {
     await replica.caughtUpWith(primary);
-    page = await (
-      await browser!.newContext({ viewport: { width: 1_440, height: 900 }, ...options })
-    ).newPage();
-    page.on('pageerror', ({ message }) => complaints.push(message));
-    page.on(
-      'console',
-      (message) => message.text().includes('Security Policy') && complaints.push(message.text()),
-    );
-    page.on('request', (request) => !request.url().includes(url) && complaints.push(request.url()));
-    await page.goto(`${url}/${fragment}`);
+    page = await openConsole(browser!, `${url}/${fragment}`, options, complaints);
   }
 
-  const button = (name: string): Locator => page.getByRole('button', { name, exact: true });
-  const entries = (): Locator => page.getByRole('list', { name: 'Keys' });
-  const entry = (name: string): Locator => entries().getByRole('link', { name, exact: true });
-  const field = (label: string): Locator => page.getByLabel(label, { exact: true });
-  const sees = (text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
+  const { button, entries, entry, field, sees, expectAccessible } = stepsOn(() => page);
   const seesMember = (name: RegExp): Promise<void> => page.getByRole('row', { name }).waitFor();
 
   async function open(key: string, shownAs = key): Promise<void> {
@@ -83,19 +70,6 @@ describe('the console', () => {
   async function watchAll(): Promise<void> {
     await button('Watch').click();
     await sees('Watching all keys');
-  }
-
-  async function expectAccessible(): Promise<void> {
-    await page.evaluate(axe.source);
-    expect(
-      await page.evaluate(
-        'axe.run().then(({ violations }) => violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))',
-      ),
-    ).to.deep.equal([]);
-    expect(
-      await page.evaluate('document.documentElement.scrollWidth - innerWidth'),
-      'pixels beyond the window',
-    ).to.be.at.most(0);
   }
 
   for (const [width, colorScheme] of [
@@ -329,6 +303,18 @@ describe('the console', () => {
       .to.deep.include({ value: bytes })
       .and.have.property('expires');
     await expectAccessible();
+  });
+
+  it('fits the lines of hex into their field, also after the window has changed', async () => {
+    await db.set('bytes/wide', new Uint8Array(2_000).fill(0xff));
+    await visit(primary, { viewport: { width: 1_366, height: 768 } }, '#key=bytes/wide');
+    await sees('2,000 bytes');
+    for (const width of [1_366, 1_200, 768, 360, 1_920]) {
+      await page.setViewportSize({ width, height: 768 });
+      await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');
+      expect(await page.evaluate('text.scrollWidth - text.clientWidth'), `clipped at ${width}`).to.equal(0);
+    }
+    expect(await field('Bytes').inputValue()).to.match(/^0000 ( ff){16} /);
   });
 
   it('has a link to each key and folder, and goes back with the browser', async () => {
