@@ -6,7 +6,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { createRequire, stripTypeScriptTypes } from 'node:module';
-import { posix } from 'node:path';
+import { join, posix } from 'node:path';
 import { IS_CHECKOUT } from '../base/installation.ts';
 
 /**
@@ -14,22 +14,21 @@ import { IS_CHECKOUT } from '../base/installation.ts';
  * the text before the path, and the path without its extension.
  */
 const IMPORT = /^((?:import|export)\s[\w\s{},*$]*?\sfrom )['"](.+?)(?:\.[jt]s)?['"]/gm;
+/** The package `diff` exports the files of its folder `libesm` under this path. */
+const DIFF_MODULES = 'diff/lib/';
 
 export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
-  const own = (path: string): Promise<string> => readFile(new URL(`../${path}`, import.meta.url), 'utf8');
-  const ofUplot = (name: string): Promise<string> =>
-    readFile(createRequire(import.meta.url).resolve(`uplot/dist/${name}`), 'utf8');
   const files = new Map([
     ['index.html', await own('client/console/index.html')],
     ['client/console/style.css', await own('client/console/style.css')],
-    ['uplot.css', await ofUplot('uPlot.min.css')],
-    ['uplot.js', await ofUplot('uPlot.esm.js')],
+    ['uplot.css', await ofPackage('uplot', 'dist/uPlot.min.css')],
+    ['uplot.js', await ofPackage('uplot', 'dist/uPlot.esm.js')],
   ]);
   // The loop below adds each imported module to this set while iterating, so it visits all transitive
   // imports.
   const modules = new Set(['client/console/main']);
   for (const name of modules) {
-    const source = IS_CHECKOUT ? stripTypeScriptTypes(await own(`${name}.ts`)) : await own(`${name}.js`);
+    const source = await sourceOf(name);
     const linked = source.replaceAll(IMPORT, (_all, start: string, specifier: string) => {
       const imported = specifier.startsWith('.') ? posix.join(name, '..', specifier) : specifier;
       if (!files.has(`${imported}.js`)) modules.add(imported);
@@ -38,4 +37,18 @@ export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
     files.set(`${name}.js`, linked);
   }
   return files;
+}
+
+async function sourceOf(name: string): Promise<string> {
+  if (name.startsWith(DIFF_MODULES)) return ofPackage('diff', `libesm/${name.slice(DIFF_MODULES.length)}.js`);
+  return IS_CHECKOUT ? stripTypeScriptTypes(await own(`${name}.ts`)) : own(`${name}.js`);
+}
+
+function own(path: string): Promise<string> {
+  return readFile(new URL(`../${path}`, import.meta.url), 'utf8');
+}
+
+function ofPackage(name: string, path: string): Promise<string> {
+  const manifest = createRequire(import.meta.url).resolve(`${name}/package.json`);
+  return readFile(join(manifest, '..', path), 'utf8');
 }

@@ -38,6 +38,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'abstract-level': ['client/adapters'],
   'express-session': ['client/adapters'],
   unstorage: ['client/adapters'],
+  diff: ['client/console'],
   uplot: ['client/console'],
   'node:fs': ['env', 'storage/sqlite', 'cli', 'server/process', 'http', 'testing'],
   'node:fs/promises': ['env', 'storage/sqlite', 'cli', 'testing'],

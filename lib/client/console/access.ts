@@ -1,13 +1,28 @@
 /** Connects to the node that served this page, with the access token stored for this tab. */
+import { CodedError } from '../../base/coded-error.ts';
+import type { ErrorCode } from '../../base/errors.ts';
 import * as calls from '../calls/calls.ts';
+import { httpStatusOf, protocolError } from '../errors.ts';
 import { type Client, connect, isShiplogError } from '../index.ts';
-import { Exchange } from '../request/exchange.ts';
+import type { HttpRequest } from '../request/channel.ts';
+import { Exchange, type ExchangeOptions } from '../request/exchange.ts';
 import { fetchChannel } from '../request/fetch-channel.ts';
+import { jsonLines } from '../request/json-lines.ts';
 import type { LimitedStatus, NodeStatus } from '../../protocol/status-document.ts';
 import { byId, say } from './page.ts';
 
 const STORED_AS = 'token';
 const STATUS_TIMEOUT_MS = 3_000;
+/** A node reports progress every second, but it may first wait for a slow archive. */
+const SILENCE_MS_MAX = 120_000;
+/** A line of this length holds the largest value, even if JSON escapes each of its characters. */
+const LINE_LENGTH_MAX = 128 * 1024 * 1024;
+
+interface FailedLine {
+  readonly type: 'failed';
+  readonly code: ErrorCode;
+  readonly message: string;
+}
 
 export type ShownStatus = NodeStatus | LimitedStatus;
 
@@ -15,6 +30,8 @@ export class Access {
   db = this.#connect();
   /** True after the node has demanded a valid token. Polling pauses until the user enters one. */
   isRefused = false;
+  /** True if the last status shows that there is no archive. Only a primary's whole status can show that. */
+  lacksArchive = false;
   /** The prefixes that the token may read, according to the last status. The empty prefix covers all keys. */
   #prefixes: readonly string[] = [''];
 
@@ -35,13 +52,35 @@ export class Access {
 
   /** Asks the node for its status. A failure is not retried, so the page can show it at once. */
   async status(): Promise<ShownStatus> {
-    const call = calls.document<ShownStatus>('/status?count=true');
-    const options = { token: this.#token, totalMs: STATUS_TIMEOUT_MS };
-    const exchange = new Exchange(fetchChannel(undefined), location.origin, options);
-    await exchange.send(call);
-    const status = await calls.resultOf(call, exchange);
+    const status = await this.document<ShownStatus>('/status?count=true', { totalMs: STATUS_TIMEOUT_MS });
+    this.lacksArchive = status.role === 'primary' && !('token' in status) && status.archive === null;
     this.#prefixes = 'token' in status ? status.token.prefixes : [''];
     return status;
+  }
+
+  /** Reads a JSON document for which the client has no call. */
+  async document<Document>(target: string, options: ExchangeOptions): Promise<Document> {
+    const call = calls.document<Document>(target);
+    return calls.resultOf(call, await this.#send(call, options));
+  }
+
+  /**
+   * Yields the lines of a history or an undo. The last one has the type `done`.
+   * @throws the node's error, also from a line of the type `failed`.
+   */
+  async *lines<Line extends { readonly type: string }>(
+    request: HttpRequest,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<Exclude<Line, { type: 'failed' }>, void> {
+    const exchange = await this.#send(request, { signal, headMs: SILENCE_MS_MAX, idleMs: SILENCE_MS_MAX });
+    for await (const line of jsonLines(exchange.chunks(), LINE_LENGTH_MAX)) {
+      signal?.throwIfAborted();
+      const { type } = line as Line;
+      if (type === 'failed') throw new CodedError((line as FailedLine).code, (line as FailedLine).message);
+      yield line as Exclude<Line, { type: 'failed' }>;
+      if (type === 'done') return;
+    }
+    throw protocolError('the answer ended too early');
   }
 
   /**
@@ -56,7 +95,7 @@ export class Access {
 
   /** Shows a failed call's error in `note`, and asks for a token if the node requires one. */
   report(note: HTMLElement, error: unknown): void {
-    const text = isShiplogError(error) ? error.message : 'this node does not answer';
+    const text = reasonOf(error);
     say(note, `${text[0]!.toUpperCase()}${text.slice(1)}.`, 'bad');
     if (!isShiplogError(error, 'token-required')) return;
     say(note, 'This needs an access token.');
@@ -66,6 +105,15 @@ export class Access {
 
   get #token(): string | undefined {
     return sessionStorage.getItem(STORED_AS) ?? undefined;
+  }
+
+  async #send(request: HttpRequest, options: ExchangeOptions): Promise<Exchange> {
+    const exchange = new Exchange(fetchChannel(undefined), location.origin, {
+      ...options,
+      token: this.#token,
+    });
+    await exchange.sendExpectingOk(request);
+    return exchange;
   }
 
   #connect(): Client {
@@ -79,4 +127,13 @@ export class Access {
     byId('button', 'change-token').hidden = false;
     byId('dialog', 'token-dialog').showModal();
   }
+}
+
+function reasonOf(error: unknown): string {
+  if (!isShiplogError(error)) return 'this node does not answer';
+  // A browser shows a redirect to the page as status 0.
+  const isRedirect = error.code === 'peer-protocol' && httpStatusOf(error) === 0;
+  return isRedirect
+    ? "this node is a replica: do this on the primary's page, to which Members links"
+    : error.message;
 }

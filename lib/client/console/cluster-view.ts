@@ -47,6 +47,7 @@ export class ClusterView {
     this.#last = whole;
     if (status === undefined) return undefined;
     byId('figure', 'load').hidden = whole === undefined;
+    byId('button', 'show-traffic').hidden = whole === undefined;
     document.title = `${status.name} · Shiplog`;
     say(byId('p', 'node'), headlineOf(status));
     say(warnings, warningsOf(status).join('\n'), 'bad');

@@ -59,7 +59,7 @@ export function parentOf(prefix: string): string {
 }
 
 /** Returns the first folder of a key after the prefix, or undefined if no delimiter follows the prefix. */
-function subfolderOf(key: string, prefix: string): string | undefined {
+export function subfolderOf(key: string, prefix: string): string | undefined {
   const index = key.slice(prefix.length).search(/[/:]/);
   return index === -1 ? undefined : key.slice(0, prefix.length + index + 1);
 }

@@ -6,8 +6,12 @@ import { Access } from './access.ts';
 import { formatAddress, parseAddress } from './address.ts';
 import { ChangeList } from './change-list.ts';
 import { ClusterView } from './cluster-view.ts';
+import { HistoryView } from './history-view.ts';
 import { KeyList } from './key-list.ts';
 import { byId } from './page.ts';
+import { SizesView } from './sizes-view.ts';
+import { TrafficView } from './traffic-view.ts';
+import { UndoView } from './undo-view.ts';
 import { UsageView } from './usage-view.ts';
 import { ValueEditor } from './value-editor.ts';
 
@@ -30,7 +34,17 @@ const keys: KeyList = new KeyList(access, {
   onPrefix: (cause) => writeAddress(cause === 'typed' ? 'replaceState' : 'pushState'),
 });
 const changes = new ChangeList(access, (key) => void editor.open(key));
+const keyHistory = new HistoryView(access, (key) =>
+  showWrites(key === editor.key ? 'The old value is back.' : undefined),
+);
+const undo = new UndoView(access, showWrites);
+const sizes = new SizesView(access);
+const traffic = new TrafficView(access);
 
+byId('button', 'show-history').addEventListener('click', () => keyHistory.open(editor.key!));
+byId('button', 'show-undo').addEventListener('click', () => void undo.open(keys.prefix));
+byId('button', 'show-sizes').addEventListener('click', () => void sizes.open(keys.prefix));
+byId('button', 'show-traffic').addEventListener('click', () => void traffic.open());
 byId('button', 'new').addEventListener('click', () => void editor.create(keys.prefix));
 byId('button', 'watch').addEventListener('click', () => void changes.toggle(keys.prefix));
 addEventListener('hashchange', followAddress);
@@ -50,9 +64,15 @@ async function start(): Promise<void> {
 async function poll(): Promise<void> {
   const status = await cluster.refresh();
   editor.showDeadline();
+  traffic.follow();
   if (status === undefined) return;
   usage.show(status);
   keys.follow(status.positions.visible);
+}
+
+function showWrites(success?: string): void {
+  void keys.refresh();
+  void editor.refresh(success);
 }
 
 function followAddress(): void {

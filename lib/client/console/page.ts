@@ -4,6 +4,7 @@
  */
 import { readableDuration } from '../../base/readable-units.ts';
 import { type Address, formatAddress } from './address.ts';
+import type { StoredValue } from './stored-value.ts';
 
 export function byId<Tag extends keyof HTMLElementTagNameMap>(
   tag: Tag,
@@ -36,6 +37,35 @@ export function visible(key: string): string {
   );
 }
 
+export function code(text: string): HTMLElement {
+  return element('code', {}, visible(text));
+}
+
+export function keysUnder(prefix: string): string {
+  return prefix === '' ? 'all keys' : `the keys under ${visible(prefix)}`;
+}
+
+/** Replaces the rows of a table. A table without rows is hidden. */
+export function fillTable(id: string, rows: readonly (readonly (Node | string)[])[]): void {
+  const table = byId('table', id);
+  table.hidden = rows.length === 0;
+  const shown = table.tBodies[0] ?? table.createTBody();
+  const body = element(
+    'tbody',
+    {},
+    ...rows.map((cells) => element('tr', {}, ...cells.map((cell) => element('td', {}, cell)))),
+  );
+  // Unchanged rows stay, so that a screen reader keeps its place.
+  if (!body.isEqualNode(shown)) shown.replaceWith(body);
+}
+
+/** Underlines a name with a bar, whose length shows a share. */
+export function withBar(name: Node | string, part: number, whole: number): HTMLElement {
+  const bar = element('div', { className: 'bar' }, name);
+  bar.style.setProperty('--share', `${(100 * part) / Math.max(1, whole)}%`);
+  return bar;
+}
+
 /**
  * Returns a link to a key or a folder. A plain click calls `follow`, so that the rest of the page stays as it
  * is. The browser handles other clicks, which open a new tab or window.
@@ -53,6 +83,21 @@ export function link(name: string, address: Address, follow: () => void): HTMLAn
 export function timeLeft(expires: string): string {
   const ms = Date.parse(expires) - Date.now();
   return ms < 1_000 ? '0s' : readableDuration(ms);
+}
+
+/** Returns whether a deadline is over by the browser's clock. */
+export function hasPassed(expires: string): boolean {
+  return Date.parse(expires) <= Date.now();
+}
+
+export function download(key: string, value: StoredValue): void {
+  const isText = typeof value === 'string';
+  const blob = isText
+    ? new Blob([value], { type: 'text/plain' })
+    : new Blob([value.slice()], { type: 'application/octet-stream' });
+  const href = URL.createObjectURL(blob);
+  element('a', { href, download: isText ? `${key}.txt` : key }).click();
+  URL.revokeObjectURL(href);
 }
 
 /** Asks the user to confirm an action. `verb` is the label of the confirming button. */

@@ -1,8 +1,10 @@
 import { textOf } from '../calls/bytes.ts';
 import { type Entry, PreconditionFailed } from '../index.ts';
 import type { Access } from './access.ts';
-import { ask, byId, element, say, timeLeft, visible } from './page.ts';
-import { type StoredValue, ValueField } from './value-field.ts';
+import { amount } from './formats.ts';
+import { ask, byId, download, hasPassed, say, timeLeft, visible } from './page.ts';
+import { type StoredValue, sizeOf } from './stored-value.ts';
+import { ValueField } from './value-field.ts';
 
 type StoredEntry = Entry<StoredValue>;
 
@@ -23,6 +25,9 @@ export class ValueEditor {
   readonly #ttl = byId('input', 'ttl');
   readonly #field = new ValueField();
   readonly #note = byId('p', 'editor-note');
+  readonly #undo = byId('button', 'undo-delete');
+  /** The entry that the user has just deleted. With it, an undo needs neither an archive nor the primary's page. */
+  #deleted: StoredEntry | undefined;
   /** The loaded entry, or undefined while the user creates a new key. */
   #entry: StoredEntry | undefined;
   /** The text with which the field for the key began. The field shows its control characters as escapes. */
@@ -44,11 +49,27 @@ export class ValueEditor {
     addEventListener('beforeunload', (event) => this.#isChanged && event.preventDefault());
     byId('button', 'reload').addEventListener('click', () => void this.open(this.#entry!.key));
     byId('button', 'delete').addEventListener('click', () => void this.#inTurn(() => this.#delete()));
-    byId('button', 'download').addEventListener('click', () => download(this.#entry!));
+    byId('button', 'download').addEventListener('click', () =>
+      download(this.#entry!.key, this.#entry!.value),
+    );
+    this.#undo.addEventListener('click', () => void this.#inTurn(() => this.#undoDelete()));
   }
 
   open(key: string): Promise<void> {
     return this.#inTurn(() => this.#load(key));
+  }
+
+  /** Loads the open key again after another view has written. Unsaved edits stay. */
+  refresh(success?: string): Promise<void> {
+    return this.#inTurn(async () => {
+      if (this.key === undefined) return;
+      if (!this.#isChanged) await this.#load(this.key);
+      if (success === undefined) return;
+      const remark = this.#isChanged
+        ? 'The field still has your edits: reload to see it.'
+        : this.#note.textContent;
+      say(this.#note, `${success} ${remark}`, 'good');
+    });
   }
 
   create(prefix: string): Promise<void> {
@@ -126,7 +147,9 @@ export class ValueEditor {
     this.#hide('Loading …');
     const found = await this.#access.db.entryBytes(key);
     this.#show(key, found && { ...found, key, value: textOf(found.value) ?? found.value });
-    if (found === undefined) say(this.#note, 'This key does not exist. Save to make it.');
+    if (found === undefined) {
+      say(this.#note, 'This key does not exist. Save to make it, or look into its history.');
+    }
     this.#field.focus();
   }
 
@@ -187,13 +210,43 @@ export class ValueEditor {
     await this.#access.db.del(entry.key, { ifPosition: entry.position });
     this.key = undefined;
     this.#hide('Deleted.', 'good');
-    byId('input', 'prefix').focus();
+    this.#offerUndo(entry);
+    this.#undo.focus();
     this.#listener.onWritten();
+  }
+
+  async #undoDelete(): Promise<void> {
+    if (this.#deleted === undefined) return;
+    const { key, value, expires } = this.#deleted;
+    try {
+      await this.#access.db.set(key, value, { ifAbsent: true, ...(expires !== undefined && { expires }) });
+    } catch (error) {
+      if (!(error instanceof PreconditionFailed)) throw error;
+      await this.#load(key);
+      return say(
+        this.#note,
+        'Nothing was written: the key has a new value. Its history has the old one.',
+        'bad',
+      );
+    }
+    this.#listener.onWritten();
+    await this.#load(key);
+    if (this.#entry !== undefined) say(this.#note, `The key is back. ${this.#note.textContent}`, 'good');
+    else if (expires !== undefined) {
+      say(this.#note, 'The key has expired meanwhile. Its history has the value.', 'bad');
+    }
+  }
+
+  #offerUndo(deleted: StoredEntry | undefined): void {
+    this.#deleted = deleted;
+    this.#undo.hidden = deleted === undefined;
   }
 
   #show(key: string, entry: StoredEntry | undefined): void {
     this.#entry = entry;
     this.#shownKey = key;
+    this.#offerUndo(undefined);
+    byId('button', 'show-history').hidden = this.key === undefined;
     this.#key.value = visible(key);
     this.#key.readOnly = entry !== undefined;
     this.#ttl.value = '';
@@ -201,7 +254,7 @@ export class ValueEditor {
     this.#form.hidden = false;
     say(
       byId('span', 'size'),
-      entry === undefined ? '' : `${sizeOf(entry.value)} · position ${entry.position} · `,
+      entry === undefined ? '' : `${amount(sizeOf(entry.value), 'byte')} · position ${entry.position} · `,
     );
     byId('span', 'deadline').hidden = entry === undefined;
     this.showDeadline();
@@ -211,27 +264,12 @@ export class ValueEditor {
   #hide(note: string, tone?: 'good'): void {
     this.#entry = undefined;
     this.#form.hidden = true;
+    this.#offerUndo(undefined);
     say(this.#note, note, tone);
   }
 }
 
-function sizeOf(value: StoredValue): string {
-  const size = typeof value === 'string' ? new TextEncoder().encode(value).length : value.length;
-  return `${size.toLocaleString('en')} ${size === 1 ? 'byte' : 'bytes'}`;
-}
-
 function deadlineOf(expires: string | undefined): string {
   if (expires === undefined) return 'does not expire';
-  const deadline = new Date(expires);
-  return `${deadline.getTime() > Date.now() ? 'expires' : 'expired'} ${deadline.toLocaleString()}`;
-}
-
-function download({ key, value }: StoredEntry): void {
-  const isText = typeof value === 'string';
-  const blob = isText
-    ? new Blob([value], { type: 'text/plain' })
-    : new Blob([value.slice()], { type: 'application/octet-stream' });
-  const href = URL.createObjectURL(blob);
-  element('a', { href, download: isText ? `${key}.txt` : key }).click();
-  URL.revokeObjectURL(href);
+  return `${hasPassed(expires) ? 'expired' : 'expires'} ${new Date(expires).toLocaleString()}`;
 }

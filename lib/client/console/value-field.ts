@@ -1,19 +1,12 @@
 import { hexDump } from './hex-dump.ts';
 import { JSON_TOKEN, compactJson, indentJson, isJsonDocument } from './json-text.ts';
 import { byId, element } from './page.ts';
+import { SHOWN_BYTES_MAX, SHOWN_LENGTH_MAX, type StoredValue } from './stored-value.ts';
 
-/**
- * The field shows at most this many characters of a value, because browsers take seconds to lay out megabytes
- * of text.
- */
-const SHOWN_LENGTH_MAX = 50_000;
-const SHOWN_BYTES_MAX = 4_096;
 /** Longer JSON has no colours, because the field paints them anew at each keystroke. */
 const COLORED_LENGTH_MAX = 10_000;
 /** A narrower field has no room for the usual 16 bytes in a line of hex. */
 const WIDE_PIXELS_MIN = 520;
-
-export type StoredValue = string | Uint8Array;
 
 /** Shows a value as text, as indented JSON or in hex, and turns the user's edits back into a value. */
 export class ValueField {

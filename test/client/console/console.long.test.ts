@@ -136,14 +136,14 @@ describe('the console', () => {
     await seesMember(/replica in step/);
     await press('Tab', 'Tab');
     await focused('checks-summary');
-    await press('Tab', 'Tab', 'k', '/', 'Shift+Tab', 'Enter');
+    await press('Tab', 'Tab', 'Tab', 'Tab', 'Tab', 'k', '/', 'Shift+Tab', 'Enter');
     await focused('key');
     await press('End', 'b', 'Tab', 'Tab', 'v', 'Tab', 'Enter');
     await entry('k/b').waitFor();
     await sees(/^Saved\.$/);
     await press('Shift+Tab', 'Shift+Tab', 'Shift+Tab', 'Shift+Tab', 'ArrowDown', 'Enter');
     await focused('text');
-    await press('Tab', 'Tab', 'Tab', 'Tab', 'Enter');
+    await press('Tab', 'Tab', 'Tab', 'Tab', 'Tab', 'Enter');
     await sees('Delete k/b?');
     await press('Escape');
     expect(await db.get('k/b')).to.equal('v');
@@ -152,6 +152,9 @@ describe('the console', () => {
     await press('Tab', 'Enter');
     await sees('Deleted.');
     expect(await db.get('k/b')).to.equal(undefined);
+    await press('Enter');
+    await sees('The key is back.');
+    expect(await db.get('k/b')).to.equal('v');
   });
 
   it('keeps markup, marks, carriage returns and 16 MiB as text', async () => {

@@ -4,13 +4,14 @@
  *
  *   npx node test/client/console/take-pictures.ts
  */
-import { mkdir, rm } from 'node:fs/promises';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import type { Browser, Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { type Client, connect } from '../../../lib/client/index.ts';
 import { launchChromium } from '../../support/chromium.ts';
 import { TestCluster, pause } from '../../support/cluster.ts';
+import { stepsOn } from './page-steps.ts';
 
 const DOCS = join(import.meta.dirname, '../../../docs');
 /** The page shows the URLs of the arbiter and the archive, so their directory has a plain name. */
@@ -23,7 +24,18 @@ const SHOWN_ORDER = `order/${FIRST_ORDER + 5}`;
 await mkdir(DIRECTORY);
 const cluster = await TestCluster.create();
 try {
+  const clients = ['storefront', 'checkout', 'ops'].map(
+    (name) => `client-write name=${name} ${tokenOf(name)}`,
+  );
+  const tokens = [
+    ...clients,
+    `client-read name=reports ${tokenOf('reports')}`,
+    `replication ${tokenOf('nodes')}`,
+  ];
+  await writeFile(`${DIRECTORY}/tokens`, tokens.join('\n'), { mode: 0o600 });
   const flags = {
+    'token-file': `${DIRECTORY}/tokens`,
+    'slow-call-ms': 2_000,
     'ack-default': 'step',
     // A busy machine must not start a failover.
     'failover-after-ms': 30_000,
@@ -33,7 +45,7 @@ try {
   const { url } = await cluster.start('shop-1', flags);
   await Promise.all(['shop-2', 'shop-3'].map((name) => cluster.start(name, { ...flags, follow: url })));
   await cluster.inStep();
-  const db = connect(url, { timeout: '60s' });
+  const db = clientOf(url, 'checkout');
   await fillShop(db);
   await using browser = await launchChromium();
   await takePictures(browser, url, db);
@@ -43,22 +55,78 @@ try {
 }
 
 async function takePictures(browser: Browser, url: string, db: Client): Promise<void> {
-  const common = { deviceScaleFactor: 1.5, locale: 'en-GB' };
-  const wide = await browser.newPage({ ...common, viewport: { width: 1_360, height: 900 } });
-  await wide.goto(`${url}/#key=${SHOWN_ORDER}`);
+  const wide = await openPage(browser, `${url}/#key=${SHOWN_ORDER}`, {
+    viewport: { width: 1_366, height: 930 },
+  });
   await wide.getByText('Entries').waitFor();
   await wide.getByRole('button', { name: 'Watch' }).click();
   await wide.evaluate('document.activeElement.blur()');
   await wide.mouse.move(0, 0);
-  await runShop(db);
+  await runShop(url, db);
   await save(wide, 'console');
+  await takeDialogs(wide, db);
 
-  const viewport = { width: 400, height: 634 };
-  const narrow = await browser.newPage({ ...common, viewport, colorScheme: 'dark' });
-  await narrow.goto(`${url}/#key=cache:page:home`);
+  const viewport = { width: 400, height: 626 };
+  const narrow = await openPage(browser, `${url}/#key=cache:page:home`, { viewport, colorScheme: 'dark' });
   await narrow.getByText('This value is not text').waitFor();
   await narrow.evaluate('document.activeElement.blur(); scrollTo(0, document.body.scrollHeight)');
   await save(narrow, 'console-narrow');
+}
+
+async function takeDialogs(page: Page, db: Client): Promise<void> {
+  const { button, sees } = stepsOn(() => page);
+  const saveDialog = async (name: string): Promise<void> => {
+    await page.mouse.move(0, 0);
+    await page.getByRole('dialog').screenshot({ path: join(DOCS, `console-${name}.png`) });
+    await button('Close').click();
+  };
+  // A replica that stalls makes a write slow.
+  const replica = cluster.nodes.at(-1)!;
+  replica.signal('SIGSTOP');
+  await Promise.all([
+    db.set('stock/TEA-SENCHA-100', '41', { ack: 2 }),
+    pause(2_200).then(() => replica.signal('SIGCONT')),
+  ]);
+  await button('Traffic').click();
+  await sees('Busiest clients');
+  await saveDialog('traffic');
+
+  let order = JSON.parse((await db.get(SHOWN_ORDER))!) as object;
+  for (const change of [
+    { isGift: true },
+    { state: 'paid' },
+    { state: 'shipped', total: 29.8 },
+    { items: [] },
+  ]) {
+    order = { ...order, ...change };
+    await db.set(SHOWN_ORDER, JSON.stringify(order));
+    await pause(1_500);
+  }
+  await button('History').click();
+  await sees('No older write');
+  await button(/\d B$/).nth(1).click();
+  await saveDialog('history');
+
+  await db.batch(numbers(940).map((id) => ({ del: `order/archive/${FIRST_ORDER - id}` })));
+  await button('Undo…').click();
+  await button('Choose').first().click();
+  await sees('to bring back');
+  await saveDialog('undo');
+}
+
+async function openPage(browser: Browser, url: string, options: BrowserContextOptions): Promise<Page> {
+  const page = await browser.newPage({ deviceScaleFactor: 1.5, locale: 'en-GB', ...options });
+  await page.addInitScript(`sessionStorage.setItem('token', '${tokenOf('ops')}')`);
+  await page.goto(url);
+  return page;
+}
+
+function clientOf(url: string, name: string): Client {
+  return connect(url, { timeout: '60s', token: tokenOf(name) });
+}
+
+function tokenOf(name: string): string {
+  return name.padEnd(32, '0');
 }
 
 async function save(page: Page, name: string): Promise<void> {
@@ -83,14 +151,20 @@ async function fillShop(db: Client): Promise<void> {
 }
 
 /** Reads and writes at a rate that rises and falls, and changes an order about once a second. */
-async function runShop(db: Client): Promise<void> {
+async function runShop(url: string, db: Client): Promise<void> {
+  const storefront = clientOf(url, 'storefront');
+  const reports = clientOf(url, 'reports');
   const beganMs = Date.now();
   for (let round = 0; Date.now() - beganMs < LOAD_MS; round += 1) {
     const seconds = (Date.now() - beganMs) / 1_000;
     const visits = numbers(Math.round(280 + 3 * seconds + 60 * Math.sin(seconds / 3)));
     await Promise.all([
-      ...visits.map((id) => db.get(`customer/${((round * 97 + id) % CUSTOMERS) + 1}`)),
-      ...visits.filter((id) => id % 4 === 0).map((id) => db.incr(`views:product:${id}`)),
+      ...visits.map((id) => storefront.get(`customer/${((round * 97 + id) % CUSTOMERS) + 1}`)),
+      ...visits
+        .filter((id) => id % 4 === 0)
+        .map((id) => storefront.incr(`views:product:${Math.ceil(200 / id)}`)),
+      storefront.getBytes('cache:page:home'),
+      reports.page({ prefix: 'order/' }),
       round % 5 === 0 && changeOrder(db, round / 5),
       pause(200),
     ]);

@@ -1,0 +1,12 @@
+import { bytesOf } from '../calls/bytes.ts';
+
+/** A value is a string if its bytes are UTF-8. */
+export type StoredValue = string | Uint8Array;
+
+/** The page shows at most this many characters of a value, because megabytes take seconds to lay out. */
+export const SHOWN_LENGTH_MAX = 50_000;
+export const SHOWN_BYTES_MAX = 4_096;
+
+export function sizeOf(value: StoredValue): number {
+  return (typeof value === 'string' ? bytesOf(value) : value).length;
+}
