@@ -16,9 +16,23 @@ export const DEFAULT_URL = 'http://127.0.0.1:4455';
 
 /** Parses a node's URL from the command line. A bare `host:port` means HTTP. */
 export function parseUrl(text: string): string {
+  if (urlsIn(text).length > 1) throw new InvalidArgumentError('Expected the URL of one node, not a list.');
   const url = parseNodeUrl(text.includes('://') ? text : `http://${text}`);
   if (url === undefined) throw new InvalidArgumentError('Expected a URL like http://127.0.0.1:4455.');
   return url;
+}
+
+/**
+ * Parses one or more URLs. The result joins them with commas, which is how commands pass a list on, and
+ * repeat it in the commands that they suggest.
+ */
+export function parseUrlList(text: string): string {
+  return [...new Set(urlsIn(text).map(parseUrl))].join(',');
+}
+
+/** Splits a list of URLs at commas and white space. The file `client/urls` has one URL on each line. */
+export function urlsIn(list: string): readonly string[] {
+  return list.trim().split(/[\s,]+/);
 }
 
 /**
@@ -69,8 +83,8 @@ export function parseSyncedAck(text: string): SyncedAck {
 
 export const URL_OPTION = [
   '--url <url>',
-  `the node to ask (default: SHIPLOG_URL, else ${DEFAULT_URL})`,
-  parseUrl,
+  `the node to ask, or several with commas (default: SHIPLOG_URL, else ${DEFAULT_URL})`,
+  parseUrlList,
 ] as const;
 export const TOKEN_OPTION = [
   '--token-file <file>',

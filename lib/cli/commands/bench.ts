@@ -33,6 +33,7 @@ import {
   TOKEN_OPTION,
   integerIn,
   parseUrl,
+  urlsIn,
 } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { LoadBar } from '../bench/load-bar.ts';
@@ -129,7 +130,7 @@ function targetOf({ variables }: CommandContext, url: string | undefined): strin
     throw new ShiplogError(
       'bad-config',
       'SHIPLOG_URL is set, but a load is only put on a node that the command line names: ' +
-        `shiplog bench ${named}`,
+        `shiplog bench ${urlsIn(named).length === 1 ? named : 'URL'}`,
     );
   }
   return DEFAULT_URL;

@@ -15,7 +15,7 @@ import {
   parseMin,
   parseText,
 } from '../arguments/common-options.ts';
-import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
+import { connectionOf } from '../connection/node-client.ts';
 import { beginPartFile } from '../files/part-file.ts';
 import { readableBytes } from '../../base/readable-units.ts';
 import { writeResults } from '../terminal/write-results.ts';
@@ -56,11 +56,9 @@ Examples:
     )
     .action(async (file: string, { url, prefix, min, json }: ExportOptions) => {
       const { terminal, environment } = context;
-      const { clock, disk } = environment;
+      const { disk } = environment;
       const download = new ExportDownload({
-        transport: nodeTransport(context),
-        clock,
-        url: url ?? defaultUrl(context),
+        ...connectionOf(context, url),
         ...(prefix !== undefined && { prefix }),
         ...(min !== undefined && { min }),
       });

@@ -20,16 +20,18 @@ export async function showOverview(context: CommandContext): Promise<void> {
       `\nTry:\n${[...steps, [`${SHIPLOG} --help`, 'all commands'] as const].map(([command, purpose]) => `  ${command.padEnd(34)} ${purpose}\n`).join('')}`,
     );
   };
-  if (answers.some(({ status }) => status !== null)) {
+  const answered = answers.find(({ status }) => status !== null);
+  const refused = answers.find(lacksAccess);
+  if (answered !== undefined) {
     new StatusReport(context).show(answers, true);
     suggest(
       [`${SHIPLOG} set greeting hello`, 'write a key'],
       [`${SHIPLOG} keys`, 'list keys'],
       [`${SHIPLOG} watch`, 'see changes as they happen'],
-      [url, 'the console, in a browser'],
+      [answered.url, 'the console, in a browser'],
     );
-  } else if (answers.some(lacksAccess)) {
-    terminal.prose(`${url}: ${answers[0]!.error}\n`);
+  } else if (refused !== undefined) {
+    terminal.prose(`${refused.url}: ${refused.error}\n`);
     suggest(['export SHIPLOG_TOKEN_FILE=FILE', 'show an access token']);
   } else {
     terminal.prose(`Shiplog ${version}. No node answers at ${url}.\n`);

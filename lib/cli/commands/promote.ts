@@ -21,7 +21,7 @@ import type {
 import { TransportError } from '../../env/network/transport.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
-import { CA_OPTION, TOKEN_OPTION, parseUrl } from '../arguments/common-options.ts';
+import { CA_OPTION, TOKEN_OPTION, parseUrl, urlsIn } from '../arguments/common-options.ts';
 import { clientOf, defaultUrl } from '../connection/node-client.ts';
 import { reasonToWithholdToken } from '../connection/withheld-token.ts';
 import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
@@ -146,7 +146,7 @@ async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promis
       : found.start.members.filter(({ nodeId }) => nodeId !== primary.status.nodeId);
   const only = replicas[0];
   if (replicas.length === 1 && only !== undefined) {
-    const reason = reasonToWithholdToken(context, [url], only.url);
+    const reason = reasonToWithholdToken(context, urlsIn(url), only.url);
     if (reason !== undefined) return { reason: printable(`the replica ${only.url} was ${reason}`) };
     return { url: only.url, isSwitchover: primary !== undefined };
   }

@@ -8,6 +8,7 @@ import {
   integerIn,
   parseText,
   parseUrl,
+  urlsIn,
 } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { readCredentialFile } from '../connection/credential-file.ts';
@@ -84,10 +85,7 @@ async function runGateway(context: CommandContext, flags: RedisFlags): Promise<v
 }
 
 function parseUrls(text: string): readonly string[] {
-  return text
-    .trim()
-    .split(/[\s,]+/)
-    .map(parseUrl);
+  return urlsIn(text).map(parseUrl);
 }
 
 function parsePrefix(text: string): string {

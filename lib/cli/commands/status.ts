@@ -1,7 +1,14 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { CommandContext } from '../command-context.ts';
-import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION, parseUrl } from '../arguments/common-options.ts';
+import {
+  CA_OPTION,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  parseUrlList,
+  urlsIn,
+} from '../arguments/common-options.ts';
 import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { reasonToWithholdToken } from '../connection/withheld-token.ts';
 import { CHECKS_HEADING, checkRow } from '../status/check-remarks.ts';
@@ -27,10 +34,13 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
   program
     .command('status')
     .summary('show what the nodes of a cluster are doing')
-    .description('Shows a node and all members that it knows. With several URLs, shows only those nodes.')
+    .description(
+      'Shows a node, or a list with commas, and all members that they know. ' +
+        'With several arguments, shows only those nodes.',
+    )
     .argument('[urls...]', 'nodes to ask', (url: string, before: string[] | undefined) => [
       ...(before ?? []),
-      parseUrl(url),
+      parseUrlList(url),
     ])
     .option(...URL_OPTION)
     .option('--watch [seconds]', 'repeat every second, or at this interval, until Ctrl-C', parseInterval)
@@ -102,8 +112,9 @@ async function survey(
 ): Promise<readonly NodeAnswer[]> {
   // If the user named no node, check that the default node is up. If it is down, this call throws, and the
   // error message explains how to start or name a node.
-  if (urls.length === 0) await nodes.clientAt(defaultUrl(context)).status();
-  return new StatusSurvey({ clientAt: (url) => nodes.clientAt(url), ...scopeOf(context, urls) }).ask();
+  const scope = scopeOf(context, urls);
+  if (urls.length === 0 && scope.urls.length === 1) await nodes.clientAt(scope.urls[0]!).status();
+  return new StatusSurvey({ clientAt: (url) => nodes.clientAt(url), ...scope }).ask();
 }
 
 export function quickSurvey(context: CommandContext, urls: readonly string[]): StatusSurvey {
@@ -115,7 +126,8 @@ export function quickSurvey(context: CommandContext, urls: readonly string[]): S
 }
 
 function scopeOf(context: CommandContext, urls: readonly string[]): Omit<StatusSurveyOptions, 'clientAt'> {
-  const namedUrls = urls.length === 0 ? [defaultUrl(context)] : urls;
+  const lists = urls.length === 0 ? [defaultUrl(context)] : urls;
+  const namedUrls = [...new Set(lists.flatMap(urlsIn))];
   return {
     urls: namedUrls,
     followsMembers: urls.length <= 1,

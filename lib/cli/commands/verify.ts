@@ -3,7 +3,7 @@ import { isShiplogError } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { type TableComparison, compareTables } from '../../client/admin/table-comparison.ts';
 import type { CommandContext } from '../command-context.ts';
-import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl } from '../arguments/common-options.ts';
+import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl, urlsIn } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
 
 export function addVerifyCommand(program: Command, context: CommandContext): void {
@@ -29,7 +29,8 @@ Examples:
 
 Exit code 5: there is damage, or the nodes differ. 9: nothing wrong was found, but not everything could be checked.`,
     )
-    .action(async (targets: string[], options: { json?: boolean }) => {
+    .action(async (named: string[], options: { json?: boolean }) => {
+      const targets = named.flatMap((target) => (target.includes('://') ? urlsIn(target) : [target]));
       const isUrl = targets.map((target) => target.includes('://'));
       if (targets.length === 1 && isUrl[0] === false) {
         // This import is lazy because it loads SQLite, which most commands don't need.

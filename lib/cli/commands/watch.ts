@@ -15,8 +15,9 @@ import {
   URL_OPTION,
   parseMin,
   parseText,
+  urlsIn,
 } from '../arguments/common-options.ts';
-import { clientOf, nodeTransport } from '../connection/node-client.ts';
+import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { describeValue } from '../terminal/describe-value.ts';
 import { writeResults } from '../terminal/write-results.ts';
 
@@ -34,7 +35,7 @@ export function addWatchCommand(program: Command, context: CommandContext, resul
     .summary('print changes of keys as they happen')
     .description(
       'Prints each change of the keys with a prefix, once and in order, until Ctrl-C. ' +
-        'It goes on where it was if the node is back within a minute.',
+        'It goes on where it was if a node is back within a minute.',
     )
     .argument('[prefix]', 'only keys that begin with it', parseText)
     .option('--after <position>', 'begin after this position (default: now)', parseMin)
@@ -57,12 +58,13 @@ The command gets the value on standard input, and the variables KEY, CHANGE
 the watch ends. Exit code 8: the log does not have the position any more.`,
     )
     .action(async (prefix: string | undefined, { url, after, initial, exec, json }: WatchFlags) => {
-      const node = clientOf(context, url);
+      const urls = urlsIn(url ?? defaultUrl(context));
+      const node = clientOf(context, await firstToAsk(context, urls));
       // Contact the node first, so that a wrong address fails at once instead of being retried.
       await node.isHealthy();
       const end = new AbortController();
       void Promise.race([context.takeSignals().stop, context.terminal.outputClosed]).then(() => end.abort());
-      const db = connect(node.url, { fetch: fetchOver(nodeTransport(context)), timeout: '1min' });
+      const db = connect([node.url, ...urls], { fetch: fetchOver(nodeTransport(context)), timeout: '1min' });
       const changes = db.watchBytes({ prefix, after, initial, signal: end.signal });
       try {
         if (exec === undefined) {

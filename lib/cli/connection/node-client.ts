@@ -6,20 +6,39 @@ import { shownUrl } from '../../client/request/secrets.ts';
 import { BearerTransport } from '../../env/network/bearer-transport.ts';
 import type { Transport } from '../../env/network/transport.ts';
 import type { CommandContext } from '../command-context.ts';
-import { DEFAULT_URL, parseUrl } from '../arguments/common-options.ts';
+import { DEFAULT_URL, parseUrlList, urlsIn } from '../arguments/common-options.ts';
+import { NodeListTransport } from './node-list-transport.ts';
+import { NodeSearch } from './node-search.ts';
 
-/** Returns a client for `url` if given, else for SHIPLOG_URL, else for the primary of a local cluster. */
+/**
+ * Returns a client for `url` if given, else for SHIPLOG_URL, else for the primary of a local cluster.
+ * With a list of URLs, the client uses a node that is up.
+ */
 export function clientOf(context: CommandContext, url: string | undefined): ShiplogClient {
   return new ShiplogClient(connectionOf(context, url));
 }
 
 /** Returns what a call needs to reach the same node as `clientOf`. */
 export function connectionOf(context: CommandContext, url: string | undefined): NodeConnection {
-  return {
+  const list = url ?? defaultUrl(context);
+  const urls = urlsIn(list);
+  const { clock } = context.environment;
+  const direct = nodeTransport(context);
+  const transport = urls.length === 1 ? direct : new NodeListTransport({ transport: direct, clock, urls });
+  return { transport, clock, url: list };
+}
+
+/**
+ * Returns the URL of the node to ask first: the only one, or else one that is up.
+ * @throws TransportError if none of several nodes responds.
+ */
+export async function firstToAsk(context: CommandContext, urls: readonly string[]): Promise<string> {
+  if (urls.length === 1) return urls[0]!;
+  return new NodeSearch({
     transport: nodeTransport(context),
     clock: context.environment.clock,
-    url: url ?? defaultUrl(context),
-  };
+    urls,
+  }).forRead();
 }
 
 /** Returns a transport that adds the user's access token to every request. */
@@ -31,8 +50,8 @@ export function nodeTransport({ environment, accessToken }: CommandContext): Tra
 }
 
 /**
- * Returns SHIPLOG_URL, or else the URL of a local cluster's primary.
- * @throws ShiplogError `bad-config` if SHIPLOG_URL is not a URL.
+ * Returns SHIPLOG_URL, which may be a list, or else the URL of a local cluster's primary.
+ * @throws ShiplogError `bad-config` if SHIPLOG_URL is neither a URL nor a list of URLs.
  */
 export function defaultUrl(context: CommandContext): string {
   const named = context.variables['SHIPLOG_URL'] ?? '';
@@ -41,7 +60,7 @@ export function defaultUrl(context: CommandContext): string {
     return DEFAULT_URL;
   }
   try {
-    return parseUrl(named);
+    return parseUrlList(named);
   } catch (error) {
     throw new ShiplogError(
       'bad-config',

@@ -4,7 +4,7 @@ import { type ImportAccount, ImportUpload } from '../../client/admin/import-uplo
 import { randomId } from '../../env/random.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import type { CommandContext } from '../command-context.ts';
-import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
+import { connectionOf } from '../connection/node-client.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import type { ClientFiles } from '../terminal/command-line.ts';
 import { undoCommand } from '../undo/undo-command.ts';
@@ -30,16 +30,14 @@ export function createUpload(
   lines: AsyncIterable<Uint8Array>,
 ): NodeUpload {
   const { url, ack, skip, json } = options;
-  const { clock, random } = context.environment;
+  const { random } = context.environment;
   const leave = new AbortController();
   const { stop, stopNow } = context.takeSignals();
   void stop.then((signal) => leave.abort(new Error(`ended by ${signal}`)));
   void stopNow.then(() => context.exitNow('outcomeUnknown'));
   const imported = new ImportedKeys();
   const upload = new ImportUpload({
-    transport: nodeTransport(context),
-    clock,
-    url: url ?? defaultUrl(context),
+    ...connectionOf(context, url),
     id: randomId(random),
     skip,
     ...(ack !== undefined && { ack }),

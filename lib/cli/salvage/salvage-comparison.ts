@@ -4,7 +4,8 @@ import { parsePosition } from '../../protocol/position.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import { SalvageReader } from '../../cluster/salvage/salvage-reader.ts';
 import type { CommandContext } from '../command-context.ts';
-import { clientOf } from '../connection/node-client.ts';
+import { urlsIn } from '../arguments/common-options.ts';
+import { clientOf, defaultUrl, firstToAsk } from '../connection/node-client.ts';
 import { type ClassifiedWrite, LastWrites, classifyBatch } from './salvage-classification.ts';
 import type { LocatedSalvage } from './salvage-location.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
@@ -132,7 +133,7 @@ async function nodeToAsk(
   { path, header }: SalvageReader,
   { url, needsPrimary }: ComparisonOptions,
 ): Promise<{ client: ShiplogClient; name: string; isPrimary: boolean }> {
-  const first = clientOf(context, url);
+  const first = clientOf(context, await firstToAsk(context, urlsIn(url ?? defaultUrl(context))));
   const { start, primary } = await findPrimaryWithProgress(context, { url: first.url });
   if (start.clusterId !== header.clusterId) {
     throw new ShiplogError(

@@ -4,8 +4,9 @@ import { type FoundPrimary, findPrimary } from '../../client/admin/find-primary.
 import { ShiplogClient, type ShiplogClientOptions } from '../../client/admin/shiplog-client.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
 import { printable } from '../../env/observe/printable.ts';
+import { urlsIn } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
-import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
+import { defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { reasonToWithholdToken } from '../connection/withheld-token.ts';
 import { type NodeAnswer, failedAnswer } from './status-survey.ts';
 
@@ -84,7 +85,7 @@ export class SlowNodes {
 }
 
 interface FindOptions {
-  /** The node to ask first; undefined for the default node. */
+  /** The node to ask first, or a list to choose it from; undefined for the default node. */
   readonly url: string | undefined;
   /**
    * The timeout for the status request to each cluster member other than the first node asked. If undefined,
@@ -108,10 +109,11 @@ export async function findPrimaryWithProgress(
       context.terminal.note(printable(`${nodeUrl}: ${said}`));
     }
   });
-  const first = nodes.clientAt(url ?? defaultUrl(context));
+  const namedUrls = urlsIn(url ?? defaultUrl(context));
+  const first = nodes.clientAt(await firstToAsk(context, namedUrls));
   const unasked: string[] = [];
   const found = await findPrimary(first, (memberUrl) => {
-    const reason = reasonToWithholdToken(context, [first.url], memberUrl);
+    const reason = reasonToWithholdToken(context, namedUrls, memberUrl);
     if (reason === undefined) return nodes.clientAt(memberUrl, memberTimeoutMs);
     unasked.push(printable(`${memberUrl} may be the primary, but was ${reason}`));
     return undefined;

@@ -20,8 +20,18 @@ export const STATUS_HEADING: readonly string[] = [
   'followers',
   'uptime',
   'url',
+  // A new column goes last, because scripts read the piped table by the numbers of its columns.
+  'version',
 ];
-export const STATUS_SPARE: readonly string[] = ['durable', 'epoch', 'uptime', 'followers', 'visible', 'url'];
+export const STATUS_SPARE: readonly string[] = [
+  'durable',
+  'epoch',
+  'uptime',
+  'followers',
+  'version',
+  'visible',
+  'url',
+];
 
 export function statusRow(answer: NodeAnswer, answers: readonly NodeAnswer[]): readonly string[] {
   const { url, status } = answer;
@@ -37,6 +47,7 @@ export function statusRow(answer: NodeAnswer, answers: readonly NodeAnswer[]): r
     followersOf(status),
     readableDuration(status.uptimeMs),
     url,
+    status.version,
   ];
 }
 
@@ -49,6 +60,7 @@ export function remarksOn(answers: readonly NodeAnswer[], isWhole: boolean): rea
     ...answers.flatMap(({ url, error }) => (error === undefined ? [] : [`${url}: ${error}`])),
     ...answers.flatMap(({ url, status }) => (status === null ? [] : remarksOf(url, status))),
     ...remarksOnOutsiders(answers),
+    ...remarksOnVersions(answers),
     ...remarksOnFailover(answers),
     ...remarksOnArchive(answers),
     ...remarksOnPrimaries(answers, isWhole),
@@ -175,6 +187,14 @@ function remarksOnOutsiders(answers: readonly NodeAnswer[]): string[] {
   });
 }
 
+/** Points out an unfinished upgrade, also on a terminal that is too narrow for the column of versions. */
+function remarksOnVersions(answers: readonly NodeAnswer[]): string[] {
+  const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
+  if (new Set(statuses.map(({ version }) => version)).size < 2) return [];
+  const versions = statuses.map(({ name, version }) => `${name} ${version}`);
+  return [`the nodes run different versions: ${versions.join(', ')}`];
+}
+
 function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): string[] {
   const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
   const primaries = statuses.filter(takesWrites);
@@ -225,6 +245,7 @@ function silentRow(answer: NodeAnswer, answers: readonly NodeAnswer[]): readonly
     '-',
     '-',
     url,
+    '-',
   ];
 }
 

@@ -302,6 +302,7 @@ describe('status', () => {
       '-',
       '-',
       silent,
+      '-',
     ]);
     expect(context.exitCode).to.equal(4);
   });
@@ -464,7 +465,7 @@ describe('status', () => {
       await first.close();
       nodes = [other];
       await until(() => rows().at(-1)![1] === 'member-0' && rows().at(-2)![3] === 'no answer');
-      expect(rows().at(-2)!.at(-1)).to.equal(first.url);
+      expect(rows().at(-2)!.at(-2)).to.equal(first.url);
       expect(context.said.stderr).to.include('none of these nodes is the primary');
       context.signal();
       await watching;
