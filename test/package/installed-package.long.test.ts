@@ -3,6 +3,7 @@
  * processor time, so all of these tests share one machine, with one checkout and one tarball.
  */
 import { expect } from 'chai';
+import { testClientPackage } from './client-package.ts';
 import { testInProject } from './in-project.ts';
 import { testCheckout, testGlobalPackage } from './installations.ts';
 import { COMMANDS, commandsOfManual } from './manual-commands.ts';
@@ -29,4 +30,5 @@ describe("on a user's machine", function () {
   describe('the global package', () => testGlobalPackage(machine));
   describe('the package in a project', () => testInProject(machine));
   describe('the package with other runtimes and tools', () => testRuntimes(machine));
+  describe('the package shiplog-client', () => testClientPackage(machine));
 });

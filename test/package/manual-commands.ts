@@ -9,6 +9,7 @@ export const COMMANDS = {
   upgradeCheckout: 'cd /opt/shiplog && git pull && npm ci',
   withoutDevelopmentTools: 'npm ci --omit=dev',
   tarballIntoProject: 'npm install PATH/TO/shiplog-VERSION.tgz',
+  clientIntoProject: 'npm install PATH/TO/shiplog-client-VERSION.tgz',
   gitIntoProject: 'npm install --allow-git=root git+https://YOUR-GIT-HOST/shiplog.git',
   tarballGlobally: 'npm install -g ./shiplog-VERSION.tgz',
   gitGlobally: 'npm install -g --allow-git=root git+https://YOUR-GIT-HOST/shiplog.git',

@@ -10,8 +10,9 @@ import { TestCluster, eventually } from '../support/cluster.ts';
 import { PROJECT, type UserMachine } from './user-machine.ts';
 
 const run = promisify(execFile);
+export const NODE_20 = `node20@npm:node-linux-${process.arch}@20.20.2`;
 const TOOLS = [
-  `node20@npm:node-linux-${process.arch}@20.20.2`,
+  NODE_20,
   'jest@30.5.2',
   'jest-environment-jsdom@30.5.2',
   'vitest@3.2.7',
