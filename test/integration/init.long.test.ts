@@ -2,20 +2,18 @@
  * The life of a cluster that `shiplog init` has made, with the commands of docs/production.md. Each test goes
  * on from the one before. The machines already have the program, so `init` gets no `--package`.
  */
-import { spawn } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
-import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
-import { setTimeout } from 'node:timers/promises';
 import { expect } from 'chai';
 import type { StatusDocument } from '../../lib/client/admin/status-document.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { requires } from '../support/requires.ts';
+import { eventually } from './init/eventually.ts';
 import { linesUnder, withSiteBucket } from './init/production-page.ts';
 import { startBucket } from './init/site-bucket.ts';
 import { SITE_REQUIREMENTS, Site } from './init/site.ts';
+import { whileWriting } from './init/while-writing.ts';
 
 const [FIRST, SECOND, THIRD] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
 const [NEW_FIRST, NEW_SECOND] = ['10.0.0.4', '10.0.0.5'] as const;
@@ -27,7 +25,7 @@ describe('a cluster that shiplog init has made', function () {
   this.bail(true);
   let site: Site;
   /** The keys whose writes the application has seen acknowledged. */
-  const acknowledged: string[] = [];
+  let acknowledged: readonly string[] = [];
 
   before(async function () {
     requires(this, ...SITE_REQUIREMENTS, 'minio');
@@ -60,7 +58,7 @@ describe('a cluster that shiplog init has made', function () {
   });
 
   it('fails no write and loses none when the machine of the primary dies', async () => {
-    await whileWriting('failover/', async () => {
+    acknowledged = await whileWriting(site, 'failover/', async () => {
       await untilReadyToFailOver(FIRST);
       await site.kill(FIRST);
       await eventually(async () => (await statusOf(SECOND)).role === 'primary');
@@ -125,29 +123,8 @@ describe('a cluster that shiplog init has made', function () {
 
   /** Types lines of the page into one shell, which stops at the first failure. */
   function type(lines: readonly string[]): Promise<string> {
-    const adapted = lines.map((line) => withSiteBucket(line).replace(' --package shiplog-VERSION.tgz', ''));
+    const adapted = lines.map((line) => withSiteBucket(line).replace(/ --package \S+/, ''));
     return site.type(['set -e', ...adapted].join('\n'));
-  }
-
-  /** Runs the application from before `action` until after it. */
-  async function whileWriting(prefix: string, action: () => Promise<void>): Promise<void> {
-    const script = join(import.meta.dirname, 'init/application.ts');
-    const [program, ...args] = [...site.workstation.launcher, process.execPath, script];
-    const folder = join(site.home, 'shiplog-cluster/client');
-    const application = spawn(program, [...args, folder, prefix], { stdio: ['pipe', 'pipe', 'inherit'] });
-    site.workbench.addProcess(application);
-    const closed = once(application, 'close');
-    createInterface(application.stdout).on('line', (key) => acknowledged.push(key));
-    const untilMoreWrites = (): Promise<void> => {
-      const count = acknowledged.length + 10;
-      return eventually(() => acknowledged.length >= count);
-    };
-
-    await untilMoreWrites();
-    await action();
-    await untilMoreWrites();
-    application.stdin.end();
-    expect(await closed).to.deep.equal([0, null]);
   }
 
   async function expectAllWritesOn(address: string): Promise<void> {
@@ -170,18 +147,3 @@ describe('a cluster that shiplog init has made', function () {
     return new X509Certificate(handshake).serialNumber;
   }
 });
-
-/** Waits for a condition. A rejection counts as false, because a node may not listen yet. */
-async function eventually(condition: () => boolean | Promise<boolean>): Promise<void> {
-  const deadlineMs = performance.now() + 60_000;
-  let cause: unknown;
-  while (performance.now() < deadlineMs) {
-    try {
-      if (await condition()) return;
-    } catch (error) {
-      cause = error;
-    }
-    await setTimeout(250);
-  }
-  throw new Error(`this did not come true: ${String(condition)}`, { cause });
-}

@@ -1,8 +1,20 @@
 /** `config/systemd/install.sh`, in a mount namespace whose changes stay in a temporary directory. */
 import { type SpawnSyncReturns, spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { fakePackage } from '../cli/init/fake-package.ts';
 import { InitFolder, PROJECT } from '../cli/init/init-folder.ts';
 import { requires } from '../support/requires.ts';
 
@@ -12,8 +24,10 @@ for directory in /etc /usr /opt /srv; do
   mkdir -p "$SCRATCH$directory" "$SCRATCH$directory.work"
   mount -t overlay -o "lowerdir=$directory,upperdir=$SCRATCH$directory,workdir=$SCRATCH$directory.work" overlay $directory
 done
-mkdir -p /opt/shiplog
-mount --bind -o ro "$CHECKOUT" /opt/shiplog
+if [ -n "$CHECKOUT" ]; then
+  mkdir -p /opt/shiplog
+  mount --bind -o ro "$CHECKOUT" /opt/shiplog
+fi
 PATH=$SCRATCH:$PATH exec sh "$@"`;
 
 /** The stand-in records its calls. STATE is `active`, or the exit code of a node that is started. */
@@ -21,13 +35,13 @@ const SYSTEMCTL = `#!/bin/sh
 echo "$*" >>"$SCRATCH/calls"
 case $1 in
   is-active) [ "$STATE" = active ] ;;
-  start) [ "$STATE" = 0 ] ;;
+  start) [ "$STATE" = 0 ] || [ "$STATE" = active ] ;;
   show) echo "$STATE" ;;
 esac`;
 
 describe('config/systemd/install.sh', () => {
   let folder: InitFolder;
-  /** The machine has this directory at /opt/shiplog. */
+  /** The machine has this directory at /opt/shiplog, unless the path is empty. */
   let checkout: string;
 
   before(function () {
@@ -118,6 +132,7 @@ describe('config/systemd/install.sh', () => {
     const { status, stderr } = install('0');
     expect(stderr).to.include('prot is not a known option');
     expect(status).to.equal(78);
+    expect(readdirSync(onMachine('etc'))).to.deep.equal([]);
     expect(existsSync(onMachine('calls'))).to.equal(false);
   });
 
@@ -133,5 +148,102 @@ describe('config/systemd/install.sh', () => {
     rmSync(join(checkout, 'bin/shiplog'));
     expect(install('0').stderr).to.include('/opt/shiplog/bin/shiplog is missing');
     expect(existsSync(onMachine('etc/shiplog'))).to.equal(false);
+  });
+
+  it('takes over what init has changed, but no revoked token from an older folder', async () => {
+    install('0');
+    await folder.init('--add-token', 'shop');
+    cpSync(folder.path('node1'), onMachine('older'), { recursive: true });
+    await folder.init('--add-token', 'blog');
+    install('active');
+    expect(read('etc/shiplog/tokens')).to.include('name=shop').and.include('name=blog');
+    await folder.init('--revoke-token', 'shop', 'blog');
+    install('active');
+    cpSync(onMachine('older'), folder.path('node1'), { recursive: true });
+    expect(install('active').stdout).to.include('Kept /etc/shiplog/tokens');
+    expect(read('etc/shiplog/tokens')).not.to.include('name=');
+  });
+
+  it('stops if both init and the operator have changed a file', async () => {
+    install('0');
+    writeFileSync(onMachine('etc/shiplog/tokens'), '# edited', { flag: 'a' });
+    await folder.init('--add-token', 'shop');
+    const { status, stderr } = install('active');
+    expect(stderr).to.include('/etc/shiplog/tokens was edited, too');
+    expect(status).to.equal(1);
+    expect(read('etc/shiplog/tokens')).to.include('# edited');
+    install('active', ['--replace']);
+    expect(read('etc/shiplog/tokens')).to.equal(folder.read('shared/tokens'));
+  });
+
+  describe('with a package', () => {
+    beforeEach(() => {
+      checkout = '';
+    });
+
+    const give = (version: string, parts = {}): Promise<unknown> =>
+      folder.init('--package', fakePackage(folder.scratch, version, parts));
+    const installedManifest = (): string => read(`${readlinkSync(onMachine('opt/shiplog'))}/package.json`);
+
+    function expectRefusal(expected: string): void {
+      const { status, stderr } = install('0');
+      expect(stderr).to.include(expected);
+      expect(status).to.be.above(0);
+      expect(['etc', 'usr', 'opt', 'srv'].flatMap((name) => readdirSync(onMachine(name)))).to.deep.equal([]);
+    }
+
+    for (const [title, parts, expected] of [
+      ['is for another architecture', { top: 'shiplog-1.0.0-linux-mips' }, 'the bundle is for mips'],
+      ['needs a newer Node.js', { top: 'package' }, 'needs Node.js 999.0.0 or newer'],
+      ['does not run', { script: 'exit 1' }, 'does not run on this machine'],
+      [
+        'refuses the configuration',
+        { script: '[ $1 != config ] || { echo "bad $3" >&2; exit 78; }' },
+        'bad /etc/shiplog/node1.json',
+      ],
+    ] as const) {
+      it(`changes nothing if the package ${title}`, async () => {
+        await give('1.0.0', parts);
+        expectRefusal(expected);
+      });
+    }
+
+    it('changes nothing if the package was cut short', async () => {
+      await give('1.0.0');
+      const path = folder.path('node1/shiplog.tgz');
+      writeFileSync(path, readFileSync(path).subarray(0, -4));
+      expectRefusal('shiplog.tgz is damaged');
+    });
+
+    it('installs each newer version, an older one only on request, and keeps two', async () => {
+      for (const version of ['1.9.0', '1.10.0-rc1', '1.10.0']) {
+        await give(version);
+        expect(install('0').status).to.equal(0);
+        expect(installedManifest()).to.include(`"${version}"`);
+      }
+      await give('1.9.1');
+      expect(install('0').stdout).to.include('Kept Shiplog 1.10.0');
+      expect(install('active', ['--use-package']).status).to.equal(0);
+      expect(installedManifest()).to.include('1.9.1');
+      expect(readdirSync(onMachine('opt/shiplog-releases'))).to.have.length(2);
+    });
+
+    it('stops no node while the cluster is not ready', async () => {
+      await give('1.0.0');
+      install('0');
+      await give('1.1.0', { script: '[ $1 != init ] || exit 1' });
+      expect(install('active').stderr).to.include('nothing was installed');
+      expect(read('calls')).not.to.include('stop');
+      expect(installedManifest()).to.include('1.0.0');
+    });
+
+    it('brings back the old program and its files if it is interrupted', async () => {
+      await give('1.0.0');
+      install('0');
+      await folder.init('--add-token', 'shop');
+      await give('1.1.0', { script: '[ "$2" != --after-restart ] || kill -HUP $PPID' });
+      expect(install('active').stderr).to.include('went back to Shiplog 1.0.0, which runs again');
+      expect(read('etc/shiplog/tokens')).not.to.include('name=shop');
+    });
   });
 });

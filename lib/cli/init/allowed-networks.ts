@@ -3,6 +3,7 @@
  * needs to reach its own machines and stores.
  */
 import { BlockList, isIP } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
 import { parseArbiterUrl } from '../../arbiter/arbiter-location.ts';
 import { parseArchiveUrl } from '../../archive/stores/archive-location.ts';
 import { endpointOf } from '../../s3/s3-location.ts';
@@ -36,6 +37,10 @@ export function allowedNetworksOf(cluster: ClusterDescription): AllowedNetworks 
   if (publicNames.length > 0 && cluster.networks.length === 0) return { networks: ['any'], publicNames };
   const publicAddresses = hosts.filter((host) => isIP(host) !== 0 && !isPrivateAddress(host));
   return { networks: [...new Set([...cluster.networks, ...publicAddresses])], publicNames };
+}
+
+export function allowsSameNetworks(one: ClusterDescription, other: ClusterDescription): boolean {
+  return isDeepStrictEqual(allowedNetworksOf(one).networks, allowedNetworksOf(other).networks);
 }
 
 /** Accepts `any`, an IP address, or an address and the length of a prefix, such as `203.0.113.0/24`. */

@@ -8,8 +8,10 @@ import { readConfigFile } from '../../server/config/config-file.ts';
 import { MACHINE_NAME, type Machine, parseHost } from './machine.ts';
 
 export interface ClusterDescription {
-  /** The first node founds the cluster. */
+  /** The first node founds the cluster, unless `isFounded` is set. */
   readonly nodes: readonly Machine[];
+  /** The removal of a node sets this, and only a restore clears it. */
+  readonly isFounded?: boolean | undefined;
   readonly witness?: Machine | undefined;
   readonly arbiter?: string | undefined;
   readonly archive?: string | undefined;
@@ -28,6 +30,7 @@ const HOST = v.pipe(
 const MACHINE = v.object({ name: v.pipe(v.string(), v.regex(MACHINE_NAME)), host: HOST, port: WHOLE_NUMBER });
 const DESCRIPTION = v.object({
   nodes: v.pipe(v.array(MACHINE), v.nonEmpty()),
+  isFounded: v.optional(v.boolean()),
   witness: v.optional(MACHINE),
   arbiter: v.optional(v.string()),
   archive: v.optional(v.string()),

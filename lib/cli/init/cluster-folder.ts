@@ -4,7 +4,8 @@
  *   cluster.json                  the machines and the stores
  *   ca.key, ca.pem                the CA
  *   admin.token, monitor.token    for operators and Prometheus
- *   client/                       for applications: ca.pem, write.token, read.token, urls, and the Redis gateway's unit
+ *   client/                       for applications: ca.pem, write.token, read.token, urls, and the Redis gateway's files
+ *   tokens.d/                     the tokens that have a name
  *   shared/                       what every node gets: tokens, credentials, the package
  *   NAME/                         one machine's files, with install.sh
  */
@@ -20,16 +21,15 @@ import { formatToken, newToken, readTokens } from '../../server/config/token-fil
 import type { CommandContext } from '../command-context.ts';
 import { CertificateAuthority, newPrivateKey } from './certificate-authority.ts';
 import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
+import { DROP_IN_FILE, FolderEditor, type FolderPlace } from './folder-editor.ts';
 import { type MachineFacts, configurationOf, dropInOf, isWitness } from './machine-settings.ts';
-import { type Machine, isAddress, urlOfMachine } from './machine.ts';
-import { type Files, createFiles, createFolder, jsonText, replaceFiles } from './private-files.ts';
+import { type Machine, isAddress } from './machine.ts';
+import { type Files, createFiles, createFolder, jsonText, readFiles, replaceFiles } from './private-files.ts';
+import { rewritePeers } from './rewrite-peers.ts';
 import { SHARED_FILES } from './shared-files.ts';
 import { needsBucketKey } from './store-urls.ts';
 
-export interface FolderOptions {
-  readonly directory: string;
-  /** This is the program's `config/systemd`. */
-  readonly systemdDirectory: string;
+export interface FolderOptions extends FolderPlace {
   /** New certificates are valid for so many days. */
   readonly days: number;
   /** New nodes listen on this address instead of their own. */
@@ -43,8 +43,6 @@ export interface Renewal {
   readonly hasNewKey: boolean;
 }
 
-const SYSTEMD_FILES = ['install.sh', 'shiplog@.service', 'shiplog.sysusers.conf'];
-const DROP_IN_FILE = 'init.conf';
 /** These options decide how a node without data finds its cluster, so a restore keeps none of their old values. */
 const FOUNDING_OPTIONS = ['peers', 'firstPrimary', 'follow', 'newCluster', 'restore'];
 
@@ -52,11 +50,13 @@ export class ClusterFolder {
   readonly #context: CommandContext;
   readonly #options: FolderOptions;
   readonly #authority: CertificateAuthority;
+  readonly #editor: FolderEditor;
 
   private constructor(context: CommandContext, options: FolderOptions, authority: CertificateAuthority) {
     this.#context = context;
     this.#options = options;
     this.#authority = authority;
+    this.#editor = new FolderEditor(context.environment.disk, options);
   }
 
   /**
@@ -88,10 +88,11 @@ export class ClusterFolder {
   }
 
   /**
-   * Writes the folders of new nodes, which `cluster` already lists.
+   * Writes the folders of the nodes that are new in `cluster`.
    * @throws ShiplogError `bad-flag` if one of them exists.
    */
-  async add(cluster: ClusterDescription, added: readonly Machine[]): Promise<void> {
+  async add(before: ClusterDescription, cluster: ClusterDescription): Promise<void> {
+    const added = cluster.nodes.filter((node) => !before.nodes.includes(node));
     const { disk } = this.#context.environment;
     for (const { name } of added) {
       if (await disk.exists(this.#path(name))) {
@@ -102,15 +103,9 @@ export class ClusterFolder {
       }
     }
     const shared = await this.#readSharedFiles(cluster);
+    if (cluster.isFounded === true) await rewritePeers(this.#editor, before, cluster);
     for (const machine of added) await this.#createMachine(cluster, machine, shared);
-    await replaceFiles(this.#path(), { [DESCRIPTION_FILE]: jsonText(cluster) });
-
-    await this.#update('client', await this.#clientFiles(cluster));
-    // The drop-ins of the other machines have to let a public address of a new one through.
-    for (const machine of machinesOf(cluster)) {
-      const dropIn = dropInOf({ cluster, machine, sharedNames: Object.keys(shared) });
-      await this.#update(machine.name, { [DROP_IN_FILE]: dropIn });
-    }
+    await this.#editor.listMachines(cluster);
   }
 
   /**
@@ -135,26 +130,25 @@ export class ClusterFolder {
       });
       await this.renew(cluster, machine);
     }
-    await this.#update('client', await this.#clientFiles(cluster));
+    await this.#editor.update('client', {
+      ...(await this.#editor.clientFiles(cluster)),
+      ...packageIn(userFiles),
+    });
     await replaceFiles(this.#path(), { [DESCRIPTION_FILE]: jsonText(cluster) });
   }
 
   /** Removes the option `restore`. If it was never carried out, install.sh would refuse the running machine. */
-  async dropRestoreOrder({ name }: Machine): Promise<void> {
+  async dropRestoreOrder(machine: Machine): Promise<void> {
+    const { name } = machine;
     const path = this.#path(name, `${name}.json`);
     const { restore, ...others } = parseOptions(path, await readFile(path, 'utf8')).options;
-    if (restore !== undefined) await replaceFiles(this.#path(name), { [`${name}.json`]: jsonText(others) });
+    if (restore !== undefined)
+      await this.#editor.change(machine, `${name}.json`, jsonText(others), 'optional');
   }
 
   /** @throws ShiplogError `bad-config` if the machine's folder lacks what install.sh needs. */
-  async checkRenewable({ name }: Machine): Promise<void> {
-    for (const path of [this.#path(name), this.#path(name, `${name}.json`), this.#path(name, DROP_IN_FILE)]) {
-      if (await this.#context.environment.disk.exists(path)) continue;
-      throw new ShiplogError(
-        'bad-config',
-        `${path} is missing: put it back, or name the other machines after --renew`,
-      );
-    }
+  checkRenewable(machine: Machine): Promise<void> {
+    return this.#editor.checkComplete([machine], 'put it back, or name the other machines after --renew');
   }
 
   /**
@@ -167,7 +161,10 @@ export class ClusterFolder {
     const hasNewKey = !(await this.#context.environment.disk.exists(keyFile));
     if (hasNewKey) await createFiles(this.#path(name), { [`${name}.key`]: newPrivateKey() });
     const certificate = await this.#certify({ cluster, machine }, keyFile);
-    await replaceFiles(this.#path(name), { [`${name}.pem`]: certificate, ...(await this.#systemdFiles()) });
+    await replaceFiles(this.#path(name), {
+      [`${name}.pem`]: certificate,
+      ...(await this.#editor.systemdFiles()),
+    });
     return { until: new X509Certificate(certificate).validToDate, hasNewKey };
   }
 
@@ -201,7 +198,8 @@ export class ClusterFolder {
       'ca.pem': this.#authority.certificate,
       'write.token': secretOf(tokens, 'client-write'),
       'read.token': secretOf(tokens, 'client-read'),
-      ...(await this.#clientFiles(cluster)),
+      ...(await this.#editor.clientFiles(cluster)),
+      ...packageIn(userFiles),
     });
     const nodeFiles = { ...shared, ...(await this.#createWitness(cluster, userFiles)) };
     await createFiles(this.#path('shared'), nodeFiles);
@@ -229,7 +227,7 @@ export class ClusterFolder {
       await createFiles(directory, { [`${name}.key`]: newPrivateKey() });
       await createFiles(directory, {
         ...shared,
-        ...(await this.#systemdFiles()),
+        ...(await this.#editor.systemdFiles()),
         [DROP_IN_FILE]: dropInOf(facts),
         [`${name}.json`]: jsonText(this.#configurationOf(facts)),
         [`${name}.pem`]: await this.#certify(facts, join(directory, `${name}.key`)),
@@ -252,7 +250,7 @@ export class ClusterFolder {
       { ...facts, cluster: before, machine },
       undefined,
     );
-    const stored = await this.#readConfiguration(machine.name);
+    const stored = await this.#editor.readConfiguration(machine);
     const isKept = ([option, value]: [string, unknown]): boolean => {
       if (FOUNDING_OPTIONS.includes(option)) return false;
       const isEveryAddress =
@@ -264,13 +262,6 @@ export class ClusterFolder {
     return { ...fresh, ...Object.fromEntries(Object.entries(stored).filter(isKept)) };
   }
 
-  async #readConfiguration(name: string): Promise<Readonly<Record<string, unknown>>> {
-    const path = this.#path(name, `${name}.json`);
-    const { options, problems } = parseOptions(path, await readFile(path, 'utf8'));
-    if (problems.length > 0) throw new ShiplogError('bad-config', problems.join('; '));
-    return options;
-  }
-
   #certify(facts: Pick<MachineFacts, 'cluster' | 'machine'>, keyFile: string): Promise<string> {
     const { name, host } = facts.machine;
     const request = { name, keyFile, days: this.#options.days };
@@ -280,38 +271,13 @@ export class ClusterFolder {
     return this.#authority.issue({ ...request, hosts, scopes: ['replication', 'client-write'] });
   }
 
-  /** Replaces files in a folder, unless the operator has removed that folder. */
-  async #update(folder: string, files: Files): Promise<void> {
-    const path = this.#path(folder);
-    if (await this.#context.environment.disk.exists(path)) await replaceFiles(path, files);
-  }
-
   #newTokens(): readonly AccessToken[] {
     return SCOPES.map((scope) => newToken(scope, this.#context.environment.random));
   }
 
-  async #clientFiles({ nodes }: ClusterDescription): Promise<Files> {
-    const urls = nodes.map((node) => urlOfMachine(node));
-    return {
-      urls: `${urls.join('\n')}\n`,
-      'redis.env': `SHIPLOG_URL=${urls.join(',')}\n`,
-      ...(await readFiles(this.#options.systemdDirectory, ['shiplog-redis.service'])),
-    };
-  }
-
-  #systemdFiles(): Promise<Files> {
-    return readFiles(this.#options.systemdDirectory, SYSTEMD_FILES);
-  }
-
   #path(...names: readonly string[]): string {
-    return join(this.#options.directory, ...names);
+    return this.#editor.path(...names);
   }
-}
-
-async function readFiles(directory: string, names: readonly string[]): Promise<Files> {
-  const files: Record<string, Uint8Array> = {};
-  for (const name of names) files[name] = await readFile(join(directory, name));
-  return files;
 }
 
 function packageIn(files: Files): Files {

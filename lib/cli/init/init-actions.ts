@@ -1,16 +1,17 @@
-/** What `shiplog init` does: set up a cluster, restore one, add machines, and renew certificates. */
+/** What `shiplog init` does: set up a cluster, restore one, add machines, and renew certificates or the package. */
 import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
 import { ShiplogError } from '../../base/errors.ts';
 import type { CommandContext } from '../command-context.ts';
-import { allowedNetworksOf } from './allowed-networks.ts';
+import { allowedNetworksOf, allowsSameNetworks } from './allowed-networks.ts';
 import { type ClusterDescription, machinesOf, readDescription } from './cluster-description.ts';
 import { ClusterFolder, type FolderOptions } from './cluster-folder.ts';
-import { type Machine, WITNESS_NAME, parseHost, parseMachine } from './machine.ts';
-import { installCommands, statusCommand } from './next-commands.ts';
+import { FolderEditor } from './folder-editor.ts';
+import { type Machine, WITNESS_NAME, machineNamed, parseHost, parseMachine } from './machine.ts';
+import { suggestInstalling } from './next-commands.ts';
 import { type RestoreFlags, bucketFlagsOf, orderRestore, ownUrlsOf } from './order-restore.ts';
-import { type FileFlags, collectSharedFiles } from './shared-files.ts';
+import { readPackage } from './package-file.ts';
+import { type FileFlags, SHARED_FILES, collectSharedFiles } from './shared-files.ts';
 import { type StoreFlags, isBucketUrl, storeUrlsFrom } from './store-urls.ts';
 
 export interface NewClusterFlags extends StoreFlags, FileFlags {
@@ -123,24 +124,24 @@ export async function addMachines(
   const cluster = { ...before, nodes: [...before.nodes, ...added] };
   checkPlaceOfWitness(cluster);
   checkListenAddress(options.listenAddress, added);
-  await (await ClusterFolder.open(context, options)).add(cluster, added);
+  await (await ClusterFolder.open(context, options)).add(before, cluster);
 
   for (const { name } of added) terminal.success(`wrote ${join(directory, name)}`);
   terminal.note(
     `New nodes get the tokens in ${join(directory, 'shared/tokens')}, which must be the cluster's.`,
   );
-  terminal.note('Add the new URLs to `peers` on the other nodes. They need no restart for that.');
-  const isNetworkSame = isDeepStrictEqual(
-    allowedNetworksOf(before).networks,
-    allowedNetworksOf(cluster).networks,
-  );
+  const hasNewPeers = cluster.isFounded === true;
+  if (!hasNewPeers)
+    terminal.note('Add the new URLs to `peers` on the other nodes. They need no restart for that.');
+  const isNetworkSame = allowsSameNetworks(before, cluster);
   if (!isNetworkSame) {
     terminal.warn(
       'The other machines drop packets from the new address. Install them again, and restart each.',
     );
   }
   warnOfPublicNames(context, cluster);
-  suggestInstalling(context, directory, cluster, isNetworkSame ? added : [...machinesOf(before), ...added]);
+  const changed = hasNewPeers ? cluster.nodes : added;
+  suggestInstalling(context, directory, cluster, isNetworkSame ? changed : [...machinesOf(before), ...added]);
 }
 
 /** Renews the certificates of the named machines, or of all if `names` is empty. */
@@ -163,6 +164,27 @@ export async function renewCertificates(
     if (hasNewKey) terminal.warn(`${machine.name} has a new key. Run its install.sh with --replace.`);
   }
   suggestInstalling(context, directory, cluster, machines);
+}
+
+/** Gives all folders another package, and this program's scripts and units. */
+export async function replacePackage(
+  context: CommandContext,
+  options: FolderOptions,
+  file: string,
+): Promise<void> {
+  const { terminal, environment } = context;
+  const cluster = await readDescription(environment.disk, options.directory);
+  const machines = machinesOf(cluster);
+  const editor = new FolderEditor(environment.disk, options);
+  await editor.checkComplete(machines);
+  const files = { [SHARED_FILES.package]: await readPackage(environment.disk, file) };
+  for (const { name } of machines) await editor.update(name, { ...(await editor.systemdFiles()), ...files });
+  await editor.update('client', { ...(await editor.clientFiles(cluster)), ...files });
+  await editor.update('shared', files);
+
+  terminal.success(`put ${file} into the folders of ${options.directory}`);
+  terminal.note('Install one machine after the other, in any order.');
+  suggestInstalling(context, options.directory, cluster, machines.toReversed());
 }
 
 function parseNodes(texts: readonly string[], existing: readonly Machine[]): readonly Machine[] {
@@ -200,13 +222,6 @@ function checkListenAddress(address: string | undefined, machines: readonly Mach
   }
 }
 
-function machineNamed(machines: readonly Machine[], name: string): Machine {
-  const machine = machines.find((each) => each.name === name);
-  if (machine !== undefined) return machine;
-  const known = machines.map((each) => each.name).join(', ');
-  throw new ShiplogError('bad-flag', `there is no machine ${JSON.stringify(name)}, expected one of ${known}`);
-}
-
 function warnOfPublicNames({ terminal }: CommandContext, cluster: ClusterDescription): void {
   const { publicNames } = allowedNetworksOf(cluster);
   if (publicNames.length === 0 || cluster.networks.includes('any')) return;
@@ -221,15 +236,4 @@ function warnOfPublicNames({ terminal }: CommandContext, cluster: ClusterDescrip
         'The systemd unit drops the packets of other public networks, so connections to them time out.',
     );
   }
-}
-
-function suggestInstalling(
-  { terminal }: CommandContext,
-  directory: string,
-  cluster: ClusterDescription,
-  machines: readonly Machine[],
-): void {
-  const commands = machines.flatMap((machine) => installCommands(directory, machine));
-  terminal.note('\nNext:');
-  for (const command of [...commands, statusCommand(directory, cluster)]) terminal.write(`${command}\n`);
 }

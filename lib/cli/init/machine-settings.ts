@@ -54,7 +54,7 @@ export function isWitness({ cluster, machine }: Pick<MachineFacts, 'cluster' | '
 function clusterOptions({ cluster, machine }: MachineFacts): Options {
   const peers = cluster.nodes.map(urlOfMachine);
   return {
-    ...(peers.length > 1 && { peers, firstPrimary: peers[0] }),
+    ...(cluster.isFounded === true ? { peers } : peers.length > 1 && { peers, firstPrimary: peers[0] }),
     allowedHosts: [machine.name, ...cluster.aliases],
     ackDefault: 'step',
     archive: cluster.archive,

@@ -60,6 +60,14 @@ export function parseMachine(text: string, others: readonly Machine[], defaultNa
   return { name, host, port };
 }
 
+/** @throws ShiplogError `bad-flag` if no machine has the name. */
+export function machineNamed(machines: readonly Machine[], name: string): Machine {
+  const machine = machines.find((each) => each.name === name);
+  if (machine !== undefined) return machine;
+  const known = machines.map((each) => each.name).join(', ');
+  throw new ShiplogError('bad-flag', `there is no machine ${JSON.stringify(name)}, expected one of ${known}`);
+}
+
 /** Returns the normal form of a DNS name or an IP address, or undefined if the text is neither. */
 export function parseHost(text: string): string | undefined {
   if (isIP(text) === 4) return text;

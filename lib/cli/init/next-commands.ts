@@ -1,12 +1,39 @@
 /** Builds the shell commands that `shiplog init` suggests. */
 import { join } from 'node:path';
 import { IS_CHECKOUT } from '../../base/installation.ts';
+import type { CommandContext } from '../command-context.ts';
 import { commandLine, flagsOf } from '../terminal/command-line.ts';
 import type { ClusterDescription } from './cluster-description.ts';
 import { type Machine, bracketed, urlOfMachine } from './machine.ts';
 
+const PROGRAM = IS_CHECKOUT ? 'bin/shiplog' : 'shiplog';
+
+export function suggestInstalling(
+  { terminal }: CommandContext,
+  directory: string,
+  cluster: ClusterDescription,
+  machines: readonly Machine[],
+): void {
+  const commands = machines.flatMap((machine) => installCommands(directory, machine));
+  const status = adminCommand(directory, ['status', urlOfMachine(cluster.nodes[0]!)]);
+  terminal.note('\nNext:');
+  for (const command of [...commands, status]) terminal.write(`${command}\n`);
+}
+
+/** Returns a command that uses the admin token and the CA in the cluster's folder. */
+export function adminCommand(directory: string, words: readonly string[]): string {
+  return commandLine(
+    [PROGRAM, ...words],
+    flagsOf({ tokenFile: join(directory, 'admin.token'), caFile: join(directory, 'ca.pem') }),
+  );
+}
+
+export function initCommand(directory: string, flag: string): string {
+  return commandLine([PROGRAM, 'init', flag], { dir: directory });
+}
+
 /** Returns the commands that copy a machine's folder to that machine, and install it there. */
-export function installCommands(directory: string, { name, host }: Machine): readonly string[] {
+function installCommands(directory: string, { name, host }: Machine): readonly string[] {
   const folder = join(directory, name);
   // scp would read a relative path with a colon as a host, and one with a leading dash as a flag.
   const source = /^-|^[^/]*:/.test(folder) ? `./${folder}` : folder;
@@ -14,11 +41,4 @@ export function installCommands(directory: string, { name, host }: Machine): rea
     commandLine(['scp', '-r', source, `root@${bracketed(host)}:`], {}),
     commandLine(['ssh', `root@${host}`, 'sh', `${name}/install.sh`], {}),
   ];
-}
-
-export function statusCommand(directory: string, { nodes }: ClusterDescription): string {
-  return commandLine(
-    [IS_CHECKOUT ? 'bin/shiplog' : 'shiplog', 'status', urlOfMachine(nodes[0]!)],
-    flagsOf({ tokenFile: join(directory, 'admin.token'), caFile: join(directory, 'ca.pem') }),
-  );
 }

@@ -1,5 +1,5 @@
 /** Writes the files and folders of `shiplog init`. Most hold secrets, so only their owner may read them. */
-import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
 /** Maps the names of files to their content. */
@@ -42,6 +42,12 @@ export async function withScratchFolder<Result>(
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
+}
+
+export async function readFiles(directory: string, names: readonly string[]): Promise<Files> {
+  const files: Record<string, Uint8Array> = {};
+  for (const name of names) files[name] = await readFile(join(directory, name));
+  return files;
 }
 
 export function jsonText(value: object): string {

@@ -1,13 +1,13 @@
 /** Collects the user's files of which every node gets a copy: credentials, CAs and the package. */
 import { readBearerToken, readEtcdUser } from '../../arbiter/arbiter-credentials.ts';
 import { ShiplogError } from '../../base/errors.ts';
-import { GIB } from '../../base/limits.ts';
 import { CredentialFile } from '../../env/disk/credential-file.ts';
 import { variable } from '../../env/variables.ts';
 import { formatSetting } from '../../s3/aws-profile.ts';
 import { findS3Credentials } from '../../s3/s3-credentials.ts';
 import { certificatesIn, readTls } from '../../server/config/tls-files.ts';
 import type { CommandContext } from '../command-context.ts';
+import { readPackage } from './package-file.ts';
 import type { Files } from './private-files.ts';
 import { type StoreUrls, isBucketUrl, needsBucketKey } from './store-urls.ts';
 
@@ -33,8 +33,6 @@ export const SHARED_FILES = {
   package: 'shiplog.tgz',
 } as const;
 
-const GZIP_MAGIC = '1f8b';
-
 /**
  * Reads and checks the files. It contacts no store.
  * @throws ShiplogError `bad-flag` if a flag names a file that the stores don't use.
@@ -48,7 +46,9 @@ export async function collectSharedFiles(
   return {
     ...(await bucketFiles(context, flags, stores, flags.restore !== undefined)),
     ...(await arbiterFiles(context, flags, stores)),
-    ...(flags.package !== undefined && { [SHARED_FILES.package]: await readPackage(context, flags.package) }),
+    ...(flags.package !== undefined && {
+      [SHARED_FILES.package]: await readPackage(context.environment.disk, flags.package),
+    }),
   };
 }
 
@@ -164,10 +164,4 @@ async function arbiterCredentials(file: CredentialFile, arbiter: string): Promis
 /** Drops all else from the file of a CA, which may also hold the CA's key. */
 function onlyCertificates(pem: string): string {
   return `${certificatesIn(pem).join('\n')}\n`;
-}
-
-async function readPackage({ environment }: CommandContext, file: string): Promise<Uint8Array> {
-  const content = await environment.disk.readAll(file, GIB);
-  if (content.toString('hex', 0, 2) === GZIP_MAGIC && content.length <= GIB) return content;
-  throw new ShiplogError('bad-config', `${file} is no package, expected the file that \`npm pack\` writes`);
 }

@@ -1,7 +1,6 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { Command } from 'commander';
 import { addConfigCommand } from '../../../lib/cli/commands/config.ts';
@@ -9,6 +8,7 @@ import { PRIVATE_NETWORKS } from '../../../lib/cli/init/allowed-networks.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { requires } from '../../support/requires.ts';
 import { TestCa } from '../../support/test-ca.ts';
+import { fakePackage } from '../init/fake-package.ts';
 import { InitFolder, PROJECT } from '../init/init-folder.ts';
 import { createTestContext } from '../test-context.ts';
 
@@ -102,6 +102,8 @@ describe('shiplog init', () => {
       expect(new Set(keys.map(([, text]) => text)).size).to.equal(3);
       expect(readdirSync(folder.path('client'))).to.have.members([
         'ca.pem',
+        'install-gateway.sh',
+        'program.sh',
         'read.token',
         'redis.env',
         'shiplog-redis.service',
@@ -214,7 +216,7 @@ describe('shiplog init', () => {
         'Environment=AWS_SHARED_CREDENTIALS_FILE=/etc/shiplog/aws-credentials',
         'Environment=AWS_CA_BUNDLE=/etc/shiplog/bucket-ca.pem',
       ]);
-      const installed = /^for file in .* tokens [^;]*/m
+      const installed = /^ *for file in .* tokens [^;]*/m
         .exec(folder.read('node1/install.sh'))![0]
         .split(/\s+/);
       expect(readdirSync(folder.path('shared'))).to.have.length(7);
@@ -223,7 +225,7 @@ describe('shiplog init', () => {
 
     it("gives a witness the package, but neither the nodes' tokens nor the bucket's key", async () => {
       folder.variables = BUCKET_KEY;
-      const packageFile = folder.userFile('shiplog-1.tgz', gzipSync('package'));
+      const packageFile = fakePackage(folder.scratch, '1.0.0', { top: 'package' });
       await folder.init(...PAIR, '--witness', '10.0.0.3', '--archive', BUCKET, '--package', packageFile);
       const witnessFiles = Object.entries(folder.files()).filter(([name]) => name.startsWith('witness/'));
       for (const secret of [...folder.read('node1/tokens').match(/\S+$/gm)!, 'dummy-secret', 'AWS_']) {

@@ -78,13 +78,13 @@ export class Site {
 
   /**
    * Starts a machine and its enabled units. A machine that has run before still has its files.
-   * @param hasCheckout whether this checkout is installed at /opt/shiplog.
+   * @param checkoutAt is where the machine has this checkout.
    */
-  async boot(address: string, { hasCheckout = true } = {}): Promise<void> {
+  async boot(address: string, { checkoutAt = '/opt/shiplog' } = {}): Promise<void> {
     const directories = [`machines/${address}`, `layers/${address}`, 'cache'].map((name) =>
       this.workbench.path(name),
     );
-    const script = ['sh', join(import.meta.dirname, 'boot.sh'), ...directories, hasCheckout ? PROJECT : ''];
+    const script = ['sh', join(import.meta.dirname, 'boot.sh'), ...directories, PROJECT, checkoutAt];
     const machine = spawn('unshare', [...NEW_NAMESPACES, ...script], { stdio: ['pipe', 'pipe', 'inherit'] });
     this.workbench.addProcess(machine);
     // The stand-in for ssh finds a machine by its pid file, so no command runs before all mounts are in place.

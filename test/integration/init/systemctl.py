@@ -2,7 +2,7 @@
 """
 Stands in for systemctl on a test's machine, where systemd is not the first process.
 
-It runs an instance of a template unit as the installed unit and its drop-ins say: command line, user, environment, state
+It runs a service as the installed unit and its drop-ins say: command line, user, environment, state
 directory, readiness, reload, and restart after a failure. It applies neither the sandbox nor the watchdog.
 `systemctl boot` is its own command, and starts the enabled units.
 """
@@ -20,13 +20,17 @@ from shutil import chown
 UNITS = Path('/etc/systemd/system')
 ENABLED = UNITS / 'multi-user.target.wants'
 POLL_INTERVAL_S = 0.02
+# The account nobody stands in for DynamicUser=.
+DEFAULTS = {'User': 'nobody', 'Group': 'nogroup', 'UMask': '022', 'WorkingDirectory': '/', 'RestartPreventExitStatus': ''}
 
 
 class Unit:
     def __init__(self, name):
-        self.name = name.removesuffix('.service') + '.service'
-        prefix, self.instance = name.removesuffix('.service').split('@')
-        self.template = UNITS / f'{prefix}@.service'
+        self.name = Path(name).name.removesuffix('.service') + '.service'
+        prefix, at, self.instance = self.name.removesuffix('.service').partition('@')
+        self.template = UNITS / f'{prefix}{at}.service'
+        if Path(name).is_absolute() and not self.template.exists():
+            self.template.symlink_to(name)
         self.runtime = Path('/run/units', self.name)
         self.runtime.mkdir(parents=True, exist_ok=True)
         self.process = None
@@ -36,10 +40,10 @@ class Unit:
         drop_ins = [*UNITS.glob(f'{self.template.name}.d/*.conf'), *UNITS.glob(f'{self.name}.d/*.conf')]
         lines = [line for file in [self.template, *drop_ins] for line in file.read_text().splitlines()]
         values = [line.split('=', 1)[1] for line in lines if line.startswith(f'{setting}=')]
-        return [value.replace('%i', self.instance).replace('%S', '/var/lib') for value in values]
+        return [value.replace('%i', self.instance).replace('%S', '/var/lib').replace('%d', str(self.runtime)) for value in values]
 
     def value(self, setting):
-        return self.values(setting)[-1]
+        return [DEFAULTS.get(setting), *self.values(setting)][-1]
 
     def read(self, field):
         file = self.runtime / field
@@ -113,6 +117,8 @@ class Unit:
             notifications.bind(f'\0{self.name}')
             self.process = self.spawn()
             self.write('MainPID', self.process.pid)
+            if self.value('Type') != 'notify':
+                self.write('state', 'active')
             while self.process.poll() is None:
                 has_message, _, _ = select.select([notifications], [], [], POLL_INTERVAL_S)
                 if has_message and b'READY=1' in notifications.recv(4096):
@@ -127,6 +133,10 @@ class Unit:
             directory.mkdir(int(self.value('StateDirectoryMode'), 8), parents=True, exist_ok=True)
             chown(directory, user, group)
         variables = dict(word.split('=', 1) for value in self.values('Environment') for word in shlex.split(value))
+        for file in self.values('EnvironmentFile'):
+            variables.update(line.split('=', 1) for line in Path(file).read_text().splitlines())
+        for name, file in (value.split(':') for value in self.values('LoadCredential')):
+            self.write(name, Path(file).read_text())
         inherited = {name: os.environ[name] for name in ('PATH', 'NODE_COMPILE_CACHE')}
         return subprocess.Popen(
             shlex.split(self.value('ExecStart')),

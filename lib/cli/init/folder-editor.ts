@@ -1,0 +1,121 @@
+/**
+ * Changes the files in a cluster's folder, in such a way that install.sh takes the changes to the machines.
+ *
+ * install.sh must tell an outdated file on a machine from one that the operator has edited there. So each change adds
+ * a line to the file `changes` in the machine's folder: the SHA-256 of the former content, the file's name, and
+ * whether the machine needs the change.
+ */
+import { hash } from 'node:crypto';
+import { readFile, rm } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { ShiplogError } from '../../base/errors.ts';
+import type { Disk } from '../../env/disk/disk.ts';
+import { parseOptions } from '../../server/config/parse-options.ts';
+import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
+import { dropInOf } from './machine-settings.ts';
+import { type Machine, urlOfMachine } from './machine.ts';
+import { type Files, createFiles, jsonText, readFiles, replaceFiles } from './private-files.ts';
+
+export interface FolderPlace {
+  readonly directory: string;
+  /** This is the program's `config/systemd`. */
+  readonly systemdDirectory: string;
+}
+
+export const DROP_IN_FILE = 'init.conf';
+const CHANGES_FILE = 'changes';
+const NODE_FILES = ['install.sh', 'program.sh', 'shiplog@.service', 'shiplog.sysusers.conf'];
+const GATEWAY_FILES = ['install-gateway.sh', 'program.sh', 'shiplog-redis.service'];
+
+export class FolderEditor {
+  readonly #disk: Disk;
+  readonly #place: FolderPlace;
+
+  constructor(disk: Disk, place: FolderPlace) {
+    this.#disk = disk;
+    this.#place = place;
+  }
+
+  path(...names: readonly string[]): string {
+    return join(this.#place.directory, ...names);
+  }
+
+  /** Returns the text of a file, which is empty if the file is missing. */
+  async read(...names: readonly string[]): Promise<string> {
+    const path = this.path(...names);
+    return (await this.#disk.exists(path)) ? readFile(path, 'utf8') : '';
+  }
+
+  /** Writes a file that no machine gets, and its folder if that is missing. */
+  async write(file: string, text: string): Promise<void> {
+    const directory = this.path(dirname(file));
+    await createFiles(directory, {});
+    await replaceFiles(directory, { [basename(file)]: text });
+  }
+
+  remove(name: string): Promise<void> {
+    return rm(this.path(name), { recursive: true, force: true });
+  }
+
+  /** Replaces files in a folder, unless the operator has removed that folder. */
+  async update(folder: string, files: Files): Promise<void> {
+    const path = this.path(folder);
+    if (await this.#disk.exists(path)) await replaceFiles(path, files);
+  }
+
+  /** Changes a machine's file. The scripts are renewed, because those of earlier releases would keep the old file. */
+  async change(
+    { name }: Machine,
+    file: string,
+    text: string,
+    need: 'required' | 'optional' = 'required',
+  ): Promise<void> {
+    const former = await this.read(name, file);
+    if (former === text) return;
+    await replaceFiles(this.path(name), {
+      ...(await this.systemdFiles()),
+      [CHANGES_FILE]: `${await this.read(name, CHANGES_FILE)}${hash('sha256', former)} ${file} ${need}\n`,
+      [file]: text,
+    });
+  }
+
+  /** @throws ShiplogError `bad-config` if a machine's folder lacks what install.sh needs. */
+  async checkComplete(machines: readonly Machine[], advice = 'put it back'): Promise<void> {
+    for (const { name } of machines) {
+      for (const path of [this.path(name), this.path(name, `${name}.json`), this.path(name, DROP_IN_FILE)]) {
+        if (!(await this.#disk.exists(path)))
+          throw new ShiplogError('bad-config', `${path} is missing: ${advice}`);
+      }
+    }
+  }
+
+  async readConfiguration({ name }: Machine): Promise<Readonly<Record<string, unknown>>> {
+    const path = this.path(name, `${name}.json`);
+    const { options, problems } = parseOptions(path, await readFile(path, 'utf8'));
+    if (problems.length > 0) throw new ShiplogError('bad-config', problems.join('; '));
+    return options;
+  }
+
+  /** Writes the addresses of the machines into the allowed networks, the clients' files and the description. */
+  async listMachines(cluster: ClusterDescription): Promise<void> {
+    const sharedNames = await this.#disk.list(this.path('shared'));
+    for (const machine of machinesOf(cluster)) {
+      await this.update(machine.name, { [DROP_IN_FILE]: dropInOf({ cluster, machine, sharedNames }) });
+    }
+    await this.update('client', await this.clientFiles(cluster));
+    await this.write(DESCRIPTION_FILE, jsonText(cluster));
+  }
+
+  async clientFiles({ nodes }: ClusterDescription): Promise<Files> {
+    const urls = nodes.map((node) => urlOfMachine(node));
+    return {
+      urls: `${urls.join('\n')}\n`,
+      'redis.env': `SHIPLOG_URL=${urls.join(',')}\n`,
+      ...(await readFiles(this.#place.systemdDirectory, GATEWAY_FILES)),
+    };
+  }
+
+  systemdFiles(): Promise<Files> {
+    return readFiles(this.#place.systemdDirectory, NODE_FILES);
+  }
+}

@@ -1,0 +1,74 @@
+/** `shiplog init --remove` takes nodes out of a cluster's folder, and says how the running cluster lets them go. */
+import { ShiplogError } from '../../base/errors.ts';
+import type { CommandContext } from '../command-context.ts';
+import { type ClusterDescription, machinesOf, readDescription } from './cluster-description.ts';
+import { FolderEditor, type FolderPlace } from './folder-editor.ts';
+import { allowsSameNetworks } from './allowed-networks.ts';
+import { type Machine, machineNamed, urlOfMachine } from './machine.ts';
+import { adminCommand, suggestInstalling } from './next-commands.ts';
+import { rewritePeers } from './rewrite-peers.ts';
+
+export async function removeMachines(
+  context: CommandContext,
+  place: FolderPlace,
+  names: readonly string[],
+): Promise<void> {
+  const { terminal, environment } = context;
+  const before = await readDescription(environment.disk, place.directory);
+  const removed = [...new Set(names.map((name) => machineNamed(machinesOf(before), name)))];
+  const cluster = without(before, removed);
+  const editor = new FolderEditor(environment.disk, place);
+  await rewritePeers(editor, before, cluster);
+  for (const { name } of removed) await editor.remove(name);
+  await editor.listMachines(cluster);
+
+  for (const { name } of removed) terminal.success(`removed ${name} from ${place.directory}`);
+  terminal.note('From now on, a node without data only joins this cluster, and never founds one.');
+  if (cluster.nodes.length === 1) terminal.warn('One node is left. Give it a replica with --add.');
+  suggestForgetting(context, place.directory, cluster, removed);
+  const changed = allowsSameNetworks(before, cluster) ? cluster.nodes : machinesOf(cluster);
+  suggestInstalling(context, place.directory, cluster, changed);
+  terminal.note(
+    `\nGive applications the new ${editor.path('client')}. ` +
+      'If others can get at a removed disk, replace all tokens with --rotate-token, and the keys of your stores.',
+  );
+}
+
+function without(cluster: ClusterDescription, removed: readonly Machine[]): ClusterDescription {
+  if (removed.length === 0)
+    throw new ShiplogError('bad-flag', 'no machine is named, expected a name such as node1');
+  if (removed.some((machine) => machine === cluster.witness)) {
+    throw new ShiplogError(
+      'bad-flag',
+      'the nodes need the witness as their arbiter: to replace its machine, install its folder on another with the same address',
+    );
+  }
+  const nodes = cluster.nodes.filter((node) => !removed.includes(node));
+  if (nodes.length === 0) {
+    throw new ShiplogError(
+      'bad-flag',
+      'no node would be left: first add one with --add, or use --restore if all are lost',
+    );
+  }
+  const networks = cluster.networks.filter((network) => !removed.some(({ host }) => host === network));
+  return { ...cluster, nodes, networks, isFounded: true };
+}
+
+function suggestForgetting(
+  { terminal }: CommandContext,
+  directory: string,
+  cluster: ClusterDescription,
+  removed: readonly Machine[],
+): void {
+  const url = urlOfMachine(cluster.nodes[0]!);
+  if (cluster.arbiter === undefined) {
+    terminal.note('\nIf you have removed the primary, promote another node:');
+    terminal.write(`${adminCommand(directory, ['promote', url])}\n`);
+  }
+  for (const { name, host } of removed) {
+    terminal.note(
+      `\nIf ${host} still runs or comes back, run \`systemctl disable --now shiplog@${name}\` there. Let the cluster forget it:`,
+    );
+    terminal.write(`${adminCommand(directory, ['forget', name, '--url', url])}\n`);
+  }
+}

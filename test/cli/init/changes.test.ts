@@ -1,0 +1,137 @@
+import { appendFileSync, readFileSync, rmSync } from 'node:fs';
+import { gzipSync } from 'node:zlib';
+import { expect } from 'chai';
+import { rejectionOf } from '../../env/rejection.ts';
+import { freePort } from '../../support/free-port.ts';
+import { requires } from '../../support/requires.ts';
+import { fakePackage } from './fake-package.ts';
+import { InitFolder } from './init-folder.ts';
+
+describe("shiplog init, when it changes a cluster's folder", () => {
+  let folder: InitFolder;
+
+  before(function () {
+    requires(this, 'openssl');
+  });
+  beforeEach(() => {
+    folder = new InitFolder();
+  });
+  afterEach(() => folder.remove());
+
+  const filesWith = (text: string): readonly string[] =>
+    Object.entries(folder.files())
+      .filter(([, content]) => content.includes(text))
+      .map(([name]) => name);
+
+  it("leaves a removed address nowhere, and keeps the operator's options", async () => {
+    await folder.init('203.0.113.1', '10.0.0.2', '--witness', '10.0.0.9', '--allow', '203.0.113.1');
+    folder.userFile(
+      'cluster/node2/node2.json',
+      JSON.stringify({ ...folder.configuration('node2'), logLevel: 'debug' }),
+    );
+    const { stdout } = await folder.init('--remove', 'node1');
+    expect(filesWith('203.0.113.1')).to.deep.equal([]);
+    expect(folder.configuration('node2')).to.include({ logLevel: 'debug' });
+    expect(stdout).to.include('forget node1 --url https://10.0.0.2:4455').and.not.include('promote');
+  });
+
+  for (const [removed, left, url] of [
+    ['node1', 'node2', 'https://10.0.0.2:4455'],
+    ['node2', 'node1', 'https://10.0.0.1:4455'],
+  ] as const) {
+    it(`lets no node found a cluster once ${removed} is removed`, async () => {
+      await folder.init('10.0.0.1', '10.0.0.2');
+      await folder.init('--remove', removed);
+      expect(folder.configuration(left)['peers']).to.deep.equal([url]);
+      await folder.init('--add', 'new=10.0.0.3');
+      for (const name of [left, 'new'])
+        expect(folder.configuration(name)['peers']).to.deep.equal([url, 'https://10.0.0.3:4455']);
+      expect(filesWith('firstPrimary')).to.deep.equal([]);
+    });
+  }
+
+  it('keeps the rights of a named token through a change and a rotation, and revokes both secrets', async () => {
+    await folder.init('10.0.0.1', '--witness', '10.0.0.9');
+    await folder.init('--add-token', 'shop', '--prefix', 'a b/');
+    const first = folder.read('tokens.d/shop.token');
+    await folder.init('--change-token', 'shop', '--scope', 'client-read');
+    const { stdout, stderr } = await folder.init('--rotate-token', 'shop');
+    const second = folder.read('tokens.d/shop.token');
+    expect(second).not.to.equal(first);
+    for (const secret of [first, second]) {
+      expect(filesWith(`client-read name=shop prefix=a%20b/ ${secret}`)).to.have.members([
+        'shared/tokens',
+        'node1/tokens',
+      ]);
+      expect(stdout + stderr).not.to.include(secret.trim());
+    }
+    await folder.init('--revoke-token', 'shop');
+    expect([...filesWith('name=shop'), ...filesWith(second)]).to.deep.equal([]);
+  });
+
+  it('retires only the tokens that it has replaced, and warns of a machine that is down', async () => {
+    await folder.init(`127.0.0.1:${await freePort()}`);
+    const byHand = `# backup\nclient-read ${'x'.repeat(32)} # nightly\n`;
+    for (const name of ['shared', 'node1']) appendFileSync(folder.path(`${name}/tokens`), byHand);
+    const old: string[] = [];
+    while (old.length < 2) {
+      old.push(folder.read('client/read.token'));
+      await folder.init('--rotate-token', 'client-read');
+    }
+    expect((await folder.init('--retire-tokens')).stderr).to.include("node1 can't be asked");
+    expect(old.flatMap(filesWith)).to.deep.equal([]);
+    expect(folder.read('node1/tokens')).to.include(byHand).and.include(folder.read('client/read.token'));
+  });
+
+  it('gives a new package to all machines, also to later ones and to applications', async () => {
+    await folder.init('10.0.0.1', '--witness', '10.0.0.9');
+    const file = fakePackage(folder.scratch, '2.0.0');
+    await folder.init('--package', file);
+    await folder.init('--add', '10.0.0.2');
+    for (const name of ['node1', 'node2', 'witness', 'client']) {
+      expect(readFileSync(folder.path(`${name}/shiplog.tgz`))).to.deep.equal(readFileSync(file));
+    }
+  });
+
+  it('refuses bad input, and changes nothing', async () => {
+    await folder.init('10.0.0.1', '10.0.0.2', '--witness', '10.0.0.9');
+    await folder.init('--add-token', 'shop', '--prefix', 'shop/');
+    rmSync(folder.path('witness/init.conf'));
+    const before = folder.files();
+    for (const [line, expected] of [
+      ['--remove', 'no machine is named'],
+      ['--remove node1 node7', 'expected one of node1, node2'],
+      ['--remove node1 node2', 'no node would be left'],
+      ['--remove witness', 'need the witness'],
+      ['--remove node1 --add', 'cannot be used with --add'],
+      ['--add-token Shop', 'is taken'],
+      ['--add-token admin', 'is taken'],
+      ['--add-token ../x', 'invalid name'],
+      ['--add-token a --prefix=', 'invalid prefix'],
+      ['--add-token a b', 'no further argument'],
+      ['--change-token shop', 'needs --scope'],
+      ['--change-token shop --scope admin', 'has a prefix'],
+      ['--rotate-token shop blog', 'no such token'],
+      ['--rotate-token shop witness', 'init.conf is missing'],
+      ['--rotate-token shop --prefix a/', 'needs --add-token'],
+      ['--revoke-token shop replication', 'replace it with --rotate-token'],
+      ['--package file --alias kv', 'cannot be used with --alias'],
+    ] as const) {
+      expect((await rejectionOf(folder.init(...line.split(' ')))).message, line).to.include(expected);
+    }
+    expect(folder.files()).to.deep.equal(before);
+  });
+
+  it('refuses a damaged package, and another archive', async () => {
+    const cut = readFileSync(fakePackage(folder.scratch, '2.0.0')).subarray(0, -4);
+    for (const [content, expected] of [
+      [cut, 'is damaged'],
+      [gzipSync('photos/'), 'is no package'],
+    ] as const) {
+      const refusal = await rejectionOf(
+        folder.init('10.0.0.1', '--package', folder.userFile('file', content)),
+      );
+      expect(refusal.message).to.include(expected);
+    }
+  });
+});

@@ -1,0 +1,51 @@
+import { expect } from 'chai';
+import { obstacleToRestart } from '../../../lib/cli/init/restart-readiness.ts';
+import type { StatusDocument } from '../../../lib/client/admin/status-document.ts';
+import { failoverStatus } from '../../support/failover-status.ts';
+
+describe('obstacleToRestart', () => {
+  const members = [
+    { nodeId: 'a', name: 'a' },
+    { nodeId: 'b', name: 'b' },
+  ];
+  const statusOf = (fields: object): StatusDocument =>
+    ({ clusterId: 'c', epoch: { id: 'e' }, members, followers: [], ...fields }) as unknown as StatusDocument;
+
+  for (const [title, ofPrimary, ofReplica, expected] of [
+    ['accepts a pair with little lag', {}, {}, undefined],
+    [
+      'accepts paused failover',
+      { failover: failoverStatus({ kind: 'paused', reason: 'paused' }) },
+      {},
+      undefined,
+    ],
+    [
+      'ignores an embedded replica',
+      { followers: [{ nodeId: 'b', neverTakesOver: true }] },
+      { nodeId: 'x' },
+      undefined,
+    ],
+    ['waits for a primary', { state: 'fenced' }, {}, 'no primary answers'],
+    ['waits for a silent member', {}, { nodeId: 'x' }, 'b does not answer'],
+    ['waits for a snapshot', {}, { state: 'bootstrapping' }, 'b is bootstrapping'],
+    ['waits for a connection', {}, { upstream: { connected: false } }, 'b does not follow a'],
+    ['waits for a replica that lags', {}, { upstream: { connected: true, lagMs: 9_000 } }, 'b is behind'],
+    [
+      'waits for the arbiter',
+      { failover: failoverStatus({ kind: 'arbiter-down', reason: 'down' }) },
+      {},
+      'down',
+    ],
+  ] as const) {
+    it(title, () => {
+      const primary = statusOf({ ...members[0], state: 'primary', ...ofPrimary });
+      const replica = statusOf({
+        ...members[1],
+        state: 'following',
+        upstream: { connected: true, lagMs: 5 },
+        ...ofReplica,
+      });
+      expect(obstacleToRestart(primary, [primary, replica])).to.equal(expected);
+    });
+  }
+});

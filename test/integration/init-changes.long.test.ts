@@ -1,0 +1,209 @@
+/**
+ * Upgrades, tokens and removals, with the commands that `shiplog init` prints, while an application writes. Each test
+ * goes on from the one before. A site has no registry, so its programs link to this checkout's dependencies.
+ */
+import { expect } from 'chai';
+import packageJson from '../../package.json' with { type: 'json' };
+import type { StatusDocument } from '../../lib/client/admin/status-document.ts';
+import { fakePackage } from '../cli/init/fake-package.ts';
+import { rejectionOf } from '../env/rejection.ts';
+import { PROJECT } from '../package/user-machine.ts';
+import { checkOut, isInHistory } from '../support/previous-version.ts';
+import { requires, skipNaming } from '../support/requires.ts';
+import { eventually } from './init/eventually.ts';
+import { linesUnder } from './init/production-page.ts';
+import { SITE_REQUIREMENTS, Site } from './init/site.ts';
+import { whileWriting } from './init/while-writing.ts';
+
+const [FIRST, SECOND, THIRD] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
+const OLD = { version: '0.18.0', commit: 'c2a9c26' };
+const CHECKOUT = '/opt/checkout';
+const BUNDLE = 'shiplog-VERSION-linux-x64.tar.gz';
+
+describe('changes to a cluster that shiplog init has made', function () {
+  this.bail(true).timeout(240_000);
+  let site: Site;
+  let round = 0;
+
+  before(function () {
+    requires(this, ...SITE_REQUIREMENTS);
+  });
+  afterEach(function () {
+    if (this.currentTest?.isFailed()) console.log(site.journals());
+  });
+
+  describe(`a pair of ${OLD.version} without an arbiter`, () => {
+    before(async function () {
+      if (!isInHistory(OLD)) skipNaming(this, `needs the commit ${OLD.commit}`);
+      await openSite();
+      checkOut(OLD, `${site.home}/old`);
+      for (const address of [FIRST, SECOND]) {
+        await site.type(`scp -r old root@${address}:`);
+        await on(
+          address,
+          `mv old /opt/shiplog && ln -sfn ${CHECKOUT}/node_modules /opt/shiplog/node_modules`,
+        );
+      }
+      await follow(await site.type(`old/bin/shiplog init ${FIRST} ${SECOND}`));
+      await eventually(async () => (await statusOf(SECOND)).inStep === true);
+    });
+    after(() => site?.close());
+
+    it('keeps the old version if the new one does not start', async () => {
+      const broken = fakePackage(site.home, '99.0.0', { script: '[ $1 != serve ] || exit 70' });
+      await underWrites(async () => {
+        const { message } = await rejectionOf(init(`--package ${broken}`));
+        expect(message).to.include(`went back to Shiplog ${OLD.version}, which runs again`);
+      });
+      expect(await statusOf(SECOND)).to.include({ version: OLD.version });
+    });
+
+    it('upgrades with the primary first, which hands over', async () => {
+      await underWrites(async () => {
+        const said = await follow(linesUnder('Upgrade').join('\n'));
+        expect(said).to.include('node1 hands over to node2').and.include('node2 hands over to node1');
+      });
+      for (const address of [FIRST, SECOND])
+        expect(await statusOf(address)).to.include({ version: packageJson.version });
+    });
+
+    it("runs the gateway on an application's machine", async () => {
+      await site.type(`scp -r shiplog-cluster/client root@${THIRD}:`);
+      await on(THIRD, 'sh client/install-gateway.sh');
+      const set = String.raw`printf "SET a 1\r\nQUIT\r\n" | curl -sS --max-time 10 telnet://127.0.0.1:6379`;
+      await eventually(async () => (await on(THIRD, set)) === '+OK\r\n+OK\r\n');
+      expect(await on(THIRD, 'sh client/install-gateway.sh')).to.include('is up to date');
+    });
+
+    it('replaces the dead founder by a machine with another address', async () => {
+      await underWrites(async () => {
+        await site.kill(FIRST);
+        await init('--remove node1');
+        await init(`--add ${THIRD}`);
+        await eventually(async () => (await statusOf(THIRD)).inStep === true);
+      });
+      expect((await statusOf(SECOND)).members.map(({ name }) => name)).to.have.members(['node2', 'node3']);
+      expect(await on(SECOND, 'cat /etc/shiplog/node2.json'))
+        .to.include(THIRD)
+        .and.not.include(FIRST);
+    });
+
+    it('founds no second cluster when the disks of all nodes are missing', async () => {
+      const nodes = [
+        [THIRD, 'node3'],
+        [SECOND, 'node2'],
+      ] as const;
+      for (const [address, name] of nodes)
+        await on(address, `systemctl stop shiplog@${name} && rm -r /var/lib/shiplog`);
+      for (const [address, name] of nodes) {
+        const unit = `shiplog@${name}`;
+        expect(
+          await on(address, `systemctl start ${unit} || systemctl show --property ExecMainStatus ${unit}`),
+        ).to.equal('75\n');
+      }
+    });
+  });
+
+  describe('a pair with a witness', () => {
+    before(async () => {
+      await openSite();
+      await init(`${FIRST} ${SECOND} --witness ${THIRD} --package ${BUNDLE}`);
+      await untilReadyToFailOver();
+    });
+    after(() => site?.close());
+
+    it('adds a token, rotates those of the cluster, and revokes the added one', async () => {
+      const codeOf = (address: string, tokenFile: string, path: string): Promise<string> =>
+        curl(address, path, tokenFile, `-o /dev/null -w '%{http_code}'`);
+      const pid = 'systemctl show --property MainPID shiplog@node1';
+      const pidBefore = await on(FIRST, pid);
+      await underWrites(async () => {
+        await site.type('bin/shiplog init --add-token shop --prefix shop/ && cp -r shiplog-cluster old');
+        const commands = await site.type(
+          'bin/shiplog init --rotate-token client-write admin replication witness',
+        );
+        expect((await rejectionOf(init('--retire-tokens'))).message).to.include(
+          'does not accept the new tokens yet',
+        );
+        await follow(commands);
+        expect(await codeOf(FIRST, 'old/tokens.d/shop.token', 'get/shop/a')).to.equal('404');
+        expect(await codeOf(FIRST, 'old/tokens.d/shop.token', 'get/blog/a')).to.equal('403');
+        expect(await codeOf(FIRST, 'old/client/write.token', 'status')).to.equal('200');
+        await site.type('bin/shiplog init --revoke-token shop');
+        await init('--retire-tokens');
+      });
+      await site.type(`sed -n 's/^replication //p' old/shared/tokens >old/replication.token`);
+      for (const name of ['tokens.d/shop', 'client/write', 'admin', 'replication']) {
+        expect(await codeOf(SECOND, `old/${name}.token`, 'status'), name).to.equal('401');
+      }
+      expect(await codeOf(THIRD, 'old/shared/arbiter-credentials', 'status')).to.equal('401');
+      expect(await on(FIRST, pid)).to.equal(pidBefore);
+      await untilReadyToFailOver();
+    });
+
+    it('upgrades the witness, the replica and the primary', async () => {
+      await makeBundle('99.0.0');
+      await underWrites(async () => {
+        expect(await init(`--package ${BUNDLE}`)).to.include('shiplog@witness runs Shiplog 99.0.0');
+      });
+      for (const address of [FIRST, SECOND])
+        expect(await statusOf(address)).to.include({ version: '99.0.0' });
+    });
+  });
+
+  async function openSite(): Promise<void> {
+    site = await Site.open();
+    await Promise.all([FIRST, SECOND, THIRD].map((address) => site.boot(address, { checkoutAt: CHECKOUT })));
+    await makeBundle(packageJson.version);
+  }
+
+  async function makeBundle(version: string): Promise<void> {
+    const top = `shiplog-${version}-linux-${process.arch}`;
+    await site.type(`set -e
+      mkdir ${top}
+      for name in bin lib config docs; do cp -r '${PROJECT}'/$name ${top}; done
+      sed 's/"version": "[^"]*"/"version": "${version}"/' '${PROJECT}/package.json' >${top}/package.json
+      ln -s ${CHECKOUT}/node_modules ${top}
+      tar -czf ${BUNDLE} ${top}`);
+  }
+
+  /** Runs `shiplog init`, and then the commands that it prints. */
+  async function init(args: string): Promise<string> {
+    return follow(await site.type(`bin/shiplog init ${args}`));
+  }
+
+  function follow(commands: string): Promise<string> {
+    const unattended = commands.replace(' promote ', ' promote --yes ').replace(/^.*shiplog status .*$/m, '');
+    return site.type(`set -e; exec 2>&1\n${unattended}`);
+  }
+
+  function on(address: string, command: string): Promise<string> {
+    return site.type(`ssh root@${address} '${command}'`);
+  }
+
+  /** Expects that no write fails during the action, and that none is lost. */
+  async function underWrites(action: () => Promise<void>): Promise<void> {
+    round += 1;
+    const { length } = await whileWriting(site, `${round}/`, action);
+    await eventually(async () => (await statusOf(SECOND)).inStep === true);
+    expect(await curl(SECOND, `get/${round}/[0-${length - 1}]`)).to.equal('written'.repeat(length));
+  }
+
+  function untilReadyToFailOver(): Promise<void> {
+    return eventually(async () => (await statusOf(FIRST)).failover?.isPossible === true);
+  }
+
+  async function statusOf(address: string): Promise<StatusDocument> {
+    return JSON.parse(await curl(address, 'status')) as StatusDocument;
+  }
+
+  function curl(
+    address: string,
+    path: string,
+    tokenFile = 'shiplog-cluster/admin.token',
+    flags = '',
+  ): Promise<string> {
+    const access = `--cacert shiplog-cluster/ca.pem -H "Authorization: Bearer $(cat ${tokenFile})"`;
+    return site.type(`curl -sS --max-time 10 ${access} ${flags} 'https://${address}:4455/${path}'`);
+  }
+});

@@ -1,0 +1,16 @@
+import { setTimeout } from 'node:timers/promises';
+
+/** Waits for a condition. A rejection counts as false, because a node may not listen yet. */
+export async function eventually(condition: () => boolean | Promise<boolean>): Promise<void> {
+  const deadlineMs = performance.now() + 60_000;
+  let cause: unknown;
+  while (performance.now() < deadlineMs) {
+    try {
+      if (await condition()) return;
+    } catch (error) {
+      cause = error;
+    }
+    await setTimeout(250);
+  }
+  throw new Error(`this did not come true: ${String(condition)}`, { cause });
+}
