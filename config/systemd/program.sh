@@ -22,7 +22,7 @@ begin() {
   flock -n 9 || fail "another install.sh runs on this machine: wait until it has ended"
   stage=$(mktemp -d /opt/.shiplog-install.XXXXXX)
   chmod 755 "$stage"
-  on_trial=no previous=
+  on_trial=no previous='' aside=''
   trap finish EXIT
   trap 'exit 1' HUP INT PIPE TERM
 }
@@ -66,6 +66,7 @@ choose_program() {
   installed=$(as_unit $program --version 2>/dev/null) || installed=
   if [ -n "$installed" ] && [ "$use_package" = no ] && ! is_older "$installed" "$version"; then
     echo "Kept Shiplog $installed, because the package ($version) is not newer. --use-package installs it."
+    version=$installed
     return
   fi
   if [ ! -L $home ] && mountpoint -q $home; then
@@ -126,7 +127,11 @@ begin_trial() {
 
 roll_back() {
   systemctl stop "$unit"
-  [ -z "$previous" ] || link_home "$previous"
+  if [ -n "$aside" ]; then
+    rm -f $home && mv -T "$aside" $home
+  elif [ -n "$previous" ]; then
+    link_home "$previous"
+  fi
   tar -xf "$stage/backup/files.tar" -C /
   systemctl daemon-reload
   if systemctl start "$unit"; then outcome='runs again'; else outcome='does not start either'; fi
@@ -137,6 +142,7 @@ roll_back() {
 end_trial() {
   on_trial=no
   [ -n "$previous" ] || return 0
+  [ -z "$aside" ] || echo "The former program is now in $aside."
   for directory in "$releases"/*; do
     [ "$directory" != "$release" ] && [ "$directory" != "$previous" ] || continue
     # As an argument, the pattern would be found in grep's own command line.
@@ -156,7 +162,6 @@ install_program() {
       aside=$(mktemp -d $home.old-XXXX)
       mv -T $home "$aside"
       previous=$aside
-      echo "The former program is now in $previous."
     fi
     link_home "$release"
   fi

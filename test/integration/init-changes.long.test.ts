@@ -1,6 +1,6 @@
 /**
  * Upgrades, tokens and removals, with the commands that `shiplog init` prints, while an application writes. Each test
- * goes on from the one before. A site has no registry, so its programs link to this checkout's dependencies.
+ * goes on from the one before. A site has no registry, so its programs link into this checkout.
  */
 import { expect } from 'chai';
 import packageJson from '../../package.json' with { type: 'json' };
@@ -17,6 +17,7 @@ import { whileWriting } from './init/while-writing.ts';
 
 const [FIRST, SECOND, THIRD] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
 const OLD = { version: '0.18.0', commit: 'c2a9c26' };
+const WRITE_PAUSE_MS = 150;
 const CHECKOUT = '/opt/checkout';
 const BUNDLE = 'shiplog-VERSION-linux-x64.tar.gz';
 
@@ -36,7 +37,9 @@ describe('changes to a cluster that shiplog init has made', function () {
     before(async function () {
       if (!isInHistory(OLD)) skipNaming(this, `needs the commit ${OLD.commit}`);
       await openSite();
-      checkOut(OLD, `${site.home}/old`);
+      const launcher = checkOut(OLD, `${site.home}/old`);
+      const commands = await site.type(`${launcher} init ${FIRST} ${SECOND}`);
+      await site.type(`sed -i '${quickStart(OLD.version)}' ${launcher}`);
       for (const address of [FIRST, SECOND]) {
         await site.type(`scp -r old root@${address}:`);
         await on(
@@ -44,7 +47,7 @@ describe('changes to a cluster that shiplog init has made', function () {
           `mv old /opt/shiplog && ln -sfn ${CHECKOUT}/node_modules /opt/shiplog/node_modules`,
         );
       }
-      await follow(await site.type(`old/bin/shiplog init ${FIRST} ${SECOND}`));
+      await follow(commands);
       await eventually(async () => (await statusOf(SECOND)).inStep === true);
     });
     after(() => site?.close());
@@ -56,6 +59,7 @@ describe('changes to a cluster that shiplog init has made', function () {
         expect(message).to.include(`went back to Shiplog ${OLD.version}, which runs again`);
       });
       expect(await statusOf(SECOND)).to.include({ version: OLD.version });
+      expect(await on(SECOND, 'stat -c %F /opt/shiplog')).to.equal('directory\n');
     });
 
     it('upgrades with the primary first, which hands over', async () => {
@@ -118,7 +122,9 @@ describe('changes to a cluster that shiplog init has made', function () {
       const pid = 'systemctl show --property MainPID shiplog@node1';
       const pidBefore = await on(FIRST, pid);
       await underWrites(async () => {
-        await site.type('bin/shiplog init --add-token shop --prefix shop/ && cp -r shiplog-cluster old');
+        await site.type(
+          'bin/shiplog init --add-token shop --prefix shop/ --quota 1GiB && cp -r shiplog-cluster old',
+        );
         const commands = await site.type(
           'bin/shiplog init --rotate-token client-write admin replication witness',
         );
@@ -146,8 +152,10 @@ describe('changes to a cluster that shiplog init has made', function () {
       await underWrites(async () => {
         expect(await init(`--package ${BUNDLE}`)).to.include('shiplog@witness runs Shiplog 99.0.0');
       });
-      for (const address of [FIRST, SECOND])
-        expect(await statusOf(address)).to.include({ version: '99.0.0' });
+      for (const address of [FIRST, SECOND]) {
+        const isRunning = 'readlink /opt/shiplog | grep -qsFf - /proc/[0-9]*/cmdline';
+        expect(await on(address, `${isRunning} && shiplog --version`)).to.equal('99.0.0\n');
+      }
     });
   });
 
@@ -157,13 +165,15 @@ describe('changes to a cluster that shiplog init has made', function () {
     await makeBundle(packageJson.version);
   }
 
+  /** All these bundles run the same sources, and share a compile cache. Only their launchers know their versions. */
   async function makeBundle(version: string): Promise<void> {
     const top = `shiplog-${version}-linux-${process.arch}`;
     await site.type(`set -e
       mkdir ${top}
-      for name in bin lib config docs; do cp -r '${PROJECT}'/$name ${top}; done
+      cp -r '${PROJECT}/bin' ${top}
+      sed -i '${quickStart(version)}' ${top}/bin/shiplog
       sed 's/"version": "[^"]*"/"version": "${version}"/' '${PROJECT}/package.json' >${top}/package.json
-      ln -s ${CHECKOUT}/node_modules ${top}
+      ln -s ${CHECKOUT}/lib ${CHECKOUT}/node_modules ${top}
       tar -czf ${BUNDLE} ${top}`);
   }
 
@@ -184,7 +194,7 @@ describe('changes to a cluster that shiplog init has made', function () {
   /** Expects that no write fails during the action, and that none is lost. */
   async function underWrites(action: () => Promise<void>): Promise<void> {
     round += 1;
-    const { length } = await whileWriting(site, `${round}/`, action);
+    const { length } = await whileWriting(site, `${round}/`, action, WRITE_PAUSE_MS);
     await eventually(async () => (await statusOf(SECOND)).inStep === true);
     expect(await curl(SECOND, `get/${round}/[0-${length - 1}]`)).to.equal('written'.repeat(length));
   }
@@ -207,3 +217,8 @@ describe('changes to a cluster that shiplog init has made', function () {
     return site.type(`curl -sS --max-time 10 ${access} ${flags} 'https://${address}:4455/${path}'`);
   }
 });
+
+/** Returns the command for sed that lets a launcher print its version by itself, and use the site's compile cache. */
+function quickStart(version: string): string {
+  return `1a [ $1 != --version ] || exec echo ${version}; export NODE_COMPILE_CACHE=/var/cache/node`;
+}

@@ -3,6 +3,7 @@ import { normalize } from 'node:path';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { SCOPES, type Scope } from '../../protocol/access-token.ts';
+import { QUOTA_EXPECTED, parseQuota } from '../../server/config/token-terms.ts';
 import { integerIn, parseText } from '../arguments/common-options.ts';
 import { momentParser } from '../arguments/moment-argument.ts';
 import { CLUSTER_OPTION } from '../archive/archive-access.ts';
@@ -37,6 +38,7 @@ interface InitFlags extends NewClusterFlags, RestoreFlags {
   readonly revokeToken?: readonly string[];
   readonly scope?: Scope;
   readonly prefix?: readonly string[];
+  readonly quota?: number;
   readonly beforeRestart?: string;
   readonly afterRestart?: string;
   readonly wait?: number;
@@ -44,7 +46,7 @@ interface InitFlags extends NewClusterFlags, RestoreFlags {
 
 type FlagName = keyof InitFlags;
 
-const TOKEN_RIGHTS: readonly FlagName[] = ['scope', 'prefix'];
+const TOKEN_RIGHTS: readonly FlagName[] = ['scope', 'prefix', 'quota'];
 const TOKEN_TASKS: readonly FlagName[] = [
   'addToken',
   'changeToken',
@@ -157,10 +159,11 @@ function isUpgrade(machines: readonly string[], flags: InitFlags): boolean {
 }
 
 function changeTokens(tokens: ClusterTokens, flags: InitFlags): Promise<void> {
-  const { scope, prefix: prefixes } = flags;
+  const { scope, prefix: prefixes, quota: quotaBytes } = flags;
   const rights: TokenRights = {
     ...(scope !== undefined && { scope }),
     ...(prefixes !== undefined && { prefixes }),
+    ...(quotaBytes !== undefined && { quotaBytes }),
   };
   if (flags.addToken !== undefined) return tokens.add(flags.addToken, rights);
   if (flags.changeToken !== undefined) return tokens.change(flags.changeToken, rights);
@@ -176,6 +179,9 @@ function tokenOptions(): readonly Option[] {
     new Option('--scope <scope>', 'what the token allows (default: client-write)').choices(SCOPES),
     new Option('--prefix <prefix>', 'limit it to keys that begin with this; may be repeated').argParser(
       addPrefix,
+    ),
+    new Option('--quota <size>', 'let it add no data once its prefixes hold this much').argParser(
+      parseQuotaFlag,
     ),
     new Option('--rotate-token <names...>', 'make a successor for each: a name, a scope, or "witness"'),
     new Option('--retire-tokens', 'end the tokens that have a successor'),
@@ -247,6 +253,12 @@ function addAlias(text: string, earlier: readonly string[] = []): readonly strin
 
 function addPrefix(text: string, earlier: readonly string[] = []): readonly string[] {
   return [...earlier, parseText(text)];
+}
+
+function parseQuotaFlag(text: string): number {
+  const bytes = parseQuota(text);
+  if (bytes === undefined) throw new InvalidArgumentError(`Expected ${QUOTA_EXPECTED}.`);
+  return bytes;
 }
 
 function addNetwork(text: string, earlier: readonly string[] = []): readonly string[] {

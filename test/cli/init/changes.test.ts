@@ -54,12 +54,12 @@ describe("shiplog init, when it changes a cluster's folder", () => {
     await folder.init('10.0.0.1', '--witness', '10.0.0.9');
     await folder.init('--add-token', 'shop', '--prefix', 'a b/');
     const first = folder.read('tokens.d/shop.token');
-    await folder.init('--change-token', 'shop', '--scope', 'client-read');
+    await folder.init('--change-token', 'shop', '--quota', '2GiB');
     const { stdout, stderr } = await folder.init('--rotate-token', 'shop');
     const second = folder.read('tokens.d/shop.token');
     expect(second).not.to.equal(first);
     for (const secret of [first, second]) {
-      expect(filesWith(`client-read name=shop prefix=a%20b/ ${secret}`)).to.have.members([
+      expect(filesWith(`client-write name=shop prefix=a%20b/ quota=2GiB ${secret}`)).to.have.members([
         'shared/tokens',
         'node1/tokens',
       ]);
@@ -108,6 +108,7 @@ describe("shiplog init, when it changes a cluster's folder", () => {
       ['--add-token admin', 'is taken'],
       ['--add-token ../x', 'invalid name'],
       ['--add-token a --prefix=', 'invalid prefix'],
+      ['--add-token a --quota 1GiB', 'has a quota, which needs'],
       ['--add-token a b', 'no further argument'],
       ['--change-token shop', 'needs --scope'],
       ['--change-token shop --scope admin', 'has a prefix'],

@@ -11,12 +11,15 @@ export async function whileWriting(
   site: Site,
   prefix: string,
   action: () => Promise<void>,
+  pauseMs = 20,
 ): Promise<readonly string[]> {
   const acknowledged: string[] = [];
   const script = join(import.meta.dirname, 'application.ts');
   const [program, ...args] = [...site.workstation.launcher, process.execPath, script];
   const folder = join(site.home, 'shiplog-cluster/client');
-  const application = spawn(program, [...args, folder, prefix], { stdio: ['pipe', 'pipe', 'inherit'] });
+  const application = spawn(program, [...args, folder, prefix, String(pauseMs)], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
   site.workbench.addProcess(application);
   const closed = once(application, 'close');
   createInterface(application.stdout).on('line', (key) => acknowledged.push(key));
