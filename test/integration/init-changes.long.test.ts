@@ -67,8 +67,9 @@ describe('changes to a cluster that shiplog init has made', function () {
         const said = await follow(linesUnder('Upgrade').join('\n'));
         expect(said).to.include('node1 hands over to node2').and.include('node2 hands over to node1');
       });
-      for (const address of [FIRST, SECOND])
+      for (const address of [FIRST, SECOND]) {
         expect(await statusOf(address)).to.include({ version: packageJson.version });
+      }
     });
 
     it("runs the gateway on an application's machine", async () => {
@@ -97,8 +98,9 @@ describe('changes to a cluster that shiplog init has made', function () {
         [THIRD, 'node3'],
         [SECOND, 'node2'],
       ] as const;
-      for (const [address, name] of nodes)
+      for (const [address, name] of nodes) {
         await on(address, `systemctl stop shiplog@${name} && rm -r /var/lib/shiplog`);
+      }
       for (const [address, name] of nodes) {
         const unit = `shiplog@${name}`;
         expect(

@@ -140,8 +140,9 @@ function checkFlags(command: Command, flags: InitFlags): void {
   const refuse = (message: string): never => {
     throw new ShiplogError('bad-flag', message);
   };
-  if (flags.cluster !== undefined && flags.restore === undefined)
+  if (flags.cluster !== undefined && flags.restore === undefined) {
     refuse('--cluster names the cluster to restore: add --restore');
+  }
   const right = given.find((option) => isAmong(option, TOKEN_RIGHTS));
   if (right !== undefined && (flags.addToken ?? flags.changeToken) === undefined) {
     refuse(`${right.long} needs --add-token or --change-token`);

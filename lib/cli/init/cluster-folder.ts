@@ -142,8 +142,9 @@ export class ClusterFolder {
     const { name } = machine;
     const path = this.#path(name, `${name}.json`);
     const { restore, ...others } = parseOptions(path, await readFile(path, 'utf8')).options;
-    if (restore !== undefined)
+    if (restore !== undefined) {
       await this.#editor.change(machine, `${name}.json`, jsonText(others), 'optional');
+    }
   }
 
   /** @throws ShiplogError `bad-config` if the machine's folder lacks what install.sh needs. */

@@ -122,8 +122,9 @@ export class ClusterTokens {
     const sets = [...(witness === undefined ? [] : [witness]), this.#nodes].filter(({ tokens }) =>
       tokens.some(isOld),
     );
-    if (sets.length === 0)
+    if (sets.length === 0) {
       throw new ShiplogError('bad-flag', 'no token waits to be retired: begin with --rotate-token');
+    }
 
     this.#context.useTls({ ...this.#context.tls(), serverCas: await this.#editor.read('ca.pem') });
     for (const set of sets) {
@@ -164,8 +165,9 @@ export class ClusterTokens {
     const retiring = [...(await this.#retiringSecrets()), ...old.map(({ secret }) => secret)];
     await this.#editor.write(RETIRING_FILE, `${retiring.join('\n')}\n`);
     if (set !== this.#nodes) {
-      for (const node of this.#cluster.nodes)
+      for (const node of this.#cluster.nodes) {
         await this.#editor.change(node, SHARED_FILES.arbiterCredentials, `${token.secret}\n`);
+      }
     }
     if (file !== undefined) await this.#editor.write(file, `${token.secret}\n`);
   }

@@ -83,8 +83,9 @@ export class FolderEditor {
   async checkComplete(machines: readonly Machine[], advice = 'put it back'): Promise<void> {
     for (const { name } of machines) {
       for (const path of [this.path(name), this.path(name, `${name}.json`), this.path(name, DROP_IN_FILE)]) {
-        if (!(await this.#disk.exists(path)))
+        if (!(await this.#disk.exists(path))) {
           throw new ShiplogError('bad-config', `${path} is missing: ${advice}`);
+        }
       }
     }
   }

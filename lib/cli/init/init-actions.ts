@@ -131,8 +131,9 @@ export async function addMachines(
     `New nodes get the tokens in ${join(directory, 'shared/tokens')}, which must be the cluster's.`,
   );
   const hasNewPeers = cluster.isFounded === true;
-  if (!hasNewPeers)
+  if (!hasNewPeers) {
     terminal.note('Add the new URLs to `peers` on the other nodes. They need no restart for that.');
+  }
   const isNetworkSame = allowsSameNetworks(before, cluster);
   if (!isNetworkSame) {
     terminal.warn(

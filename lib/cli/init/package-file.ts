@@ -26,8 +26,9 @@ export async function readPackage(disk: Disk, file: string): Promise<Uint8Array>
 async function firstPathIn(file: string, content: Uint8Array): Promise<string> {
   let path: string | undefined;
   try {
-    for await (const chunk of createGunzip().end(content))
+    for await (const chunk of createGunzip().end(content)) {
       path ??= (chunk as Buffer).toString('latin1', 0, PATH_BYTES);
+    }
   } catch (cause) {
     throw new ShiplogError('bad-config', `${file} is damaged (${messageOf(cause)}): make or copy it again`, {
       cause,

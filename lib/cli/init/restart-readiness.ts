@@ -22,8 +22,9 @@ export function obstacleToRestart(
     if (replica === undefined) return `${name} does not answer`;
     const { state, upstream, inStep, epoch } = replica;
     if (state !== 'following') return `${name} is ${state}`;
-    if (upstream?.connected !== true || epoch?.id !== primary.epoch?.id)
+    if (upstream?.connected !== true || epoch?.id !== primary.epoch?.id) {
       return `${name} does not follow ${primary.name}`;
+    }
     if (inStep !== true && (upstream.lagMs ?? Infinity) > LAG_MS_MAX) return `${name} is behind`;
   }
   if (successors.length === 0) return undefined;

@@ -61,8 +61,9 @@ export class TokenSet {
     const editor = this.#editor;
     const original = edit(await editor.read(this.#folder, FILE));
     parseTokens(editor.path(this.#folder, FILE), original);
-    for (const machine of this.machines)
+    for (const machine of this.machines) {
       await editor.change(machine, FILE, edit(await editor.read(machine.name, FILE)));
+    }
     await editor.write(join(this.#folder, FILE), original);
   }
 }

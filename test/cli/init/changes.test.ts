@@ -44,8 +44,9 @@ describe("shiplog init, when it changes a cluster's folder", () => {
       await folder.init('--remove', removed);
       expect(folder.configuration(left)['peers']).to.deep.equal([url]);
       await folder.init('--add', 'new=10.0.0.3');
-      for (const name of [left, 'new'])
+      for (const name of [left, 'new']) {
         expect(folder.configuration(name)['peers']).to.deep.equal([url, 'https://10.0.0.3:4455']);
+      }
       expect(filesWith('firstPrimary')).to.deep.equal([]);
     });
   }
