@@ -24,8 +24,9 @@ describe('the traffic of a pair', () => {
     const file = `${cluster.directory}/tokens`;
     const lines = Object.entries(TOKENS).map(([name, line]) => `${line} ${secretOf(name)}`);
     await writeFile(file, `${lines.join('\n')}\n`, { mode: 0o600 });
-    for (const name in TOKENS)
+    for (const name in TOKENS) {
       await writeFile(`${cluster.directory}/${name}`, secretOf(name), { mode: 0o600 });
+    }
     [primary, replica] = await cluster.startPair({ 'token-file': file, 'slow-call-ms': '900ms' });
     primary.accessToken = replica.accessToken = secretOf('admin');
   });

@@ -5,13 +5,17 @@ const EXPECTED = 'expected URLs like http://127.0.0.1:4455';
 
 /**
  * Parses the URLs that a program passes to `connect`. They often come from an environment variable or a file,
- * so a string may hold several URLs, separated by commas, and may have white space around them.
+ * so a string may hold several URLs, separated by commas or line breaks, with white space around them.
  * @param allowsPassword whether a URL may hold a password. The standard `fetch` refuses such a URL.
  * @returns the URLs without a trailing slash. A URL keeps its path, which a proxy may need.
  * @throws ShiplogError `bad-config`.
  */
 export function parseNodeUrls(given: readonly unknown[], allowsPassword: boolean): readonly string[] {
-  const urls = given.flatMap((each) => String(each).split(/,(?=\s*https?:\/\/)/));
+  const urls = given.flatMap((each) =>
+    String(each)
+      .trim()
+      .split(/[,\n]\s*(?=https?:\/\/)/),
+  );
   if (urls.length === 0) throw new CodedError('bad-config', `got no URL, ${EXPECTED}`);
   return [...new Set(urls.map((url) => parseUrl(url.trim(), allowsPassword)))];
 }
