@@ -1,5 +1,5 @@
 /**
- * The life of a cluster that `shiplog init` has made, with the commands of docs/production.md. Each test goes
+ * The life of a cluster that `shiplog init` has made, with the commands of the manual. Each test goes
  * on from the one before. The machines already have the program, so `init` gets no `--package`.
  */
 import { X509Certificate } from 'node:crypto';
@@ -93,7 +93,7 @@ describe('a cluster that shiplog init has made', function () {
   });
 
   it('survives the worst day: it comes back from the bucket on new machines, and fences the old ones', async () => {
-    const restore = linesUnder('Restore from the bucket');
+    const restore = linesUnder('Restore');
     expect((await rejectionOf(type(restore))).message).to.include('still runs, so nothing is restored');
     await eventually(async () => {
       const statuses = await Promise.all([FIRST, SECOND, THIRD].map(statusOf));

@@ -1,16 +1,17 @@
-/** Reads the commands of docs/production.md, and adapts them to a test's site. */
+/** Reads the commands of the operator's pages, and adapts them to a test's site. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROJECT } from '../../package/user-machine.ts';
 import { BUCKET_ORIGIN } from './site-bucket.ts';
 
-const SECTIONS = readFileSync(join(PROJECT, 'docs/production.md'), 'utf8').split(/^#{2,} /m);
+const PAGES = ['docs/production.md', 'docs/operations.md', 'docs/security.md'];
+const SECTIONS = PAGES.flatMap((page) => readFileSync(join(PROJECT, page), 'utf8').split(/^#{2,} /m));
 
 /** Returns the lines that the operator types under a heading, as they stand there. */
 export function linesUnder(heading: string): readonly string[] {
   const section = SECTIONS.find((text) => text.startsWith(`${heading}\n`)) ?? '';
   const lines = [...section.matchAll(/^ *\$ (.+)$/gm)].map(([, line]) => line!);
-  if (lines.length === 0) throw new Error(`docs/production.md has no commands under "${heading}"`);
+  if (lines.length === 0) throw new Error(`The manual has no commands under "${heading}"`);
   return lines;
 }
 
