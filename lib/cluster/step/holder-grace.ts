@@ -60,6 +60,8 @@ export class HolderGrace {
     const { clock, stalls, fence } = this.#options;
     if (this.#timer !== undefined) return;
     if (this.#isClosed || fence() === undefined) return stalls.pause();
+    // A stall shows only between two samples, so the first interval needs one at its start.
+    stalls.sample(stalls.wasMuted);
     stalls.intervalMs = this.#isIdle ? IDLE_INTERVAL_MS : SAMPLE_INTERVAL_MS;
     this.#timer = clock.setTimer(stalls.intervalMs, () => this.#reviewAndWatch());
   }

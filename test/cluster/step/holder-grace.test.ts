@@ -1,8 +1,12 @@
 import { expect } from 'chai';
 import { LIMITS } from '../../../lib/base/limits.ts';
+import type { HolderFence } from '../../../lib/cluster/step/holder-fence.ts';
+import { HolderGrace } from '../../../lib/cluster/step/holder-grace.ts';
+import { OwnStalls } from '../../../lib/cluster/step/own-stalls.ts';
 import { LEASE_MS } from '../../../lib/cluster/step/step-lease.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
 import { executeSingle } from '../../support/execute.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 import { ArbitratedCluster, writing } from '../arbitration/arbitrated-cluster.ts';
 import { promote } from '../failover/three-nodes.ts';
@@ -147,6 +151,24 @@ describe("the primary's own stall", () => {
     }
     await cluster.clock.advance(LEASE_MS);
     expect(cluster.record.sequence).to.equal(sequence);
+  });
+
+  it('is noticed before the first review', () => {
+    let nowMs = 0;
+    const clock = { ...new FakeClock().incarnation(), monotonicMs: () => nowMs };
+    const fence = { isMuted: false, isFixed: false, leaseEnds: { fire: () => {} } } as HolderFence;
+    const grace = new HolderGrace({
+      clock,
+      stalls: new OwnStalls(clock),
+      failoverAfterMs: LIMITS.failoverAfterMs,
+      fence: () => fence,
+      isWaitedFor: () => true,
+      onUnmuted: () => {},
+    });
+    grace.renew('b', LEASE_MS);
+    grace.watch();
+    nowMs += 2 * LEASE_MS;
+    expect(grace.covers('b')).to.equal(true);
   });
 
   it('does not keep a dead holder for ever', async () => {
