@@ -9,15 +9,13 @@ export interface GeneratedLoad {
   readonly protocol: 'http' | 'resp' | 'postgres';
   readonly tokenFile?: string;
   readonly caFile?: string;
-  /** `fill` writes each key once; `mixed` reads and writes, half of each; `mostly-get` writes a tenth. */
-  readonly what: 'get' | 'set' | 'mixed' | 'mostly-get' | 'fill';
+  /** `fill` writes each key once; `mostly-get` writes a tenth. */
+  readonly what: 'get' | 'set' | 'mostly-get' | 'fill';
   readonly keys: number;
   readonly valueBytes: number;
   readonly plan: LoadPlan;
   /** Each write is answered once so many replicas have it on their disks. */
   readonly replicas?: number;
-  /** 0 at a fixed rate on a core that others need, too: latencies are then up to a timer's rest too long. */
-  readonly spinMs?: number;
 }
 
 export interface GeneratedFigures {
@@ -28,7 +26,8 @@ export interface GeneratedFigures {
 
 /** @throws Error if any request failed or found nothing: figures with those in them mean nothing. */
 export async function generateLoad(load: GeneratedLoad): Promise<GeneratedFigures> {
-  const child = new BenchProcess(loadCommand(load), GENERATOR_CORE);
+  const command = [process.execPath, join(import.meta.dirname, 'load-process.ts'), JSON.stringify(load)];
+  const child = new BenchProcess(command, GENERATOR_CORE);
   const figures = await child.result<GeneratedFigures>();
   const { answered, failed, missing, errors, gaveUp } = figures.load;
   if (failed + missing > 0 || answered === 0 || gaveUp !== null) {
@@ -38,28 +37,4 @@ export async function generateLoad(load: GeneratedLoad): Promise<GeneratedFigure
     );
   }
   return figures;
-}
-
-/** For a load whose end is not waited for. */
-export function loadCommand(load: GeneratedLoad): readonly string[] {
-  return [process.execPath, join(import.meta.dirname, 'load-process.ts'), JSON.stringify(load)];
-}
-
-/** Writes each key once. */
-export async function fill(
-  url: string,
-  {
-    keys,
-    valueBytes,
-    connections,
-  }: { readonly keys: number; readonly valueBytes: number; readonly connections: number },
-): Promise<void> {
-  await generateLoad({
-    url,
-    protocol: 'http',
-    what: 'fill',
-    keys,
-    valueBytes,
-    plan: { connections, pipeline: 1 },
-  });
 }

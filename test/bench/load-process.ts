@@ -11,7 +11,7 @@ import { PostgresProtocol, withLogin } from './deployed/postgres-protocol.ts';
 import type { GeneratedLoad, GeneratedFigures } from './generated-load.ts';
 import { RespProtocol } from './resp-protocol.ts';
 
-const READ_PERCENT = { get: 100, 'mostly-get': 90, mixed: 50, set: 0 } as const;
+const READ_PERCENT = { get: 100, 'mostly-get': 90, set: 0 } as const;
 
 const {
   url,
@@ -20,7 +20,6 @@ const {
   valueBytes,
   what,
   plan,
-  spinMs,
   tokenFile,
   caFile,
   replicas = 0,
@@ -44,7 +43,6 @@ const load = await new LoadGenerator({
   protocol: protocols[protocol](),
   workload: what === 'fill' ? eachKeyOnce('set') : mixedWorkload(new RealRandom(), READ_PERCENT[what], keys),
   plan: what === 'fill' ? { ...plan, requestsMax: keys } : plan,
-  ...(spinMs !== undefined && { spinMs }),
 }).run();
 const cpu = process.cpuUsage(cpuBefore);
 const figures: GeneratedFigures = { load, cpuShare: (cpu.user + cpu.system) / 1_000 / load.elapsedMs };

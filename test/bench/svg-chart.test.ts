@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import { withSection } from './markdown.ts';
-import { latencyChart, type PlotsResult, renderPlots, throughputChart } from './plots.ts';
 import { type Chart, linearTicks, logTicks, renderChart } from './svg-chart.ts';
 
 const CHART: Chart = {
@@ -105,58 +104,6 @@ describe('the SVG writer', () => {
     expect(logTicks(0.3, 42)).to.deep.equal([0.2, 0.5, 1, 2, 5, 10, 20, 50]);
     expect(logTicks(1, 10)).to.deep.equal([1, 2, 5, 10]);
     expect(logTicks(3, 3)).to.deep.equal([2, 5]);
-  });
-});
-
-describe('the plots of the bench', () => {
-  const result: PlotsResult = {
-    options: {
-      runs: 1,
-      seconds: 1,
-      connections: 64,
-      keys: 10,
-      valueBytes: 32,
-      directory: '',
-      connectionCounts: [1, 2],
-      percents: [10, 90],
-      onStep: () => {},
-    },
-    machine: { description: 'a machine', commit: 'abc1234' },
-    loadAverageAtEnd: 0,
-    throughput: [
-      { connections: 1, getsPerS: 5_000, setsPerS: 1_000 },
-      { connections: 2, getsPerS: 9_000, setsPerS: 2_000 },
-    ],
-    setsPerSMax: 12_345.6,
-    latency: [
-      { percent: 10, latencyMs: { p50: 0.5, p99: 2, p999: 4 } },
-      { percent: 90, latencyMs: { p50: 1, p99: 30, p999: 80 } },
-    ],
-  };
-
-  it('show throughput by connections, and percentiles by load', () => {
-    const throughput = throughputChart(result);
-    for (const part of [
-      '<title>GET, 2: 9,000</title>',
-      '<title>SET, synced, 1: 1,000</title>',
-      'commit abc1234',
-    ]) {
-      expect(throughput).to.contain(part);
-    }
-    const latency = latencyChart(result);
-    for (const part of ['<title>p50, 10: 0.5</title>', '<title>p99.9, 90: 80</title>', '12,346 per second']) {
-      expect(latency).to.contain(part);
-    }
-  });
-
-  it('say where a run was too short to mean much', () => {
-    expect(renderPlots(result))
-      .to.contain('short run')
-      .and.to.contain('(throughput.svg)')
-      .and.to.contain('(latency.svg)');
-    expect(renderPlots({ ...result, options: { ...result.options, runs: 5, seconds: 3 } })).to.not.contain(
-      'short run',
-    );
   });
 });
 

@@ -94,16 +94,6 @@ export function renderChart(chart: Chart): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** Renders several charts as one picture, two in each row. */
-export function renderChartGrid(charts: readonly Chart[]): string {
-  const cells = charts.map((chart, index) => {
-    const place = `x="${(index % 2) * WIDTH}" y="${Math.floor(index / 2) * HEIGHT}"`;
-    return renderChart(chart).replace('<svg ', `<svg ${place} width="${WIDTH}" height="${HEIGHT}" `);
-  });
-  const size = `${2 * WIDTH} ${Math.ceil(charts.length / 2) * HEIGHT}`;
-  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${size}">\n${cells.join('')}</svg>\n`;
-}
-
 interface PlacedScale {
   readonly ticks: readonly number[];
   at(value: number): number;

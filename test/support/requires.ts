@@ -40,13 +40,11 @@ const packageOf = {
   'redis-server': 'redis-server',
   root: undefined,
   script: 'bsdutils',
-  slowhttptest: 'slowhttptest',
   ss: 'iproute2',
   strace: 'strace',
   'systemd-analyze': 'systemd',
   'systemd-sysusers': 'systemd',
   'valkey-server': undefined,
-  wrk: 'wrk',
   zsh: 'zsh',
 } as const;
 

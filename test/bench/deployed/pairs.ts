@@ -17,7 +17,10 @@ export interface Pair {
 }
 
 /** The nodes have the tokens and certificates of `shiplog init`, and directories as arbiter and archive. */
-export async function startShiplogPair(rig: Rig, scheme: 'http' | 'https'): Promise<Pair> {
+export async function startShiplogPair(
+  rig: Rig,
+  scheme: 'http' | 'https',
+): Promise<Pair & { readonly replicaUrl: string }> {
   const folder = rig.newPath('cluster');
   const ports = { a: await freePort(), b: await freePort() };
   const machines = Object.entries(ports).map(([name, port]) => `${name}=127.0.0.1:${port}`);
@@ -60,6 +63,7 @@ export async function startShiplogPair(rig: Rig, scheme: 'http' | 'https'): Prom
   return {
     label: scheme === 'https' ? 'Shiplog with TLS' : 'Shiplog',
     pids,
+    replicaUrl: `${scheme}://127.0.0.1:${ports.b}`,
     // With `ack=1` a write fails if the replica has dropped out, so no figure counts a single copy.
     target: { url, protocol: 'http', replicas: 1, tokenFile: `${folder}/client/write.token`, caFile },
   };

@@ -7,7 +7,7 @@ import { type DeployedResult, type Load, type Sample, VALUE_BYTES, WRITER_LOADS 
 
 export const CHART_FILE = 'two-disks.svg';
 
-export function renderDeployed({ keys, atRest, samples }: DeployedResult, rounds: string): string {
+export function renderDeployed({ keys, atRest, samples }: DeployedResult): readonly string[] {
   const restRows = atRest.map(({ label, coreShare, bytes }) => [
     label,
     `${(100 * coreShare).toFixed(1)} %`,
@@ -18,12 +18,12 @@ export function renderDeployed({ keys, atRest, samples }: DeployedResult, rounds
     '',
     'Each store has two servers, and answers a write when both have synced it. Shiplog runs at `step`, with tokens, and with directories as arbiter and archive.',
     `${PEER.name} gets \`SET\` and \`WAIT 1 0\`. PostgreSQL gets a prepared upsert, and has a standby at \`remote_apply\`.`,
-    `${whole(keys)} keys, one value of ${VALUE_BYTES} bytes; ${rounds}. Servers and generator share the cores and one disk.`,
+    `There are ${whole(keys)} keys, with one value of ${VALUE_BYTES} bytes. Servers and generator share the cores and one disk.`,
     '',
     ...samplesTable(samples, storeLabel('peer')),
     '',
     ...table(['at rest, both servers empty', 'of one core', 'memory (PSS)'], restRows),
-  ].join('\n');
+  ];
 }
 
 /** @param baseLabel names the store with which the others are compared. */

@@ -40,8 +40,3 @@ export async function timeCommand(
   const { stdout } = await promisify(execFile)(LAUNCHER, [...args, '--json']);
   return { result: JSON.parse(stdout), tookS: (performance.now() - startMs) / 1_000 };
 }
-
-/** Describes how often a row ran that has no rounds of loads. */
-export function describeRuns(count: number): string {
-  return count === 1 ? 'One run' : `Medians of ${count} runs; in brackets the lowest and the highest`;
-}

@@ -1,15 +1,9 @@
 /** Tables as lines of JSON, as `shiplog export` writes them: keys in their order. */
-import { keyAt } from '../../../lib/cli/bench/protocol.ts';
 import { ImportUpload } from '../../../lib/client/admin/import-upload.ts';
 import { randomId } from '../../../lib/env/random.ts';
 import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 
 const LINES_PER_PIECE = 2_000;
-
-export function importLines(keys: number, valueBytes: number): AsyncGenerator<Buffer> {
-  const value = 'v'.repeat(valueBytes);
-  return linesOf(keys, (index) => ({ key: keyAt(index), value }));
-}
 
 /** @param rowAt returns a key and a value in ASCII that need no escapes in JSON. */
 export async function* linesOf(
@@ -24,11 +18,6 @@ export async function* linesOf(
     }
     yield Buffer.from(piece, 'latin1');
   }
-}
-
-/** @throws Error unless all of them are in the cluster. */
-export function importKeys(url: string, keys: number, valueBytes: number): Promise<void> {
-  return importAll(url, keys, importLines(keys, valueBytes));
 }
 
 /** @throws Error unless so many lines took effect. */

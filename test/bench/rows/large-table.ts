@@ -1,71 +1,42 @@
-/**
- * Imports a large table of session keys, then overwrites them at random, and does the same with a small one.
- */
+/** Imports a large table of session keys, then overwrites them at random. */
 import { createWriteStream } from 'node:fs';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { LAUNCHER } from '../../support/program.ts';
 import { GENERATOR_CORE } from '../bench-process.ts';
-import { whole, withRange } from '../markdown.ts';
+import { table, whole } from '../markdown.ts';
 import { restAfterWrites } from '../rounds.ts';
 import type { Rig } from './rig.ts';
-import { type Row, type RowReport, type RowsOptions, atLeast, atMost } from './row.ts';
+import { type Row, type RowReport } from './row.ts';
 import { SESSION_VALUE, sessionKey } from './session-keys.ts';
-import {
-  DAY_S,
-  type WriterFigures,
-  conditionsOf,
-  durationOf,
-  eachRun,
-  loadsTable,
-  longestWaitFinding,
-  writeSessions,
-} from './sustained-load.ts';
+import { DAY_S, LOAD_HEADING, loadCells, writeSessions } from './sustained-load.ts';
 
-/** The large table has this many times `keys`; the small one has `keys`. */
-const LARGE = 30;
-const DURATION_S = 90;
+/** The table has this many times `keys`. */
+const TABLE_FACTOR = 30;
 const LINES_PER_CHUNK = 2_000;
 
-interface TableFigures extends WriterFigures {
-  readonly importS: number;
-}
+export const largeTable: Row = { name: 'large-table', heading: 'Large table', run };
 
-export interface LargeTableRun {
-  readonly large: TableFigures;
-  readonly small: TableFigures;
-}
-
-export const largeTable: Row = {
-  name: 'large-table',
-  run: async (rig) => renderLargeTable(await measureLargeTable(rig), rig.options),
-};
-
-export function measureLargeTable(rig: Rig): Promise<readonly LargeTableRun[]> {
-  const { keys } = rig.options;
-  const durationS = durationOf(rig.options, DURATION_S);
-  return eachRun(rig.options, async (onStep) => ({
-    large: await measureTable(rig, { keys: LARGE * keys, durationS }, onStep),
-    small: await measureTable(rig, { keys, durationS: durationS / 3 }, onStep),
-  }));
-}
-
-async function measureTable(
-  rig: Rig,
-  { keys, durationS }: { readonly keys: number; readonly durationS: number },
-  onStep: (step: string) => void,
-): Promise<TableFigures> {
-  const dataDirectory = rig.newPath('table');
-  const node = await rig.serve({ dataDirectory });
-  onStep(`importing ${whole(keys)} keys`);
-  const importS = await importSessions(rig, node.url, keys);
+async function run(rig: Rig): Promise<RowReport> {
+  const { durationS } = rig.options;
+  const keys = TABLE_FACTOR * rig.options.keys;
+  const { url } = await rig.serveStore('shiplog');
+  const importS = await importSessions(rig, url, keys);
   await restAfterWrites(durationS);
-  onStep(`overwriting ${whole(keys)} keys at random`);
-  const load = { url: node.url, store: 'shiplog', durationS, ttlS: DAY_S, overwriteKeys: keys } as const;
-  const figures = await writeSessions(rig, load, () => ({}));
-  await rig.stop(node);
-  rig.remove(dataDirectory);
-  return { ...figures, importS };
+  const figures = await writeSessions(rig, {
+    url,
+    store: 'shiplog',
+    durationS,
+    ttlS: DAY_S,
+    overwriteKeys: keys,
+  });
+  return {
+    lines: [
+      `A single node imports ${whole(keys)} such sessions in random order in ${whole(importS)} s. Then the same load overwrites them for ${durationS} s:`,
+      '',
+      ...table(LOAD_HEADING, [loadCells(figures)]),
+    ],
+  };
 }
 
 /** Returns the seconds that `shiplog import` takes, without the time to write its input file. */
@@ -91,38 +62,4 @@ function* sessionLines(keys: number): Generator<string> {
     }
     yield chunk;
   }
-}
-
-export function renderLargeTable(runs: readonly LargeTableRun[], options: RowsOptions): RowReport {
-  const [largeKeys, smallKeys] = [`${whole(LARGE * options.keys)} keys`, `${whole(options.keys)} keys`];
-  const large = runs.map((run) => run.large);
-  const importS = large.map((figures) => figures.importS);
-  const ratios = runs.map((run) => run.large.writesPerS / run.small.writesPerS);
-  return {
-    findings: [
-      {
-        what: `import of ${largeKeys} in random order`,
-        measured: `${withRange(importS)} s`,
-        atLeast: null,
-        aim: atMost(importS, 40, 's'),
-      },
-      {
-        what: `overwrites among ${largeKeys}`,
-        measured: `${withRange(ratios)} × ${smallKeys}`,
-        atLeast: null,
-        aim: atLeast(ratios, 0.8, `× ${smallKeys}`),
-      },
-      longestWaitFinding('the longest wait of an overwrite', large),
-    ],
-    conditions: conditionsOf(options, DURATION_S),
-    text: [
-      '`shiplog import` fills a new node from a file; then the load overwrites those keys. The small table is loaded for a third of the time.',
-      'The node has one core; the import command and the generator have another.',
-      '',
-      ...loadsTable([
-        [largeKeys, large],
-        [smallKeys, runs.map((run) => run.small)],
-      ]),
-    ].join('\n'),
-  };
 }

@@ -21,16 +21,3 @@ export function lsnOf(position: string): number {
 export async function durableLsn(url: string): Promise<number> {
   return lsnOf((await statusOf(url)).positions.durable);
 }
-
-export async function visibleLsn(url: string): Promise<number> {
-  return lsnOf((await statusOf(url)).positions.visible);
-}
-
-/** Resolves once the node has read through its whole table, as each does by itself after its start. */
-export async function tableRead(url: string): Promise<void> {
-  const response = await fetch(`${url}/peer/digest?at=0`);
-  const answer = await response.text();
-  if (response.status !== 200 || !answer.includes('"isSound":true')) {
-    throw new Error(`${url}/peer/digest answered ${response.status}: ${answer}`);
-  }
-}

@@ -1,14 +1,14 @@
 /** The Redis gateway in front of a deployed pair, beside direct HTTP to that pair and beside the peer. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { type Load, VALUE_BYTES, measureLoads } from '../deployed/measure.ts';
+import { type Load, measureLoads } from '../deployed/measure.ts';
 import { type Pair, SHIPLOG, startPeerPair, startShiplogPair } from '../deployed/pairs.ts';
-import { ratesOf, samplesTable } from '../deployed/render.ts';
+import { samplesTable } from '../deployed/render.ts';
 import { whole } from '../markdown.ts';
 import { PEER } from '../peer.ts';
 import { median } from '../statistics.ts';
 import type { Rig } from './rig.ts';
-import { type Row, type RowReport, atLeast, ratioFinding } from './row.ts';
+import type { Row, RowReport } from './row.ts';
 
 const BUSY_LOADS: readonly Load[] = [
   { name: 'GET on 64 connections', what: 'get', connections: 64 },
@@ -19,7 +19,7 @@ const LIMITER =
   "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('expire', KEYS[1], 60) end return n";
 const LIMITER_CALLS_PER_S = 5_000;
 
-export const redisGateway: Row = { name: 'redis-gateway', run };
+export const redisGateway: Row = { name: 'redis-gateway', heading: 'Redis gateway', run };
 
 async function run(rig: Rig): Promise<RowReport> {
   const direct = { ...(await startShiplogPair(rig, 'http')), label: 'HTTP' };
@@ -30,24 +30,15 @@ async function run(rig: Rig): Promise<RowReport> {
     [...BUSY_LOADS, LONE_GET],
   );
   const limiterRates = await rig.rounds(() => limiterRate(gateway, rig.options.seconds));
-  const findings = BUSY_LOADS.map((load) => {
-    const directRates = ratesOf(samples, load, direct.label);
-    const ratios = ratesOf(samples, load, gateway.label).map((rate, round) => rate / directRates[round]!);
-    return ratioFinding(load.name, ratios, '× HTTP', { atLeast: 0.25, aim: 0.5 });
-  });
-  findings.push({
-    what: "a limiter's script on one key",
-    measured: `${whole(median(limiterRates))} calls/s`,
-    atLeast: null,
-    aim: atLeast(limiterRates, 2_000, 'calls/s'),
-  });
-  const { runs, seconds } = rig.options;
-  const conditions = {
-    text: `Medians of ${runs} interleaved rounds of ${seconds} s. Values of ${VALUE_BYTES} bytes`,
-    isShort: seconds < 2,
+  return {
+    lines: [
+      'The gateway stands in front of that pair, and shares the cores with it.',
+      '',
+      ...samplesTable(samples, direct.label),
+      '',
+      `A limiter's script on one key makes ${whole(median(limiterRates))} calls/s, from 64 connections of ${PEER.name}'s own benchmark.`,
+    ],
   };
-  const method = `The [pairs](#a-pair-as-it-is-deployed), the gateway and the generator share the cores. ${PEER.name}'s own benchmark sends the script, on 64 connections.`;
-  return { findings, conditions, text: [method, '', ...samplesTable(samples, direct.label)].join('\n') };
 }
 
 async function startGateway(rig: Rig, { target, pids }: Pair): Promise<Pair> {

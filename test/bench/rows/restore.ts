@@ -2,14 +2,12 @@
 import { randomBytes } from 'node:crypto';
 import { keyAt } from '../../../lib/cli/bench/protocol.ts';
 import type { DigestDocument } from '../../../lib/client/admin/shiplog-client.ts';
-import { table, whole, withRange } from '../markdown.ts';
-import { median } from '../statistics.ts';
-import { archiveFlags, describeRuns, timeCommand, untilArchived } from './archiving.ts';
+import { table, whole } from '../markdown.ts';
+import { archiveFlags, timeCommand, untilArchived } from './archiving.ts';
 import { importAll, linesOf } from './import-lines.ts';
 import { durableLsn } from './node-status.ts';
 import type { Rig, RunningNode } from './rig.ts';
 import type { Row, RowReport, RowsOptions } from './row.ts';
-import { eachRun } from './sustained-load.ts';
 
 /** The table has this many times `keys`. With the default of `keys`, its values add up to 1 GB. */
 const TABLE_FACTOR = 10;
@@ -32,23 +30,20 @@ export type RestoreRun = Readonly<Record<Source, RestoreFigures>>;
 
 export const restore: Row = {
   name: 'restore',
+  heading: 'Restore',
   run: async (rig) => renderRestore(await measureRestore(rig), rig.options),
 };
 
 /** @throws Error unless each restored table equals the original. */
-export async function measureRestore(rig: Rig): Promise<readonly RestoreRun[]> {
+export async function measureRestore(rig: Rig): Promise<RestoreRun> {
   const archives = { 'the log': rig.newPath('archive'), 'a snapshot': rig.newPath('archive') };
   const original = await fillArchives(rig, archives);
-  const runs = await eachRun(rig.options, async (step) => {
-    const run: Partial<Record<Source, RestoreFigures>> = {};
-    for (const source of SOURCES) {
-      step(`restoring from ${source}`);
-      run[source] = await restoreOnce(rig, archives[source], original);
-    }
-    return run as RestoreRun;
-  });
-  for (const source of SOURCES) rig.remove(archives[source]);
-  return runs;
+  const run: Partial<Record<Source, RestoreFigures>> = {};
+  for (const source of SOURCES) {
+    rig.options.onStep(`restoring from ${source}`);
+    run[source] = await restoreOnce(rig, archives[source], original);
+  }
+  return run as RestoreRun;
 }
 
 /** Archives one table in both ways, and then removes its node. Returns the table's digest. */
@@ -107,39 +102,23 @@ async function digestOf(url: string): Promise<DigestDocument> {
   return (await response.json()) as DigestDocument;
 }
 
-export function renderRestore(runs: readonly RestoreRun[], { keys }: RowsOptions): RowReport {
-  const count = TABLE_FACTOR * keys;
-  const findings = SOURCES.map((source) => ({
-    what: `restore of ${megabytes(count * VALUE_BYTES)} from ${source}`,
-    measured: `${withRange(runs.map((run) => run[source].restoreS))} s`,
-    atLeast: null,
-    aim: null,
-  }));
+export function renderRestore(run: RestoreRun, { keys }: RowsOptions): RowReport {
   const rows = SOURCES.map((source) => {
-    const of = (figure: keyof RestoreFigures): number => median(runs.map((run) => run[source][figure]));
+    const { snapshotBytes, logBytes, restoreS, startS } = run[source];
     return [
       source,
-      megabytes(of('snapshotBytes')),
-      megabytes(of('logBytes')),
-      `${of('restoreS').toFixed(1)} s`,
-      `${of('startS').toFixed(1)} s`,
+      megabytes(snapshotBytes + logBytes),
+      `${restoreS.toFixed(1)} s`,
+      `${startS.toFixed(1)} s`,
     ];
   });
-  const method = [
-    `One archive has the log of an import of ${whole(count)} keys in key order; the other has a snapshot of the same table.`,
-    'Both are directories on the same disk, which the operating system may have in memory. Each restored table had the SHA-256 of the original.',
-  ];
   return {
-    findings,
-    conditions: {
-      text: `${describeRuns(runs.length)}. Values of ${whole(VALUE_BYTES)} random hexadecimal digits`,
-      isShort: false,
-    },
-    text: [
-      ...method,
+    lines: [
+      `The table has ${whole(TABLE_FACTOR * keys)} keys of ${whole(VALUE_BYTES)} random hexadecimal digits, which were written in key order.`,
+      'The archive is a local directory, and may be in memory. Each restored table had the SHA-256 of the original.',
       '',
-      ...table(['from', 'snapshot read', 'log read', 'restore', 'start of the node'], rows),
-    ].join('\n'),
+      ...table(['from', 'read', 'restore', 'start of the node'], rows),
+    ],
   };
 }
 

@@ -1,14 +1,12 @@
-/**
- * What all rows stand on: nodes and other processes that end with the row, directories, tables that are
- * filled once.
- */
+/** Gives a row its processes and directories, and removes them when the row ends. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { serveCommand } from '../bench.ts';
+import { freePort } from '../../support/free-port.ts';
+import { LAUNCHER } from '../../support/program.ts';
 import { BenchProcess, SERVER_CORE } from '../bench-process.ts';
+import { PEER_READY, type StoreName, peerCommand } from '../peer.ts';
 import { eachRound } from '../rounds.ts';
-import { importKeys } from './import-lines.ts';
 import type { RowsOptions } from './row.ts';
 
 export interface NodeOptions {
@@ -30,7 +28,6 @@ export class Rig {
   readonly options: RowsOptions;
   readonly directory: string;
   readonly #running = new Set<BenchProcess>();
-  readonly #tables = new Map<number, string>();
 
   constructor(options: RowsOptions) {
     this.options = options;
@@ -52,22 +49,22 @@ export class Rig {
     return child;
   }
 
-  /** Does not wait for anything. */
-  async startNode({ dataDirectory, core = SERVER_CORE, flags = [] }: NodeOptions): Promise<RunningNode> {
-    const command = await serveCommand(dataDirectory);
-    const port = command[command.indexOf('--port') + 1];
-    return {
-      process: this.start([...command, ...flags], core ?? undefined),
-      url: `http://127.0.0.1:${port}`,
-    };
+  /** Starts a node with the default configuration, and resolves when it is ready. */
+  async serve({ dataDirectory, core = SERVER_CORE, flags = [] }: NodeOptions): Promise<RunningNode> {
+    const command = [LAUNCHER, 'serve', '--data-dir', dataDirectory, '--port', String(await freePort())];
+    const process = this.start([...command, ...flags], core ?? undefined);
+    const url = await process.readyUrl();
+    await untilReady(url, POLL_MS);
+    return { process, url };
   }
 
-  /** Default configuration, but for where and the flags. Resolves when it is ready. */
-  async serve(options: NodeOptions): Promise<RunningNode> {
-    const node = await this.startNode(options);
-    await node.process.readyUrl();
-    await untilReady(node.url, POLL_MS);
-    return node;
+  /** Starts an empty node or an empty peer, on the servers' core. */
+  async serveStore(store: StoreName): Promise<RunningNode> {
+    if (store === 'shiplog') return this.serve({ dataDirectory: this.newPath(store) });
+    const port = await freePort();
+    const process = this.start(peerCommand(this.newPath(store), port), SERVER_CORE);
+    await process.said(PEER_READY);
+    return { process, url: `http://127.0.0.1:${port}` };
   }
 
   async stop({ process }: { readonly process: BenchProcess }): Promise<void> {
@@ -78,22 +75,6 @@ export class Rig {
   async kill({ process }: { readonly process: BenchProcess }): Promise<void> {
     await process.kill();
     this.#running.delete(process);
-  }
-
-  /**
-   * The data directory of a primary that holds so many keys and was stopped cleanly: made at first, then
-   * the same for all rows, which may write these keys again and nothing else.
-   */
-  async table(keys: number): Promise<string> {
-    const made = this.#tables.get(keys);
-    if (made !== undefined) return made;
-    this.options.onStep(`importing ${keys} keys`);
-    const dataDirectory = this.newPath('table');
-    const node = await this.serve({ dataDirectory, core: null });
-    await importKeys(node.url, keys, this.options.valueBytes);
-    await this.stop(node);
-    this.#tables.set(keys, dataDirectory);
-    return dataDirectory;
   }
 
   rounds<Result>(

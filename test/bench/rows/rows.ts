@@ -1,84 +1,29 @@
 /** All rows, in the order in which they are measured and stand in the report. */
-import { loadavg } from 'node:os';
-import { type Machine, assertRealDisk, describeMachine } from '../machine.ts';
-import { archiveCost } from './archive-cost.ts';
-import { bootstrap } from './bootstrap.ts';
-import { calls } from './calls.ts';
-import { catchUp } from './catch-up.ts';
-import { client } from './client.ts';
-import { consoles } from './consoles.ts';
-import { deletedKeys } from './deleted-keys.ts';
-import { endurance } from './endurance.ts';
-import { followerCost } from './follower-cost.ts';
-import { getHugeTable } from './get-10m.ts';
-import { getUncached } from './get-uncached.ts';
-import { guarded } from './guarded.ts';
-import { importRow } from './import.ts';
-import { inStep } from './in-step.ts';
-import { keyRanges } from './key-ranges.ts';
+import { assertRealDisk } from '../machine.ts';
+import { deployedPair } from './deployed-pair.ts';
+import { failover } from './failover.ts';
 import { largeTable } from './large-table.ts';
-import { limitedToken } from './limited-token.ts';
-import { manyReplicas } from './many-replicas.ts';
-import { massExpiry } from './mass-expiry.ts';
-import { memory } from './memory.ts';
 import { redisGateway } from './redis-gateway.ts';
-import { replicaGet } from './replica-get.ts';
 import { restore } from './restore.ts';
 import { Rig } from './rig.ts';
 import type { Row, RowReport, RowsOptions } from './row.ts';
 import { sessions } from './sessions.ts';
-import { shortDeadlines } from './short-deadlines.ts';
-import { slowClients } from './slow-clients.ts';
-import { start } from './start.ts';
+import { singleNode } from './single-node.ts';
 import { undo } from './undo.ts';
-import { valueSizes } from './value-sizes.ts';
-import { watchedTable } from './watched-table.ts';
-import { watchers } from './watchers.ts';
 
 export const ROWS: readonly Row[] = [
-  calls,
-  valueSizes,
-  guarded,
-  limitedToken,
-  getUncached,
-  replicaGet,
-  inStep,
-  getHugeTable,
-  importRow,
-  catchUp,
-  bootstrap,
-  followerCost,
-  manyReplicas,
-  memory,
-  start,
-  slowClients,
-  watchedTable,
-  deletedKeys,
-  keyRanges,
-  massExpiry,
-  watchers,
-  client,
-  consoles,
+  deployedPair,
+  failover,
+  redisGateway,
+  singleNode,
   sessions,
   largeTable,
-  shortDeadlines,
-  endurance,
   undo,
   restore,
-  archiveCost,
-  redisGateway,
 ];
 
 /** Ends a row that hangs in a step without a timeout of its own. */
 const ROW_MS_MAX = 30 * 60_000;
-
-export interface MeasuredRow {
-  readonly name: string;
-  readonly report: RowReport;
-  readonly options: RowsOptions;
-  readonly machine: Machine;
-  readonly loadAverageAtEnd: number;
-}
 
 /**
  * @param list names with commas between them; all rows where it is missing.
@@ -95,30 +40,17 @@ export function rowsNamed(list: string | undefined): readonly Row[] {
   return ROWS.filter((row) => names.has(row.name));
 }
 
-/** @param onMeasured is told each row as soon as it is there: a later one that fails takes nothing back. */
-export async function runRows(
-  rows: readonly Row[],
-  options: RowsOptions,
-  onMeasured: (measured: MeasuredRow) => void,
-): Promise<void> {
+export async function runRow(row: Row, options: RowsOptions): Promise<RowReport> {
   assertRealDisk(options.directory);
+  options.onStep(row.name);
   const rig = new Rig(options);
   try {
-    for (const row of rows) {
-      options.onStep(row.name);
-      const machine = describeMachine(options.directory);
-      const report = await withinBound(row.name, row.run(rig), timeoutOf(options));
-      await rig.stopAll();
-      onMeasured({ name: row.name, report, options, machine, loadAverageAtEnd: loadavg()[0]! });
-    }
+    // A node that has to compile the source stays slower for as long as it runs. This one fills the cache.
+    if (options.warmUp) await rig.stop(await rig.serve({ dataDirectory: rig.newPath('first') }));
+    return await withinBound(row.name, row.run(rig), ROW_MS_MAX + 2_000 * options.durationS);
   } finally {
     await rig.close();
   }
-}
-
-/** A run of `sessions` has up to three loads of `durationS`. */
-function timeoutOf({ sustained }: RowsOptions): number {
-  return (sustained?.runs ?? 1) * (ROW_MS_MAX + 3_000 * (sustained?.durationS ?? 0));
 }
 
 async function withinBound<Result>(

@@ -3,13 +3,11 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { connect } from '../../../lib/client/index.ts';
 import { jsonLines } from '../../../lib/client/request/json-lines.ts';
 import type { UndoReport } from '../../../lib/protocol/undo-document.ts';
-import { ms, table, whole, withRange } from '../markdown.ts';
-import { median } from '../statistics.ts';
-import { archiveFlags, describeRuns, timeCommand, untilArchived } from './archiving.ts';
+import { ms, table, whole } from '../markdown.ts';
+import { archiveFlags, timeCommand, untilArchived } from './archiving.ts';
 import { importAll, linesOf } from './import-lines.ts';
 import type { Rig } from './rig.ts';
-import type { Finding, Row, RowReport, RowsOptions } from './row.ts';
-import { eachRun } from './sustained-load.ts';
+import type { Row, RowReport, RowsOptions } from './row.ts';
 
 /** The table has this many times `keys`. The first `keys` of them are deleted. */
 const TABLE_FACTOR = 10;
@@ -33,11 +31,12 @@ interface WriteFigures {
 
 export const undo: Row = {
   name: 'undo',
+  heading: 'Undo',
   run: async (rig) => renderUndo(await measureUndo(rig), rig.options),
 };
 
 /** @throws Error unless every key has the value that it should have after each undo. */
-export async function measureUndo(rig: Rig): Promise<readonly UndoRun[]> {
+export async function measureUndo(rig: Rig): Promise<UndoRun> {
   const { keys, seconds, onStep } = rig.options;
   const flags = archiveFlags(rig.newPath('archive'), rig.options);
   const { url } = await rig.serve({ dataDirectory: rig.newPath('node'), core: null, flags });
@@ -50,26 +49,24 @@ export async function measureUndo(rig: Rig): Promise<readonly UndoRun[]> {
   );
   await untilArchived(url);
 
-  return eachRun(rig.options, async (step) => {
-    step(`deleting ${keys} keys`);
-    const [before] = await whileWriting(url, model, () => wait(seconds * 1_000));
-    const to = new Date().toISOString();
-    await whileWriting(url, model, () => timeCommand(['keys', PREFIX, '--delete', '--yes', '--url', url]));
-    if ((await connect(url).get(model.rowAt(0).key)) !== undefined) throw new Error('nothing was deleted');
+  onStep(`deleting ${keys} keys`);
+  const [before] = await whileWriting(url, model, () => wait(seconds * 1_000));
+  const to = new Date().toISOString();
+  await whileWriting(url, model, () => timeCommand(['keys', PREFIX, '--delete', '--yes', '--url', url]));
+  if ((await connect(url).get(model.rowAt(0).key)) !== undefined) throw new Error('nothing was deleted');
 
-    step('undoing');
-    const command = ['undo', '--prefix', PREFIX, '--to', to, '--url', url];
-    const [, preview] = await whileWriting(url, model, () => timeCommand([...command, '--dry-run']));
-    const [during, done] = await whileWriting(url, model, () => timeCommand([...command, '--yes']));
-    const { counts } = done.result as UndoReport;
-    if (counts.restored !== keys || counts.reverted + counts.deleted > 0) {
-      throw new Error(`the undo reports ${JSON.stringify(counts)}, expected ${keys} restored keys`);
-    }
+  onStep('undoing');
+  const command = ['undo', '--prefix', PREFIX, '--to', to, '--url', url];
+  const [, preview] = await whileWriting(url, model, () => timeCommand([...command, '--dry-run']));
+  const [during, done] = await whileWriting(url, model, () => timeCommand([...command, '--yes']));
+  const { counts } = done.result as UndoReport;
+  if (counts.restored !== keys || counts.reverted + counts.deleted > 0) {
+    throw new Error(`the undo reports ${JSON.stringify(counts)}, expected ${keys} restored keys`);
+  }
 
-    step(`checking ${model.size} keys`);
-    await checkTable(url, model);
-    return { previewS: preview.tookS, undoS: done.tookS, before, during };
-  });
+  onStep(`checking ${model.size} keys`);
+  await checkTable(url, model);
+  return { previewS: preview.tookS, undoS: done.tookS, before, during };
 }
 
 /** Knows what each key should hold. Keys are numbered in their order, and no two have the same value. */
@@ -144,29 +141,18 @@ async function checkTable(url: string, model: TableModel): Promise<void> {
   if (index !== model.size) throw new Error(`the table has ${index} keys, expected ${model.size}`);
 }
 
-export function renderUndo(runs: readonly UndoRun[], { keys, valueBytes }: RowsOptions): RowReport {
-  const timeFinding = (what: string, figure: 'undoS' | 'previewS'): Finding => ({
-    what,
-    measured: `${withRange(runs.map((run) => run[figure]))} s`,
-    atLeast: null,
-    aim: null,
-  });
+export function renderUndo(run: UndoRun, { keys, valueBytes }: RowsOptions): RowReport {
   const rows = (['before', 'during'] as const).map((phase) => [
     `${phase} the undo`,
-    whole(median(runs.map((run) => run[phase].writesPerS))),
-    ms(median(runs.map((run) => run[phase].longestMs))),
+    whole(run[phase].writesPerS),
+    ms(run[phase].longestMs),
   ]);
-  const method = [
-    `A prefix of ${whole(keys)} keys is deleted, and \`shiplog undo\` brings it back. Times count from the start of the command to its end.`,
-    `${WRITERS} clients overwrite other keys meanwhile. After each undo, all ${whole(TABLE_FACTOR * keys)} keys had the expected value.`,
-    'One node archives to a directory on its own disk. Nothing is pinned to a core.',
-  ];
   return {
-    findings: [
-      timeFinding(`undo of ${whole(keys)} among ${whole(TABLE_FACTOR * keys)} keys`, 'undoS'),
-      timeFinding('its preview', 'previewS'),
+    lines: [
+      `\`shiplog undo\` brings back ${whole(keys)} deleted keys among ${whole(TABLE_FACTOR * keys)} in ${run.undoS.toFixed(1)} s. Its preview takes ${run.previewS.toFixed(1)} s.`,
+      `Values have ${valueBytes} bytes. One node uses all cores, and archives to its own disk. ${WRITERS} clients overwrite other keys meanwhile:`,
+      '',
+      ...table(['', 'writes/s', 'longest wait'], rows),
     ],
-    conditions: { text: `${describeRuns(runs.length)}. Values of ${valueBytes} bytes`, isShort: false },
-    text: [...method, '', ...table(['other clients', 'writes/s', 'longest wait'], rows)].join('\n'),
   };
 }
