@@ -17,8 +17,9 @@ import { TestServer } from './test-server.ts';
 const HOST = 'Host: localhost\r\n';
 const LIMITS = { headersTimeoutMs: 800, answerIdleMs: 800, connectionsPerAddressMax: 2_000 };
 const BODY_IDLE_MS = 500;
-/** For whoever reads nothing: longer than they are let. */
-const DEAF_MS = 4_000;
+/** Clients that read nothing go on for this long after the others are cut, which is longer than they may. */
+const DEAF_MS = 3_000;
+const WAIT_MS_MAX = 40_000;
 
 /** What a client says first, and again and again afterwards. */
 interface SlowKind {
@@ -106,21 +107,19 @@ describe('slow clients', () => {
         ...new Set(open.filter(({ client }) => !client.socket.destroyed).map(({ title }) => title)),
       ];
       let answered = 0;
-      const startMs = Date.now();
-      let areHeard = false;
-      for (
-        let elapsedMs = 0;
-        elapsedMs < 40_000 && (left().length > 0 || !areHeard);
-        elapsedMs = Date.now() - startMs
-      ) {
-        await ask(healthy, `GET /get/k${answered} HTTP/1.1\r\n${HOST}\r\n`, 404);
-        await ask(healthy, `POST /set/new HTTP/1.1\r\n${HOST}Content-Length: 1\r\n\r\nx`);
-        answered += 2;
-        if (elapsedMs < DEAF_MS || areHeard) continue;
-        areHeard = true;
-        // Who reads nothing does not hear that it was cut. One that was not would get all its answers now.
-        for (const { client, kind } of open) if (kind.isDeaf === true) client.socket.resume();
-      }
+      const askWhile = async (condition: () => boolean, limitMs = WAIT_MS_MAX): Promise<void> => {
+        const endMs = Date.now() + limitMs;
+        while (condition() && Date.now() < endMs) {
+          await ask(healthy, `GET /get/k${answered} HTTP/1.1\r\n${HOST}\r\n`, 404);
+          await ask(healthy, `POST /set/new HTTP/1.1\r\n${HOST}Content-Length: 1\r\n\r\nx`);
+          answered += 2;
+        }
+      };
+      await askWhile(() => left().some((title) => KINDS[title]!.isDeaf !== true));
+      await askWhile(() => true, DEAF_MS);
+      // A client notices the cut only when it reads. If it was not cut, it gets all its answers now.
+      for (const { client, kind } of open) if (kind.isDeaf === true) client.socket.resume();
+      await askWhile(() => left().length > 0);
       clearInterval(dribble);
       expect(left()).to.deep.equal([]);
       expect(handshakes.filter((socket) => !socket.destroyed)).to.have.length(0);

@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
-import type { Clock } from '../../env/time/clock.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
 
 export interface RequestChunksOptions {
   readonly clock: Clock;
@@ -38,6 +38,7 @@ export class RequestChunks {
   #hasEnded = false;
   #failure: Error | undefined;
   #wake: () => void = () => {};
+  #timer: Timer | undefined;
   #waitedMs = 0;
   #bytesSince = 0;
 
@@ -80,24 +81,32 @@ export class RequestChunks {
 
   async #more(): Promise<void> {
     const begunMs = this.#clock.monotonicMs();
-    const timer = this.#clock.setTimer(Math.max(0, this.#idleMs - this.#waitedMs), () => {
-      this.#failure ??= new ShiplogError(
-        'body-timeout',
-        `the body brought ${this.#bytesSince} bytes within ${this.#idleMs} ms, ` +
-          `expected at least ${this.#progressBytesMin} or its end`,
-      );
-      this.#wake();
-    });
+    this.#timer ??= this.#clock.setTimer(this.#idleMs - this.#waitedMs, this.#onTimeout);
     await new Promise<void>((resolve) => {
       this.#wake = resolve;
       this.#req.resume();
     });
-    timer.cancel();
     this.#waitedMs += this.#clock.monotonicMs() - begunMs;
-    if (this.#bytesSince < this.#progressBytesMin) return;
-    this.#waitedMs = 0;
-    this.#bytesSince = 0;
+    if (this.#bytesSince >= this.#progressBytesMin) {
+      this.#waitedMs = 0;
+      this.#bytesSince = 0;
+    }
+    // An overdue timer stays set. A busy server fires timers late, so a client could otherwise put the
+    // timeout off for ever, with one byte each time.
+    if (this.#waitedMs >= this.#idleMs) return;
+    this.#timer.cancel();
+    this.#timer = undefined;
   }
+
+  readonly #onTimeout = (): void => {
+    if (this.#hasEnded) return;
+    this.#failure ??= new ShiplogError(
+      'body-timeout',
+      `the body brought ${this.#bytesSince} bytes within ${this.#idleMs} ms, ` +
+        `expected at least ${this.#progressBytesMin} or its end`,
+    );
+    this.#wake();
+  };
 
   readonly #onData = (chunk: Buffer): void => {
     this.#queue.push(chunk);
