@@ -35,8 +35,8 @@ export const EXIT_CODES = {
 
 export type ExitReason = keyof typeof EXIT_CODES;
 
-export function exitCodeOf(error: unknown): number {
-  return EXIT_CODES[exitReasonOf(error)].code;
+export function exitCodeOf(error: unknown, { hasNodeStarted = false } = {}): number {
+  return EXIT_CODES[exitReasonOf(error, hasNodeStarted)].code;
 }
 
 const REASON_OF_ERROR: Partial<Record<ErrorCode, ExitReason>> = {
@@ -91,13 +91,15 @@ const REASON_OF_SYSTEM_ERROR: Readonly<Record<string, ExitReason>> = {
   SQLITE_READONLY: 'noPermission',
 };
 
-function exitReasonOf(error: unknown): ExitReason {
+function exitReasonOf(error: unknown, hasNodeStarted: boolean): ExitReason {
   if (error instanceof TransportError) return 'unreachable';
   if (isShiplogError(error)) return REASON_OF_ERROR[error.code] ?? 'failed';
   // The system error may be wrapped in other errors, so walk the chain of causes.
   for (let each = error; each instanceof Error; each = each.cause) {
     if (isDiskFull(each)) return 'diskFull';
     const { code = '' } = each as NodeJS.ErrnoException;
+    // A node starts only on a writable file system. The kernel makes that read-only after a disk error.
+    if (code === 'EROFS' && hasNodeStarted) return 'diskFailed';
     const reason = code.startsWith('SQLITE_IOERR') ? 'diskFailed' : REASON_OF_SYSTEM_ERROR[code];
     if (reason !== undefined) return reason;
   }

@@ -51,7 +51,7 @@ export interface ServeOptions {
   readonly hostName: string;
   readonly pid: number;
   /** Returns the exit code for an error that stops the node. */
-  readonly exitCodeOf: (error: unknown) => number;
+  readonly exitCodeOf: (error: unknown, state: { readonly hasNodeStarted: boolean }) => number;
   /** A pipe from the parent process. If it is given, the node stops when the pipe closes. */
   readonly parentPipe?: Readable;
 }
@@ -131,7 +131,7 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
     }
   } catch (error) {
     for (const line of messageOf(error).split('\n')) logger.error(line);
-    failedWith = options.exitCodeOf(error);
+    failedWith = options.exitCodeOf(error, { hasNodeStarted: node !== undefined });
     context.exitWith(failedWith);
   }
   if (isStoppedAtStart) {
@@ -319,7 +319,7 @@ async function stopAll(
     logger.info('stopped');
   } catch (error) {
     logger.error(`the node did not stop cleanly: ${messageOf(error)}`);
-    context.exitWith(failedWith ?? exitCodeOf(error));
+    context.exitWith(failedWith ?? exitCodeOf(error, { hasNodeStarted: true }));
   }
   parentPipe?.destroy();
   await context.environment.transport.close();

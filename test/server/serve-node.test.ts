@@ -154,6 +154,20 @@ describe('serveNode', () => {
     expect(calls).to.deep.equal(['start', 'stop']);
   });
 
+  it('reports a failed disk if the file system turns read-only under a running node', async () => {
+    const serving = serve();
+    await until(isReady);
+    failed.resolve(Object.assign(new Error('can not make promises.json.tmp'), { code: 'EROFS' }));
+    await serving;
+    expect(context.exitCode).to.equal(67);
+  });
+
+  it('reports a missing permission if the file system is read-only at the start', async () => {
+    const error = Object.assign(new Error('can not make node.json.tmp'), { code: 'EROFS' });
+    await serve({}, { start: () => Promise.reject(error) });
+    expect(context.exitCode).to.equal(77);
+  });
+
   it('stops a node that a signal ends, names that signal, and exits as after a failure', async () => {
     const serving = serve();
     await until(isReady);
@@ -166,7 +180,7 @@ describe('serveNode', () => {
 
   it('exits with the code of the first failure, even if the shutdown fails too', async () => {
     const stop = (): Promise<void> =>
-      Promise.reject(Object.assign(new Error('can not remove a snapshot'), { code: 'EROFS' }));
+      Promise.reject(Object.assign(new Error('can not remove a snapshot'), { code: 'EACCES' }));
     const serving = serve({}, { start: async (given) => ({ ...(await start(given)), stop }) });
     await until(isReady);
     failed.resolve(new ShiplogError('log-poisoned', 'a sync failed'));
