@@ -63,7 +63,9 @@ export const RESTARTS = {
   'primary-rolled-back-to-a-replica': async (scene) => {
     const { replica } = scene;
     await rollBack(scene, replica, await snapshotBeforeSwitchover(scene, replica));
-    return { ...scene.takeover(RECOVERY_MS), leaders: scene.allBut(replica) };
+    // The node starts as a replica, so it may fetch what it lost from another holder, and then take over.
+    // If it leads without the write after its snapshot, the judges find that write lost.
+    return scene.anyPrimary(RECOVERY_MS);
   },
   'replica-rolled-back': async (scene) => {
     await rollBack(scene, scene.replica, await outdatedSnapshot(scene, scene.replica));
