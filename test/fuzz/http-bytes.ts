@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { TestServer } from '../http/test-server.ts';
-import { hotRequest, oddRequest } from '../http/fast/request-arbitraries.ts';
+import { hotRequest, oddRequest } from '../http/connection/request-arbitraries.ts';
 import { type FuzzTarget, alwaysInTheEnd } from './fuzz-target.ts';
 import { type Json, spoiledBytes, spoiledJson } from './spoiled.ts';
 

@@ -14,7 +14,7 @@ const LONGEST = [
   'test/bench/rows/rows.long.test.ts',
   'test/simulation/campaign.long.test.ts',
   'test/torture/instrument.long.test.ts',
-  'test/http/fast/differential.long.test.ts',
+  'test/http/connection/differential.long.test.ts',
 ];
 /** Files of one batch share the time that a process takes to load and to compile `lib/`. */
 const FILES_PER_BATCH = { regular: 32, long: 8 } as const;

@@ -1,0 +1,108 @@
+import { expect } from 'chai';
+import { TestServer, problemOf } from '../test-server.ts';
+
+describe('an idempotency key', () => {
+  let server: TestServer;
+
+  beforeEach(async () => {
+    server = await TestServer.start();
+  });
+
+  afterEach(async () => {
+    await server.expectAlive();
+    await server.stop();
+  });
+
+  async function send(
+    method: string,
+    path: string,
+    key: string,
+    { body, ...headers }: Readonly<Record<string, string>> = {},
+  ): Promise<string> {
+    const response = await fetch(`${server.url}${path}`, {
+      method,
+      headers: { 'idempotency-key': key, ...headers },
+      ...(body !== undefined && { body }),
+    });
+    const text = await response.text();
+    return (
+      `${response.status}${response.headers.get('shiplog-replayed') === 'true' ? ' again' : ''} ` +
+      (response.status < 400 ? text : (JSON.parse(text) as { code: string }).code)
+    );
+  }
+
+  it('brings the first answer again, with what was reached by then', async () => {
+    expect(await send('POST', '/incr/n', 'a')).to.equal('200 1');
+    expect(await send('POST', '/incr/n?ack=1&timeout=5s', 'a', { accept: 'application/json' })).to.equal(
+      '200 again "1"',
+    );
+    expect(await send('DELETE', '/del/none', 'b')).to.equal('404 not-found');
+    expect(await send('DELETE', '/del/none', 'b')).to.equal('404 again not-found');
+    expect(await send('PUT', '/set/n', 'c', { 'if-none-match': '*', body: 'v' })).to.equal(
+      '412 precondition-failed',
+    );
+    expect(await send('PUT', '/set/n', 'c', { 'if-none-match': '*', body: 'v' })).to.equal(
+      '412 again precondition-failed',
+    );
+    const body = '{"operations":[{"incr":"n"}]}';
+    expect(await send('POST', '/batch', 'd', { body })).to.match(/^200 .*"value":"2"/);
+    expect(await send('POST', '/batch', 'd', { body })).to.match(/^200 again .*"value":"2"/);
+    expect(server.node.rows.get('n')?.value).to.equal('2');
+  });
+
+  it('is of one method, key, value, condition and amount', async () => {
+    expect(await send('POST', '/set/a%2Fb', 'a', { body: 'v' })).to.equal('200 OK');
+    expect(
+      await send('POST', '/set/a/b?ack=1', 'a', { body: '"v"', 'content-type': 'application/json' }),
+      'the same, in other words',
+    ).to.equal('200 again OK');
+    const others = [
+      send('PUT', '/set/a/b', 'a', { body: 'v' }),
+      send('POST', '/set/b', 'a', { body: 'v' }),
+      send('POST', '/set/a/b', 'a', { body: 'w' }),
+      send('POST', '/set/a/b', 'a', { body: 'v', 'if-match': '*' }),
+      send('POST', '/incr/a/b', 'a'),
+    ];
+    expect(new Set(await Promise.all(others))).to.deep.equal(new Set(['422 idempotency-key-reused']));
+    expect(await send('POST', '/incr/n?by=2', 'i')).to.equal('200 2');
+    expect(await send('POST', '/incr/n?by=3', 'i')).to.equal('422 idempotency-key-reused');
+    expect(await send('POST', '/incr/n?min=1.c04d-41&by=2', 'i')).to.equal('200 again 2');
+  });
+
+  it('has 1 to 255 visible ASCII characters', async () => {
+    for (const key of ['', 'a b', 'é', 'k'.repeat(256), `"${'k'.repeat(256)}"`, '"a b', '"a\\ b"']) {
+      for (const [path, body] of [
+        ['/set/k', 'v'],
+        ['/incr/k', ''],
+        ['/batch', '{"operations":[{"del":"k"}]}'],
+      ] as const) {
+        const problem = await problemOf(
+          await server.post(path, body, { 'idempotency-key': key }),
+          400,
+          'bad-request',
+        );
+        expect(problem['detail'], path).to.match(/^Idempotency-Key/);
+      }
+    }
+    expect(await send('POST', '/set/k', 'k'.repeat(255), { body: 'v' })).to.equal('200 OK');
+  });
+
+  it('goes on to the primary', async () => {
+    server.node.route = { kind: 'forward', primaryUrl: 'http://primary' };
+    server.node.forwardAnswer = () =>
+      Promise.resolve({
+        status: 200,
+        headers: {
+          'shiplog-position': '1.c04d-9',
+          etag: '"1.c04d-9"',
+          'shiplog-ack': 'local',
+          'shiplog-replayed': 'true',
+          'content-type': 'text/plain',
+        },
+        body: Buffer.from('OK'),
+      });
+    expect(await send('POST', '/set/k', 'a', { body: 'v' })).to.equal('200 again OK');
+    expect(server.node.forwarded[0]!.write.headers['idempotency-key']).to.equal('a');
+    server.node.route = { kind: 'local' };
+  });
+});
