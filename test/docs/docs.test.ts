@@ -90,7 +90,7 @@ describe('the manual', () => {
   });
 
   it('leads to files and headings that are there, as all documents beside it do', () => {
-    const documents = globSync(['*.md', 'docs/*.md'], { cwd: PROJECT });
+    const documents = globSync(['*.md', 'docs/*.md', 'examples/*.md'], { cwd: PROJECT });
     const links = documents.flatMap((name) =>
       [
         ...readFileSync(join(PROJECT, name), 'utf8').matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)/g),
