@@ -8,6 +8,7 @@ import type { Command } from 'commander';
 import { SYNCED_ACK_EXPECTED, type SyncedAck } from '../../protocol/ack-level.ts';
 import { type Value, isBinary, valueInDocument } from '../../protocol/value.ts';
 import { counted } from '../../base/counted.ts';
+import { messageOf } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { markSalvageDone } from '../../cluster/salvage/salvage-directory.ts';
 import { printable } from '../../env/observe/printable.ts';
@@ -19,9 +20,18 @@ import {
   URL_OPTION,
   parseSyncedAck,
   parseText,
+  urlsIn,
 } from '../arguments/common-options.ts';
+import {
+  type SalvageLocationOptions,
+  addLocationOptions,
+  collect,
+  salvageFilesOf,
+} from '../arguments/salvage-options.ts';
+import { clientOf, defaultUrl, firstToAsk } from '../connection/node-client.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
+import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
 import { describeValue } from '../terminal/describe-value.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
@@ -30,26 +40,19 @@ import {
   type ApplyPlan,
   type ApplyRules,
   executeApply,
-  describeStop,
   isDecided,
+  isDone,
   planApply,
   untouched,
-} from '../salvage/salvage-apply.ts';
-import { SalvageComparison } from '../salvage/salvage-comparison.ts';
+} from '../../salvage/salvage-apply.ts';
+import { SalvageComparison } from '../../salvage/salvage-comparison.ts';
 import {
   type ClassifiedWrite,
   OPERATION_CLASSES,
   type OperationClass,
   noCounts,
-} from '../salvage/salvage-classification.ts';
-import {
-  type LocatedSalvage,
-  type SalvageLocationOptions,
-  addLocationOptions,
-  chooseSalvage,
-  collect,
-  locateSalvage,
-} from '../salvage/salvage-location.ts';
+} from '../../salvage/salvage-classification.ts';
+import { type LocatedSalvage, chooseSalvage } from '../../salvage/salvage-location.ts';
 import { readableBytes } from '../../base/readable-units.ts';
 
 export function addSalvageCommand(program: Command, context: CommandContext): void {
@@ -84,7 +87,7 @@ Exit code 5: a file is damaged.`,
     )
     .action(async (options: SalvageLocationOptions & { json?: boolean }) => {
       const { terminal, exitWith } = context;
-      const files = await locateSalvage(context, options);
+      const files = await salvageFilesOf(context, options);
       if (options.json === true) terminal.json(files.map(documentOf));
       else if (files.length === 0) {
         terminal.success('nothing waits');
@@ -176,7 +179,7 @@ Examples:
   $ shiplog salvage show 1.c04d-42 --data-dir data/primary --url http://10.0.0.2:4455 --json`,
     )
     .action(async (name: string | undefined, options: ShowOptions) => {
-      const file = chooseSalvage(await locateSalvage(context, options), name);
+      const file = chooseSalvage(await salvageFilesOf(context, options), name);
       if (file === undefined) context.terminal.success('nothing waits');
       else await showFile(context, file, options);
     });
@@ -187,14 +190,9 @@ const TABLE_ROWS_MAX = 500;
 const SHOW_HEADING = ['class', 'operation', 'key', 'value', 'position'] as const;
 
 async function showFile(context: CommandContext, file: LocatedSalvage, options: ShowOptions): Promise<void> {
-  const { url, key, json } = options;
+  const { url, json } = options;
   const { terminal } = context;
-  const comparison = await SalvageComparison.open(context, file, {
-    needsPrimary: false,
-    ...(url !== undefined && { url }),
-    ...(key !== undefined && { keys: key }),
-  });
-  remarkOn(context, comparison);
+  const comparison = await openComparison(context, file, options, { needsPrimary: false });
   const { reason } = comparison.reader.header;
   if (reason !== null) terminal.note(`set aside because ${reason}`);
   const counts = noCounts();
@@ -310,7 +308,7 @@ Exit code 6: of some writes it is not known whether they were carried out; run i
             'or --dry-run to see what would be written',
         );
       }
-      const file = chooseSalvage(await locateSalvage(context, options), name);
+      const file = chooseSalvage(await salvageFilesOf(context, options), name);
       if (file === undefined) context.terminal.success('nothing waits');
       else await applyFile(context, file, options);
     });
@@ -327,16 +325,10 @@ async function applyFile(
     overwrite: options.overwrite === true,
     ack: options.ack,
   };
-  const { url, key } = options;
-  const comparison = await SalvageComparison.open(context, file, {
-    needsPrimary: true,
-    ...(url !== undefined && { url }),
-    ...(key !== undefined && { keys: key }),
-  });
-  remarkOn(context, comparison);
+  const comparison = await openComparison(context, file, options, { needsPrimary: true });
   const plan = await planApply(comparison, rules);
   if (options.dryRun === true) {
-    report(context, file, comparison, { ...untouched(comparison, plan, rules) }, undefined, options);
+    report(context, file, comparison, untouched(comparison, plan, rules), undefined, options);
     return;
   }
   if (plan.chosen.size > 0 && options.yes !== true) {
@@ -350,15 +342,18 @@ async function applyFile(
   const account =
     plan.chosen.size === 0
       ? untouched(comparison, plan, rules)
-      : await executeApply(context, comparison, plan, rules);
-  // The salvage file holds writes that a failover discarded. Archive it only if nothing is left to recover:
-  // - The cluster now matches every key in the file.
-  // - The file is complete. If it lacks some discarded writes, the operator must still look for those.
-  const isDone = isDecided(account) && comparison.reader.header.isComplete;
-  const donePath = isDone ? await archiveFile(environment.disk, file) : undefined;
+      : await executeApply(comparison, plan, rules, stopOnSignal(context));
+  const donePath = isDone(comparison, account) ? await archiveFile(environment.disk, file) : undefined;
   report(context, file, comparison, account, donePath, options);
   if (account.unknown.length > 0) context.exitWith('outcomeUnknown');
   else if (account.stoppedBy !== undefined) context.exitWith(exitCodeOf(account.stoppedBy));
+}
+
+/** Resolves at the first SIGINT or SIGTERM. A second signal ends the process at once. */
+async function stopOnSignal(context: CommandContext): Promise<Error> {
+  const { stop, stopNow } = context.takeSignals();
+  void stopNow.then(() => context.exitNow('outcomeUnknown'));
+  return new Error(`ended by ${await stop}`);
 }
 
 function questionOf(
@@ -414,7 +409,12 @@ function report(
   }
   nameKeys(context, 'written by another client meanwhile', supersededMeanwhile);
   nameKeys(context, 'not known whether written', unknown);
-  if (stoppedBy !== undefined) terminal.fail(describeStop(account));
+  if (stoppedBy !== undefined) {
+    terminal.fail(
+      `stopped before the end: ${messageOf(stoppedBy)}; run the command again, ` +
+        'it skips what is written already',
+    );
+  }
   if (dryRun === true) terminal.note('nothing was changed');
   else if (donePath !== undefined) {
     terminal.success(`no key of ${file.name} is left to decide on: the file is now ${donePath}`);
@@ -474,7 +474,7 @@ Examples:
   $ shiplog salvage done 1.c04d-42 --data-dir /var/lib/shiplog/primary`,
     )
     .action(async (names: readonly string[], options: SalvageLocationOptions & { json?: boolean }) => {
-      const located = await locateSalvage(context, options);
+      const located = await salvageFilesOf(context, options);
       // Look up all the named files before moving any, so that a mistyped name leaves every file in place.
       const files = [...new Set(names.map((name) => chooseSalvage(located, name)!))];
       const moved: { readonly name: string; readonly movedTo: string }[] = [];
@@ -489,6 +489,26 @@ Examples:
 /** Moves a salvage file to `salvage/done/`, which marks it as handled. Returns the file's new path. */
 function archiveFile(disk: Disk, { dataDirectory, name, path }: LocatedSalvage): Promise<string> {
   return withDirectoryOwner(dirname(path), () => markSalvageDone(disk, dataDirectory, name));
+}
+
+async function openComparison(
+  context: CommandContext,
+  file: LocatedSalvage,
+  { url, key }: ShowOptions,
+  { needsPrimary }: { readonly needsPrimary: boolean },
+): Promise<SalvageComparison> {
+  const comparison = await SalvageComparison.open(file, {
+    disk: context.environment.disk,
+    keys: key,
+    needsPrimary,
+    startProgress: (pass) => context.terminal.progress(pass),
+    findPrimary: async () => {
+      const first = clientOf(context, await firstToAsk(context, urlsIn(url ?? defaultUrl(context))));
+      return { first, ...(await findPrimaryWithProgress(context, { url: first.url })) };
+    },
+  });
+  remarkOn(context, comparison);
+  return comparison;
 }
 
 /**

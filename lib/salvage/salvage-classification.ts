@@ -8,14 +8,13 @@
  * - superseded: the cluster has written the key since the fork.
  * - absent: the cluster lacks the key. Either it never had the key, or it deleted the key after the fork.
  */
-import type { EpochHistory } from '../../protocol/epoch-history.ts';
-import { parsePosition } from '../../protocol/position.ts';
-import { type Value, isSameValue, valueInDocument } from '../../protocol/value.ts';
-import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
-import type { ReadValue } from '../../client/call-types.ts';
-import type { SalvagedOperation, SalvagedWrite } from '../../cluster/salvage/salvage-file.ts';
-import type { SalvageReader } from '../../cluster/salvage/salvage-reader.ts';
-import { readValue } from '../connection/read-value.ts';
+import type { EpochHistory } from '../protocol/epoch-history.ts';
+import { parsePosition } from '../protocol/position.ts';
+import { type Value, isSameValue, valueInDocument, valueOf } from '../protocol/value.ts';
+import type { ShiplogClient } from '../client/admin/shiplog-client.ts';
+import type { ReadValue } from '../client/call-types.ts';
+import type { SalvagedOperation, SalvagedWrite } from '../cluster/salvage/salvage-file.ts';
+import type { SalvageReader } from '../cluster/salvage/salvage-reader.ts';
 
 export const OPERATION_CLASSES = ['still-newest', 'superseded', 'absent', 'in-place'] as const;
 export type OperationClass = (typeof OPERATION_CLASSES)[number];
@@ -141,7 +140,8 @@ export function classifyBatch(
 ): Promise<readonly ClassifiedWrite[]> {
   return Promise.all(
     batch.map(async (write) => {
-      const current = await readValue(client, write.key);
+      const found = await client.getBytes(write.key);
+      const current = found && { ...found, value: valueOf(Buffer.from(found.value)) };
       return { write, class: classifyWrite(write, current, abandoned), current: current?.position ?? null };
     }),
   );

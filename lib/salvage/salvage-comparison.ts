@@ -1,25 +1,33 @@
 /** Compares a salvage file, which holds writes lost in a failover, with the cluster's current values. */
-import { ShiplogError } from '../../base/errors.ts';
-import { parsePosition } from '../../protocol/position.ts';
-import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
-import { SalvageReader } from '../../cluster/salvage/salvage-reader.ts';
-import type { CommandContext } from '../command-context.ts';
-import { urlsIn } from '../arguments/common-options.ts';
-import { clientOf, defaultUrl, firstToAsk } from '../connection/node-client.ts';
+import { ShiplogError } from '../base/errors.ts';
+import { parsePosition } from '../protocol/position.ts';
+import type { Disk } from '../env/disk/disk.ts';
+import type { FoundPrimary } from '../client/admin/find-primary.ts';
+import type { ShiplogClient } from '../client/admin/shiplog-client.ts';
+import { SalvageReader } from '../cluster/salvage/salvage-reader.ts';
 import { type ClassifiedWrite, LastWrites, classifyBatch } from './salvage-classification.ts';
 import type { LocatedSalvage } from './salvage-location.ts';
-import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 
 export interface ComparisonOptions {
-  /** The URL of any node in the cluster. The search for the primary starts there. */
-  readonly url?: string;
+  readonly disk: Disk;
+  /** Searches for the primary. `first` is the client of the node at which the search began. */
+  readonly findPrimary: () => Promise<FoundPrimary & { readonly first: ShiplogClient }>;
+  /** Is called at the start of each pass over the file. */
+  readonly startProgress: (pass: SalvagePass) => PassProgress;
   /** If set, only these keys are compared. */
-  readonly keys?: readonly string[];
+  readonly keys: readonly string[] | undefined;
   /**
-   * If true, the comparison fails when there is no primary. If false, it falls back to the node at `url`,
+   * If true, the comparison fails when there is no primary. If false, it falls back to the first node,
    * whose data may be stale.
    */
   readonly needsPrimary: boolean;
+}
+
+type SalvagePass = 'reading' | 'comparing' | 'writing';
+
+interface PassProgress {
+  show(doneBytes: number, totalBytes: number): void;
+  stop(): void;
 }
 
 export class SalvageComparison {
@@ -28,24 +36,23 @@ export class SalvageComparison {
   readonly client: ShiplogClient;
   readonly nodeName: string;
   readonly isPrimary: boolean;
-  readonly #context: CommandContext;
+  readonly #startProgress: ComparisonOptions['startProgress'];
   readonly #lastWrites: LastWrites;
   readonly #keys: ReadonlySet<string> | undefined;
 
   private constructor(
-    context: CommandContext,
     reader: SalvageReader,
     node: { client: ShiplogClient; name: string; isPrimary: boolean },
     lastWrites: LastWrites,
-    keys: ReadonlySet<string> | undefined,
+    { keys, startProgress }: ComparisonOptions,
   ) {
-    this.#context = context;
+    this.#startProgress = startProgress;
     this.reader = reader;
     this.client = node.client;
     this.nodeName = node.name;
     this.isPrimary = node.isPrimary;
     this.#lastWrites = lastWrites;
-    this.#keys = keys;
+    this.#keys = keys === undefined ? undefined : new Set(keys);
   }
 
   /**
@@ -57,22 +64,18 @@ export class SalvageComparison {
    * - `no-primary`: a primary is required, but there is none
    * @throws TransportError if the node is unreachable.
    */
-  static async open(
-    context: CommandContext,
-    file: LocatedSalvage,
-    options: ComparisonOptions,
-  ): Promise<SalvageComparison> {
+  static async open(file: LocatedSalvage, options: ComparisonOptions): Promise<SalvageComparison> {
     if (file.state === 'damaged') throw file.error;
     const lastWrites = new LastWrites();
-    const bar = context.terminal.progress('reading');
+    const progress = options.startProgress('reading');
     let reader: SalvageReader;
     try {
-      reader = await SalvageReader.open(context.environment.disk, file.path, {
-        onProgress: (doneBytes, totalBytes) => bar.show(doneBytes, totalBytes),
+      reader = await SalvageReader.open(options.disk, file.path, {
+        onProgress: (doneBytes, totalBytes) => progress.show(doneBytes, totalBytes),
         onOperation: (operation) => lastWrites.note(operation),
       });
     } finally {
-      bar.stop();
+      progress.stop();
     }
     const missing = options.keys?.find((key) => !lastWrites.has(key));
     if (missing !== undefined) {
@@ -81,14 +84,7 @@ export class SalvageComparison {
         `${file.path} has no operation on the key ${JSON.stringify(missing)}`,
       );
     }
-    const node = await nodeToAsk(context, reader, options);
-    return new SalvageComparison(
-      context,
-      reader,
-      node,
-      lastWrites,
-      options.keys === undefined ? undefined : new Set(options.keys),
-    );
+    return new SalvageComparison(reader, await nodeToAsk(reader, options), lastWrites, options);
   }
 
   /** Returns the number of distinct keys in the file. */
@@ -115,26 +111,24 @@ export class SalvageComparison {
     }
   }
 
-  /** Yields each key's newest write in the salvage file, in batches. Shows a progress bar named `label`. */
-  async *batches(label: string): ReturnType<LastWrites['batches']> {
-    const bar = this.#context.terminal.progress(label);
+  /** Yields each key's newest write in the salvage file, in batches. */
+  async *batches(pass: SalvagePass): ReturnType<LastWrites['batches']> {
+    const progress = this.#startProgress(pass);
     try {
       yield* this.#lastWrites.batches(this.reader, this.#keys, (doneBytes) =>
-        bar.show(doneBytes, this.reader.sizeBytes),
+        progress.show(doneBytes, this.reader.sizeBytes),
       );
     } finally {
-      bar.stop();
+      progress.stop();
     }
   }
 }
 
 async function nodeToAsk(
-  context: CommandContext,
   { path, header }: SalvageReader,
-  { url, needsPrimary }: ComparisonOptions,
+  { findPrimary, needsPrimary }: ComparisonOptions,
 ): Promise<{ client: ShiplogClient; name: string; isPrimary: boolean }> {
-  const first = clientOf(context, await firstToAsk(context, urlsIn(url ?? defaultUrl(context))));
-  const { start, primary } = await findPrimaryWithProgress(context, { url: first.url });
+  const { first, start, primary } = await findPrimary();
   if (start.clusterId !== header.clusterId) {
     throw new ShiplogError(
       'other-cluster',

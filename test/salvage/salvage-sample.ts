@@ -3,8 +3,8 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { type Value, valueDocumentOf } from '../../../lib/protocol/value.ts';
-import { type FakeRoute, answerProblem, tableRoute } from '../../client/admin/fake-node.ts';
+import { type Value, valueDocumentOf } from '../../lib/protocol/value.ts';
+import { type FakeRoute, answerProblem, tableRoute } from '../client/admin/fake-node.ts';
 
 export const CLUSTER_ID = 'c1'.repeat(16);
 export const OWN_EPOCH = { number: 1, id: `c04d${'0'.repeat(28)}` } as const;

@@ -1,18 +1,16 @@
 /**
- * Restores writes that a failover discarded. A node has saved those writes in a "salvage file". This command
- * reads the file and sends the writes to the cluster again.
+ * Restores writes that a failover discarded, from the salvage file in which a node has saved them.
  *
- * The command first reads each key's current value, and asks the user to confirm. It then writes a key only
- * if the key has not changed since that read. So it never overwrites a concurrent write.
+ * `planApply` reads each key's current value. `executeApply` then writes a key only if the key has not changed
+ * since that read, so it never overwrites a concurrent write.
  *
- * If the command is interrupted, it can be run again, and skips the keys that it has already written.
+ * An interrupted run can be repeated, and skips the keys that it has already written.
  */
-import type { SyncedAck } from '../../protocol/ack-level.ts';
-import { valueInDocument } from '../../protocol/value.ts';
-import { isShiplogError, messageOf } from '../../base/errors.ts';
-import { mayHaveExecuted } from '../../client/request/outcome.ts';
-import type { SalvagedWrite } from '../../cluster/salvage/salvage-file.ts';
-import type { CommandContext } from '../command-context.ts';
+import type { SyncedAck } from '../protocol/ack-level.ts';
+import { valueInDocument } from '../protocol/value.ts';
+import { isShiplogError } from '../base/errors.ts';
+import { mayHaveExecuted } from '../client/request/outcome.ts';
+import type { SalvagedWrite } from '../cluster/salvage/salvage-file.ts';
 import type { SalvageComparison } from './salvage-comparison.ts';
 import {
   type ClassCounts,
@@ -37,13 +35,13 @@ export interface ApplyAccount {
   readonly inPlace: number;
   /**
    * The number of keys that were not restored, by reason:
-   * - `absent`: the cluster lacks the key, and the user did not give `--absent`.
-   * - `superseded`: the cluster has a newer write, and the user did not give `--overwrite`.
+   * - `absent`: the cluster lacks the key, and the rule `absent` is off.
+   * - `superseded`: the cluster has a newer write, and the rule `overwrite` is off.
    */
   readonly skipped: Readonly<Record<Exclude<OperationClass, 'in-place'>, number>>;
-  /** The number of keys that `--key` did not select. */
+  /** The number of keys that the comparison's `keys` did not select. */
   readonly leftOut: number;
-  /** The keys that were not written back, because another client changed them while this command ran. */
+  /** The keys that were not written back, because another client changed them during the run. */
   readonly supersededMeanwhile: readonly string[];
   /** The keys whose write may or may not have happened. */
   readonly unknown: readonly string[];
@@ -96,21 +94,19 @@ function isChosen(classified: ClassifiedWrite, { absent, overwrite }: ApplyRules
 }
 
 /**
- * Restores the keys that `plan` selected, by writing their saved state to the cluster. It stops early on
- * SIGINT or SIGTERM, or after an error that would make the remaining writes fail too.
+ * Restores the keys that `plan` selected, by writing their saved state to the cluster. It stops early when
+ * `stop` resolves, or after an error that would make the remaining writes fail too.
  */
 export async function executeApply(
-  context: CommandContext,
   comparison: SalvageComparison,
   plan: ApplyPlan,
   rules: ApplyRules,
+  stop: Promise<Error>,
 ): Promise<ApplyAccount> {
-  const { stop, stopNow } = context.takeSignals();
   let stoppedBy: unknown;
-  void stop.then((signal) => {
-    stoppedBy ??= new Error(`ended by ${signal}`);
+  void stop.then((reason) => {
+    stoppedBy ??= reason;
   });
-  void stopNow.then(() => context.exitNow('outcomeUnknown'));
   let applied = 0;
   let inPlace = plan.counts['in-place'];
   let tried = 0;
@@ -195,6 +191,14 @@ export function isDecided({
   );
 }
 
+/**
+ * Returns true if the file may be marked as done. An incomplete file stays open even if all its keys are
+ * decided, because the operator must still look for the writes that it lacks.
+ */
+export function isDone({ reader }: SalvageComparison, account: ApplyAccount): boolean {
+  return isDecided(account) && reader.header.isComplete;
+}
+
 type WriteOutcome =
   | { readonly kind: 'applied' | 'in-place' | 'superseded' }
   | { readonly kind: 'unknown' | 'refused'; readonly error: unknown };
@@ -224,12 +228,4 @@ async function writeBack(
     if (isShiplogError(error, 'not-shown-yet')) return { kind: 'applied' };
     return { kind: mayHaveExecuted(error) ? 'unknown' : 'refused', error };
   }
-}
-
-/** Returns the message that says why writing the keys back stopped early, and how to continue. */
-export function describeStop(account: ApplyAccount): string {
-  return (
-    `stopped before the end: ${messageOf(account.stoppedBy)}; run the command again, ` +
-    'it skips what is written already'
-  );
 }
