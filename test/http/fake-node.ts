@@ -1,15 +1,17 @@
 /** A node that is a map: it honours NodeApi as far as http/ can tell, and remembers what it was asked. */
-import { EpochHistory } from '../../lib/protocol/epoch-history.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
-import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts';
-import { type KeyRange, boundsOf } from '../../lib/protocol/key-range.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
-import type { DataOperation } from '../../lib/protocol/operation.ts';
-import { decodeOperations, textOf, valueOfRange } from '../../lib/protocol/operation-codec.ts';
-import { type Position, formatPosition } from '../../lib/protocol/position.ts';
-import { derive, isDerived, type RequestedOperation } from '../../lib/protocol/requested-operation.ts';
-import type { PromoteEvent, PromoteOptions } from '../../lib/protocol/promotion-document.ts';
-import type { TransportRequest, TransportResponse } from '../../lib/env/network/transport.ts';
+import type {
+  ExecuteWrite,
+  ForwardListener,
+  ForwardedResponse,
+  ForwardedWrite,
+  WriteRoute,
+} from '../../lib/cluster/forwarding/forwarded-write.ts';
+import { WriteIntake } from '../../lib/cluster/forwarding/write-intake.ts';
+import type { StepReadsApi } from '../../lib/cluster/step/step-reads-api.ts';
+import { Imports } from '../../lib/data/import/imports.ts';
+import type { KeyCount, KeyList, KeyListRequest, ReadResult, TableExport } from '../../lib/data/read-api.ts';
 import type {
   BatchResult,
   BatchWrite,
@@ -22,25 +24,23 @@ import type {
   WriteDurability,
   WriteResult,
 } from '../../lib/data/write-api.ts';
-import type {
-  ExecuteWrite,
-  ForwardListener,
-  ForwardedResponse,
-  ForwardedWrite,
-  WriteRoute,
-} from '../../lib/cluster/forwarding/forwarded-write.ts';
-import type { HotReads } from '../../lib/storage/hot-reads.ts';
-import type { KeyCount, KeyList, KeyListRequest, ReadResult, TableExport } from '../../lib/data/read-api.ts';
-import type { NodeApi, Verdict } from '../../lib/node/node-api.ts';
-import type { NodeRole, NodeStatus } from '../../lib/protocol/status-document.ts';
-import type { FailoverPauseOutcome } from '../../lib/protocol/failover-document.ts';
-import type { Value } from '../../lib/protocol/value.ts';
-import type { StepReadsApi } from '../../lib/cluster/step/step-reads-api.ts';
-import { Imports } from '../../lib/data/import/imports.ts';
-import { WriteIntake } from '../../lib/cluster/forwarding/write-intake.ts';
+import type { TransportRequest, TransportResponse } from '../../lib/env/network/transport.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
+import type { NodeApi, Verdict } from '../../lib/node/node-api.ts';
+import { EpochHistory } from '../../lib/protocol/epoch-history.ts';
+import type { FailoverPauseOutcome } from '../../lib/protocol/failover-document.ts';
+import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts';
+import { type KeyRange, boundsOf } from '../../lib/protocol/key-range.ts';
+import { decodeOperations, textOf, valueOfRange } from '../../lib/protocol/operation-codec.ts';
+import type { DataOperation } from '../../lib/protocol/operation.ts';
+import { type Position, formatPosition } from '../../lib/protocol/position.ts';
+import type { PromoteEvent, PromoteOptions } from '../../lib/protocol/promotion-document.ts';
+import { derive, isDerived, type RequestedOperation } from '../../lib/protocol/requested-operation.ts';
+import type { NodeRole, NodeStatus } from '../../lib/protocol/status-document.ts';
+import type { Value } from '../../lib/protocol/value.ts';
+import type { HotReads } from '../../lib/storage/hot-reads.ts';
 import { type Listable, keyPageOf, keysWithin } from '../support/key-pages.ts';
-import { RunningClock } from './test-clock.ts';
 
 export class FakeNode implements NodeApi {
   readonly nodeId = 'f'.repeat(32);
@@ -54,7 +54,7 @@ export class FakeNode implements NodeApi {
   readonly admin = this;
   readonly report = this;
   readonly watches: NodeApi['watches'] = { open: () => this.watch() };
-  readonly imports: Imports = new Imports(this, new RunningClock());
+  readonly imports: Imports = new Imports(this, new RealClock());
   /** A map keeps no past. */
   readonly past: NodeApi['past'] = {
     undo: () => Promise.reject(new ShiplogError('not-archived', 'this node has no past')),
@@ -393,7 +393,7 @@ export class FakeNode implements NodeApi {
   }
 
   serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse {
-    return new WriteIntake({ clock: new RunningClock(), logger: SILENT_LOGGER, execute }).serve(request);
+    return new WriteIntake({ clock: new RealClock(), logger: SILENT_LOGGER, execute }).serve(request);
   }
 
   serveLog(request: TransportRequest): Promise<TransportResponse> {

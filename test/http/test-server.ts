@@ -5,6 +5,7 @@ import { NO_TLS, type TlsCredentials } from '../../lib/env/network/tls-credentia
 import type { LogFields, Logger } from '../../lib/env/observe/logger.ts';
 import { RealRandom } from '../../lib/env/real-random.ts';
 import type { Clock } from '../../lib/env/time/clock.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
 import { AccessGuard } from '../../lib/http/access/access-guard.ts';
 import { CertificateGuard } from '../../lib/http/access/certificate-guard.ts';
 import { WriteGuard } from '../../lib/http/access/write-guard.ts';
@@ -19,7 +20,6 @@ import { TrafficMeter } from '../../lib/http/traffic/traffic-meter.ts';
 import type { AccessToken } from '../../lib/protocol/access-token.ts';
 import { FakeNode } from './fake-node.ts';
 import { type RawAnswer, RawClient } from './raw-client.ts';
-import { RunningClock } from './test-clock.ts';
 
 export interface TestServerOptions {
   readonly clock?: Clock;
@@ -59,7 +59,7 @@ export class TestServer {
   }
 
   static async start({
-    clock = new RunningClock(),
+    clock = new RealClock(),
     app = {},
     limits = {},
     isFast = true,

@@ -1,16 +1,15 @@
+import { expect } from 'chai';
 import { once } from 'node:events';
 import { type AddressInfo, Server, connect, createServer } from 'node:net';
-import { expect } from 'chai';
 import { restore, stub } from 'sinon';
-
 import { isShiplogError } from '../../lib/base/errors.ts';
-import { findPort } from '../../lib/server/find-port.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
-import { RunningClock } from '../http/test-clock.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
+import { findPort } from '../../lib/server/find-port.ts';
 
 const HOST = '127.0.0.1';
 const find = (port: number, host = HOST): Promise<number> =>
-  findPort({ host, port, clock: new RunningClock(), logger: SILENT_LOGGER });
+  findPort({ host, port, clock: new RealClock(), logger: SILENT_LOGGER });
 
 describe('findPort', () => {
   afterEach(() => restore());

@@ -20,6 +20,17 @@ export class FakeClock implements Clock {
   #order = 0;
   readonly #timers = new TimerHeap();
   #deferred: (() => void)[] = [];
+  #defer: Clock['defer'] = (callback) => this.#deferred.push(callback);
+
+  /**
+   * Returns a clock for tests with real sockets, files or threads. Its timers wait for the test too, but
+   * deferred callbacks run by themselves, in the real event loop.
+   */
+  static withRealTurns(): FakeClock {
+    const clock = new FakeClock();
+    clock.#defer = (callback) => setImmediate(callback);
+    return clock;
+  }
 
   monotonicMs(): number {
     return this.#nowMs;
@@ -46,7 +57,7 @@ export class FakeClock implements Clock {
   }
 
   defer(callback: () => void): void {
-    this.#deferred.push(callback);
+    this.#defer(callback);
   }
 
   /** Timers that are set: for tests that look for leaks. */
@@ -86,17 +97,32 @@ export class FakeClock implements Clock {
     this.#nowMs = endMs;
   }
 
+  /** Lets `byMs` pass within this call, so no promise or I/O runs between the timers. */
+  advanceSync(byMs: number): void {
+    const endMs = this.#nowMs + byMs;
+    for (let next = this.#timers.first; next !== undefined && next.atMs <= endMs; next = this.#timers.first) {
+      this.#call(next);
+    }
+    this.#nowMs = endMs;
+  }
+
+  /** Lets time pass in steps until the promise settles. Unlike `until`, it pauses for real I/O before each. */
+  async stepUntil<Value>(promise: Promise<Value>, stepMs = 50): Promise<Value> {
+    const seen = watchSettling(promise);
+    while (!seen.isSettled) {
+      await new Promise((resolve) => setTimeout(resolve, 1));
+      this.advanceSync(stepMs);
+    }
+    return await promise;
+  }
+
   /**
    * Lets time pass until the promise settles, and returns what it brings.
    * @throws Error where nothing is left that could make it settle, or after `limitMs`.
    */
   async until<Value>(promise: Promise<Value>, limitMs = 600_000): Promise<Value> {
     const endMs = this.#nowMs + limitMs;
-    const seen = { isSettled: false };
-    const settled = (): void => {
-      seen.isSettled = true;
-    };
-    promise.then(settled, settled);
+    const seen = watchSettling(promise);
     await this.settle();
     while (!seen.isSettled) {
       const next = this.#timers.first;
@@ -140,11 +166,24 @@ export class FakeClock implements Clock {
   }
 
   async #fire(timer: PendingTimer): Promise<void> {
+    this.#call(timer);
+    await this.settle();
+  }
+
+  #call(timer: PendingTimer): void {
     this.#timers.removeFirst();
     this.#nowMs = Math.max(this.#nowMs, timer.atMs);
     timer.callback();
-    await this.settle();
   }
+}
+
+function watchSettling(promise: Promise<unknown>): { readonly isSettled: boolean } {
+  const seen = { isSettled: false };
+  const settled = (): void => {
+    seen.isSettled = true;
+  };
+  promise.then(settled, settled);
+  return seen;
 }
 
 /** A binary heap: a simulation sets and fires thousands of timers a second. */

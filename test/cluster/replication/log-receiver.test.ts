@@ -1,16 +1,16 @@
 import { expect } from 'chai';
-import { EpochHistory, type LogPoint } from '../../../lib/protocol/epoch-history.ts';
-import { type Clock, nextTurn, sleep } from '../../../lib/env/time/clock.ts';
-import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
-import type { TransportRequest, TransportResponse } from '../../../lib/env/network/transport.ts';
-import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { LogReceiver } from '../../../lib/cluster/replication/log-receiver.ts';
 import { encodeControl } from '../../../lib/cluster/replication/stream-protocol.ts';
+import type { TransportRequest, TransportResponse } from '../../../lib/env/network/transport.ts';
+import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
+import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
+import { type Clock, nextTurn, sleep } from '../../../lib/env/time/clock.ts';
+import { EpochHistory, type LogPoint } from '../../../lib/protocol/epoch-history.ts';
 import { FRAME_HEADER_BYTES, encodeFrame, saltSeed } from '../../../lib/storage/wal/frame.ts';
 import type { FrameSource } from '../../../lib/storage/wal/wal.ts';
-import { ManualClock } from '../../storage/snapshot/manual-clock.ts';
-import { noMetrics } from '../../support/no-metrics.ts';
 import { encoded } from '../../support/encoded.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { noMetrics } from '../../support/no-metrics.ts';
 import { until } from '../../support/until.ts';
 
 const SALT = Buffer.alloc(8, 7);
@@ -124,7 +124,7 @@ describe('LogReceiver', () => {
 
   /** Why the stream broke that brought a heartbeat at each of these moments, and then nothing more. */
   async function silenceAfter(heartbeatsAtMs: readonly number[]): Promise<string | undefined> {
-    const clock = new ManualClock();
+    const clock = FakeClock.withRealTurns();
     async function* stream(cut: Promise<never>): AsyncGenerator<Buffer> {
       for (const [index, atMs] of heartbeatsAtMs.entries()) {
         await Promise.race([sleep(clock, atMs - clock.monotonicMs()), cut]);
@@ -142,7 +142,7 @@ describe('LogReceiver', () => {
     const receiver = receiverOf(stream, () => Promise.resolve(), { clock });
     receiver.start();
     const broken = until(() => receiver.status.lastError !== undefined);
-    await clock.advanceUntil(broken, 500);
+    await clock.stepUntil(broken, 500);
     const { lastError } = receiver.status;
     await receiver.stop();
     return lastError;

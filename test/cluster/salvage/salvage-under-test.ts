@@ -9,7 +9,7 @@ import {
   CLUSTER_ID,
   EPOCH,
   FIRST_EPOCH,
-  StandingClock,
+  clockWithoutTimers,
   frame,
   makeWalDirectory,
   openWal,
@@ -38,7 +38,7 @@ export class SalvageUnderTest {
   ): Promise<SalvageUnderTest> {
     await makeWalDirectory(disk);
     const wal = await openWal(disk, { segmentBytes: 512 });
-    const store = MemoryStore.create({ disk, clock: new StandingClock(), clusterId: CLUSTER_ID });
+    const store = MemoryStore.create({ disk, clock: clockWithoutTimers(), clusterId: CLUSTER_ID });
     const test = new SalvageUnderTest(disk, wal, store);
     await store.apply(await wal.append([FIRST_EPOCH]));
     for (const group of groups) await test.write(...group);

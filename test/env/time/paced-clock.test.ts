@@ -1,11 +1,10 @@
 import { expect } from 'chai';
-
 import { PacedClock } from '../../../lib/env/time/paced-clock.ts';
-import { ManualClock } from '../../http/test-clock.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('a paced clock', () => {
   it('calls back one timer in each turn, in their order, and none that was cancelled meanwhile', async () => {
-    const manual = new ManualClock();
+    const manual = FakeClock.withRealTurns();
     const clock = new PacedClock(manual);
     const calls: string[] = [];
     clock.setTimer(10, () => calls.push('first'));
@@ -15,11 +14,11 @@ describe('a paced clock', () => {
       clock.inTurn(() => calls.push('what it led to'));
     });
     clock.setTimer(10, () => calls.push('fourth'));
-    manual.advance(9);
+    manual.advanceSync(9);
     await turn();
     expect(calls).to.deep.equal([]);
 
-    manual.advance(1);
+    manual.advanceSync(1);
     expect(calls).to.deep.equal([]);
     await turn();
     expect(calls).to.deep.equal(['first']);
@@ -32,7 +31,7 @@ describe('a paced clock', () => {
     expect(calls).to.deep.equal(['first', 'third', 'fourth', 'what it led to']);
 
     clock.setTimer(1, () => calls.push('a later one'));
-    manual.advance(1);
+    manual.advanceSync(1);
     await turn();
     expect(calls.at(-1)).to.equal('a later one');
   });

@@ -1,16 +1,15 @@
+import { expect } from 'chai';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { type Socket, connect } from 'node:net';
-import { expect } from 'chai';
-
+import { BodyBudget } from '../../../lib/base/body-budget.ts';
 import { ERROR_KINDS, type ErrorCode, ShiplogError } from '../../../lib/base/errors.ts';
 import { KIB } from '../../../lib/base/limits.ts';
-import { BodyBudget } from '../../../lib/base/body-budget.ts';
 import { PENDING_MAX } from '../../../lib/http/connection/fast-connection.ts';
 import type { HandOverReason } from '../../../lib/http/connection/hand-over-reasons.ts';
-import type { RawClient } from '../raw-client.ts';
-import { ManualClock } from '../test-clock.ts';
-import { TestServer, type TestServerOptions, rawProblemOf } from '../test-server.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 import { until } from '../../support/until.ts';
+import type { RawClient } from '../raw-client.ts';
+import { TestServer, type TestServerOptions, rawProblemOf } from '../test-server.ts';
 import { CLIENT_HEADS } from './client-heads.ts';
 
 const HOST = 'Host: localhost\r\n';
@@ -350,10 +349,10 @@ describe('a connection on the fast path', () => {
   });
 
   describe('ends or is handed over in time', () => {
-    let clock: ManualClock;
+    let clock: FakeClock;
 
     beforeEach(async () => {
-      clock = new ManualClock();
+      clock = FakeClock.withRealTurns();
       await start({ clock, limits: { headersTimeoutMs: 5_000, keepAliveTimeoutMs: 75_000 } });
       await client.send(GET);
       expect((await client.answer())!.body).to.equal('v');
@@ -409,7 +408,7 @@ describe('a connection on the fast path', () => {
 
     /** In steps: a timer that fires sets the next one. */
     function pass(ms: number): void {
-      for (let passed = 0; passed < ms; passed += 500) clock.advance(500);
+      for (let passed = 0; passed < ms; passed += 500) clock.advanceSync(500);
     }
   });
 

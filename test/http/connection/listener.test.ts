@@ -1,15 +1,14 @@
+import { expect } from 'chai';
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { expect } from 'chai';
-
-import { isShiplogError } from '../../../lib/base/errors.ts';
 import { BodyBudget } from '../../../lib/base/body-budget.ts';
+import { isShiplogError } from '../../../lib/base/errors.ts';
+import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
+import { RealClock } from '../../../lib/env/time/real-clock.ts';
 import { HttpListener } from '../../../lib/http/connection/listener.ts';
 import { OpenStreams } from '../../../lib/http/connection/open-streams.ts';
-import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { settled, until } from '../../support/until.ts';
 import type { RawAnswer } from '../raw-client.ts';
-import { RunningClock } from '../test-clock.ts';
 import { TestServer, rawProblemOf } from '../test-server.ts';
 
 const GET = 'GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n';
@@ -28,7 +27,7 @@ describe('HttpListener', () => {
       port: server.port,
       handler: () => Promise.resolve(),
       streams: new OpenStreams(),
-      clock: new RunningClock(),
+      clock: new RealClock(),
       logger: SILENT_LOGGER,
     });
     const failure = await second.listen().then(
@@ -46,7 +45,7 @@ describe('HttpListener', () => {
       port: 0,
       handler: () => Promise.resolve(),
       streams: new OpenStreams(),
-      clock: new RunningClock(),
+      clock: new RealClock(),
       logger: SILENT_LOGGER,
     });
     const failure = await listener.listen().then(

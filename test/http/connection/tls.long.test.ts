@@ -1,17 +1,17 @@
-import { connect } from 'node:net';
+import { expect } from 'chai';
 import { mkdtemp, rm } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
-import { expect } from 'chai';
-
-import { SCOPES, covers } from '../../../lib/protocol/access-token.ts';
 import { NO_TLS, type TlsCredentials } from '../../../lib/env/network/tls-credentials.ts';
+import { RealClock } from '../../../lib/env/time/real-clock.ts';
 import { ROUTE_SCOPES } from '../../../lib/http/access/route-scopes.ts';
+import { SCOPES, covers } from '../../../lib/protocol/access-token.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 import { requires } from '../../support/requires.ts';
-import { until } from '../../support/until.ts';
 import { type IssueOptions, TestCa, identityIn } from '../../support/test-ca.ts';
+import { until } from '../../support/until.ts';
 import { type RawAnswer, RawClient } from '../raw-client.ts';
-import { ManualClock, RunningClock } from '../test-clock.ts';
 import { TestServer, rawProblemOf } from '../test-server.ts';
 
 const HOST = 'Host: localhost\r\n';
@@ -45,7 +45,7 @@ describe('a node that speaks HTTPS', () => {
   }
 
   it('does not take a connection for idle whose last answer is still on its way', async () => {
-    const clock = new ManualClock();
+    const clock = FakeClock.withRealTurns();
     server = await TestServer.start({ tls, clock });
     const value = 'v'.repeat(16_000_000);
     server.node.rows.set('k', { value, position: server.node.visiblePosition() });
@@ -54,7 +54,7 @@ describe('a node that speaks HTTPS', () => {
     await client.send(GET.replace(HOST, `${HOST}Connection: close\r\n`));
     await until(() => server.listener.counts.fastRequests === 1);
     await new Promise((resolve) => setImmediate(resolve));
-    for (let second = 0; second < 100; second += 1) clock.advance(1_000);
+    for (let second = 0; second < 100; second += 1) clock.advanceSync(1_000);
     client.socket.resume();
     expect((await client.answer())?.body.length).to.equal(value.length);
     client.close();
@@ -179,7 +179,7 @@ describe('a node that speaks HTTPS', () => {
 
     it('refuses a resumed session whose certificate has expired', async () => {
       await server.stop();
-      const clock = new RunningClock();
+      const clock = new RealClock();
       server = await TestServer.start({ tls: { ...tls, clientCas: ca.certificate }, clock });
       const shown = shownBy('reader', { altNames: 'URI:urn:shiplog:scope:client-read', days: 2 });
       const first = await open(shown);

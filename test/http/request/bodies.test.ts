@@ -1,10 +1,9 @@
 /** Bodies that are too large, too slow, too many, or refused before they are sent. */
 import { expect } from 'chai';
-
-import { KIB, MIB } from '../../../lib/base/limits.ts';
 import { BodyBudget } from '../../../lib/base/body-budget.ts';
+import { KIB, MIB } from '../../../lib/base/limits.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 import { settled, until } from '../../support/until.ts';
-import { ManualClock } from '../test-clock.ts';
 import { TestServer, type TestServerOptions, rawProblemOf } from '../test-server.ts';
 
 const HOST = 'Host: localhost\r\n';
@@ -170,17 +169,17 @@ describe('request bodies', () => {
 
   describe('that dribble', () => {
     it('are given up when they come too slowly for the memory that waits for them', async () => {
-      const clock = new ManualClock();
+      const clock = FakeClock.withRealTurns();
       await start({ clock });
       const client = await server.open();
       await client.send(`POST /set/k HTTP/1.1\r\n${HOST}Content-Length: ${16 * MIB}\r\n\r\n`);
       await until(() => clock.timerCount > 0);
       await client.send('x'.repeat(300 * KIB));
       await settled();
-      clock.advance(10_000);
+      clock.advanceSync(10_000);
       await client.send('x'.repeat(200 * KIB));
       await settled();
-      clock.advance(10_000);
+      clock.advanceSync(10_000);
       expect(rawProblemOf(await client.answer(), 408, 'body-timeout')['detail']).to.include(
         'expected at least 279621',
       );
@@ -188,25 +187,25 @@ describe('request bodies', () => {
     });
 
     it('are given up when ten seconds brought next to nothing', async () => {
-      const clock = new ManualClock();
+      const clock = FakeClock.withRealTurns();
       await start({ clock });
       const client = await server.open();
       await client.send(`POST /set/k HTTP/1.1\r\n${HOST}Content-Length: ${2 * MIB}\r\n\r\n`);
       await until(() => clock.timerCount > 0);
       await client.send('x'.repeat(40 * KIB));
       await settled();
-      clock.advance(10_000);
+      clock.advanceSync(10_000);
       await client.send('abc');
       await settled();
-      clock.advance(10_000);
+      clock.advanceSync(10_000);
       rawProblemOf(await client.answer(), 408, 'body-timeout');
-      clock.advance(60_000);
+      clock.advanceSync(60_000);
       expect(await client.ended()).to.equal('');
       client.close();
     });
 
     it('may take their time as long as they bring something', async () => {
-      const clock = new ManualClock();
+      const clock = FakeClock.withRealTurns();
       await start({ clock });
       const client = await server.open();
       await client.send(`POST /set/k HTTP/1.1\r\n${HOST}Content-Length: ${10 * KIB}\r\n\r\n`);
@@ -214,7 +213,7 @@ describe('request bodies', () => {
       for (let round = 0; round < 10; round += 1) {
         await client.send('x'.repeat(KIB));
         await settled();
-        clock.advance(10_000);
+        clock.advanceSync(10_000);
       }
       expect((await client.answer())!.status).to.equal(200);
       client.close();

@@ -1,11 +1,9 @@
 import { expect } from 'chai';
-import { request } from 'node:http';
 import { once } from 'node:events';
-import type { IncomingMessage } from 'node:http';
-
+import { request, type IncomingMessage } from 'node:http';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { KIB, MIB } from '../../../lib/base/limits.ts';
-import { ManualClock } from '../test-clock.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
 describe('the export route', () => {
@@ -128,14 +126,14 @@ describe('the export route', () => {
   });
 
   it('drops a client that takes nothing for a while', async () => {
-    const clock = new ManualClock();
+    const clock = FakeClock.withRealTurns();
     await start({ clock, app: { answerIdleMs: 1_000 } });
     fill(64, 'x'.repeat(MIB));
     const { response } = await open('/export');
     const closed = new Promise((resolve) => response.once('close', resolve));
     while (server.node.openExports > 0) {
       await new Promise((resolve) => setTimeout(resolve, 20));
-      clock.advance(600);
+      clock.advanceSync(600);
     }
     response.resume();
     await closed;

@@ -2,15 +2,14 @@ import { expect } from 'chai';
 import { once } from 'node:events';
 import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { spy } from 'sinon';
-
+import { BodyBudget } from '../../../lib/base/body-budget.ts';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { KIB, LIMITS, MIB } from '../../../lib/base/limits.ts';
 import { formatPosition } from '../../../lib/protocol/position.ts';
-import { BodyBudget } from '../../../lib/base/body-budget.ts';
-import { settled, until } from '../../support/until.ts';
-import { asText } from '../../support/as-text.ts';
 import { heldBuffersBytes } from '../../simulation/held-buffers.ts';
-import { ManualClock } from '../test-clock.ts';
+import { asText } from '../../support/as-text.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { settled, until } from '../../support/until.ts';
 import { TestServer, type TestServerOptions, problemOf } from '../test-server.ts';
 
 type Document = Record<string, unknown>;
@@ -484,7 +483,7 @@ describe('the import route', () => {
   });
 
   it('says how far it is at most every second, and the end at last', async () => {
-    const clock = new ManualClock();
+    const clock = FakeClock.withRealTurns();
     await start({ clock });
     const { sent, said, ended } = await upload('?id=p');
     for (let count = 1, lines = 0; count <= 10; count += 1) {
@@ -492,7 +491,7 @@ describe('the import route', () => {
       while (lines !== count) {
         ({ lines = 0 } = (await (await server.fetch('/import?id=p')).json()) as { lines?: number });
       }
-      clock.advance(400);
+      clock.advanceSync(400);
     }
     await until(() => said.length === 3);
     expect(said.map(({ type, lines }) => [type, lines])).to.deep.equal([
@@ -513,19 +512,19 @@ describe('the import route', () => {
   });
 
   it('says after its first progress, too, that the node stops, and takes nothing more', async () => {
-    const clock = new ManualClock();
+    const clock = FakeClock.withRealTurns();
     await start({ clock });
     const { sent, said, ended } = await upload();
     sent.write('{"key":"a","value":"1"}\n');
     await until(() => server.node.rows.size === 1);
-    clock.advance(1_000);
+    clock.advanceSync(1_000);
     sent.write('{"key":"b","value":"1"}\n');
     await until(() => said.length === 1);
     const stopped = server.listener.close({ graceMs: 5_000 });
     await ended;
     sent.destroy();
     expect(said[1]).to.include({ type: 'failed', code: 'stopping', lines: 2 });
-    clock.advance(10_000);
+    clock.advanceSync(10_000);
     await stopped;
   });
 
@@ -568,17 +567,17 @@ describe('the import route', () => {
 
   it('holds no memory while its client pauses between lines, and gives it up after a while', async () => {
     const requestBodies = new BodyBudget(64 * MIB);
-    const clock = new ManualClock();
+    const clock = FakeClock.withRealTurns();
     await start({ clock, app: { requestBodies, bodyIdleMs: 5_000 } });
     const { sent, answered, said, ended } = await upload();
     sent.write('{"key":"a","value":"1"}\n');
     await until(() => server.node.rows.size === 1);
     await until(() => requestBodies.usedBytes === 0);
-    clock.advance(4_900);
+    clock.advanceSync(4_900);
     expect(said).to.deep.equal([]);
-    clock.advance(200);
+    clock.advanceSync(200);
     expect((await answered).statusCode).to.equal(408);
-    clock.advance(10_000);
+    clock.advanceSync(10_000);
     await ended;
     expect(said[0]).to.include({ code: 'body-timeout', lines: 1 });
   });
@@ -603,7 +602,7 @@ describe('the import route', () => {
   });
 
   it('gives up a client that dribbles, and not one that is slow', async () => {
-    const clock = new ManualClock();
+    const clock = FakeClock.withRealTurns();
     await start({ clock, app: { bodyIdleMs: 5_000 } });
     const { sent, said, ended } = await upload('?id=dribble');
     const bring = async (text: string, lines: number): Promise<void> => {
@@ -612,7 +611,7 @@ describe('the import route', () => {
       while (account.lines !== lines) {
         account = (await (await server.fetch('/import?id=dribble')).json()) as { lines?: number };
       }
-      clock.advance(2_000);
+      clock.advanceSync(2_000);
     };
     for (let lines = 1; lines <= 5; lines += 1) {
       await bring(`{"key":"k","value":"${'x'.repeat(KIB)}"}\n`, lines);

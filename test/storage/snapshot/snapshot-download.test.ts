@@ -88,7 +88,7 @@ describe('SnapshotDownload', () => {
 
   it('ends with a file that is what was announced', async () => {
     const running = download(faulty());
-    const description = await fixture.clock.advanceUntil(running.run());
+    const description = await fixture.clock.stepUntil(running.run());
     expect(description).to.deep.include({
       lsn: 1001,
       chain: fixture.log.chain,
@@ -112,7 +112,7 @@ describe('SnapshotDownload', () => {
       if (index >= 12) return {};
       return index % 5 === 3 ? { refuse: true } : { cutAfterBytes: chance.below(50_000) };
     });
-    const { sha256 } = await fixture.clock.advanceUntil(download(transport).run());
+    const { sha256 } = await fixture.clock.stepUntil(download(transport).run());
     expect(transport.requests.length).to.be.greaterThan(5);
     const ranged = transport.requests.filter(({ headers }) => headers['range'] !== undefined);
     for (const { headers } of ranged) expect(headers['if-range']).to.equal(`"sha256-${sha256}"`);
@@ -128,7 +128,7 @@ describe('SnapshotDownload', () => {
       const transport = new FaultyTransport(peerOf(content), (index) =>
         index === 0 ? { cutAfterBytes: offset } : {},
       );
-      await fixture.clock.advanceUntil(download(transport).run());
+      await fixture.clock.stepUntil(download(transport).run());
       expect(readFileSync(path).equals(content), `cut after ${offset}`).to.equal(true);
     }
   });
@@ -139,7 +139,7 @@ describe('SnapshotDownload', () => {
       async (request) => {
         if (transport.requests.length === 2) {
           // The first file goes, as it would after ten idle minutes.
-          fixture.clock.advance(11 * 60_000);
+          fixture.clock.advanceSync(11 * 60_000);
           await fixture.write(10);
           await makeFile();
         }
@@ -147,7 +147,7 @@ describe('SnapshotDownload', () => {
       },
       (index) => (index === 0 ? { cutAfterBytes: 100_000 } : {}),
     );
-    const description = await fixture.clock.advanceUntil(download(transport).run());
+    const description = await fixture.clock.stepUntil(download(transport).run());
     expect(transport.requests[1]!.headers['range']).to.match(/^bytes=\d+-$/);
     expect(begun.map(({ lsn }) => lsn)).to.deep.equal([1001, 1011]);
     expect(description).to.deep.include(begun[1]!);
@@ -161,7 +161,7 @@ describe('SnapshotDownload', () => {
       (request) => whole({ ...request, headers: {} }),
       (index) => (index === 0 ? { cutAfterBytes: 4 } : {}),
     );
-    await fixture.clock.advanceUntil(download(transport).run());
+    await fixture.clock.stepUntil(download(transport).run());
     expect(readFileSync(path).equals(content)).to.equal(true);
     expect(begun).to.have.length(1);
   });
@@ -170,7 +170,7 @@ describe('SnapshotDownload', () => {
     await makeFile();
     const transport = faulty((index) => (index === 0 ? { silentAfterBytes: 80_000 } : {}));
     const startedMs = fixture.clock.monotonicMs();
-    await fixture.clock.advanceUntil(download(transport).run(), 500);
+    await fixture.clock.stepUntil(download(transport).run(), 500);
     expect(fixture.clock.monotonicMs() - startedMs).to.be.at.least(10_000);
     expect(transport.requests).to.have.length(2);
     expect(transport.requests[1]!.headers['range']).to.match(/^bytes=\d+-$/);
@@ -183,7 +183,7 @@ describe('SnapshotDownload', () => {
         ? Promise.resolve({ status: 202, headers: { 'content-length': '0' }, body: pieces([]) })
         : serve(request),
     );
-    await fixture.clock.advanceUntil(download(transport).run());
+    await fixture.clock.stepUntil(download(transport).run());
     expect(transport.requests).to.have.length(31);
     expect(transport.requests[0]!.headers['prefer']).to.equal('wait=5, undigested');
   });
@@ -230,14 +230,14 @@ describe('SnapshotDownload', () => {
 
     it('fetches it meanwhile, and asks for the digest before it believes it', async () => {
       const transport = late(3);
-      const { sha256 } = await fixture.clock.advanceUntil(download(transport).run());
+      const { sha256 } = await fixture.clock.stepUntil(download(transport).run());
       // The peer answers 202 until it knows.
       expect(summaryOf(transport)).to.deep.equal(['GET', 'HEAD if-match', 'HEAD if-match', 'HEAD if-match']);
       expect(createHash('sha256').update(readFileSync(path)).digest('hex')).to.equal(sha256);
     });
 
     it('refuses it where a byte arrived damaged', async () => {
-      const error = await fixture.clock.advanceUntil(
+      const error = await fixture.clock.stepUntil(
         download(late(1, () => ({ flipByte: 100_000 })))
           .run()
           .catch((reason: unknown) => reason),
@@ -249,7 +249,7 @@ describe('SnapshotDownload', () => {
 
     it('goes on after a cut with the bytes that are missing, of the file that the digest names', async () => {
       const transport = late(1, (index) => (index === 0 ? { cutAfterBytes: 100_000 } : {}));
-      const { sha256 } = await fixture.clock.advanceUntil(download(transport).run());
+      const { sha256 } = await fixture.clock.stepUntil(download(transport).run());
       expect(summaryOf(transport)).to.deep.equal(['GET', 'HEAD if-match', 'GET range if-range']);
       expect(transport.requests[2]!.headers['if-range']).to.equal(`"sha256-${sha256}"`);
       expect(createHash('sha256').update(readFileSync(path)).digest('hex')).to.equal(sha256);
@@ -262,13 +262,13 @@ describe('SnapshotDownload', () => {
       transport.request = async (baseUrl, request) => {
         if (request.method === 'HEAD' && begun.length === 1) {
           // Ten idle minutes, and another position.
-          fixture.clock.advance(11 * 60_000);
+          fixture.clock.advanceSync(11 * 60_000);
           await new Promise((resolve) => setTimeout(resolve, 50));
           await fixture.write(10);
         }
         return await first(baseUrl, request);
       };
-      const { lsn } = await fixture.clock.advanceUntil(download(transport).run());
+      const { lsn } = await fixture.clock.stepUntil(download(transport).run());
       expect(begun.map((description) => description.lsn)).to.deep.equal([1001, 1011]);
       expect(lsn).to.equal(1011);
     });
@@ -276,7 +276,7 @@ describe('SnapshotDownload', () => {
 
   it('refuses a file with a damaged byte and leaves nothing behind', async () => {
     for (const flipByte of [0, 100, 65_536, 150_000]) {
-      const error = await fixture.clock.advanceUntil(
+      const error = await fixture.clock.stepUntil(
         download(faulty(() => ({ flipByte })))
           .run()
           .catch((reason: unknown) => reason),
@@ -292,7 +292,7 @@ describe('SnapshotDownload', () => {
 
   it('gives up after the agreed number of attempts that bring nothing', async () => {
     const transport = faulty(() => ({ refuse: true }));
-    const message = await fixture.clock.advanceUntil(
+    const message = await fixture.clock.stepUntil(
       rejection(download(transport, { attemptsWithoutProgressMax: 4 }).run()),
     );
     expect(message).to.match(/4 attempts in a row brought nothing, the last: connection refused/);
@@ -306,16 +306,16 @@ describe('SnapshotDownload', () => {
     const running = download(transport).run();
     await new Promise((resolve) => setTimeout(resolve, 20));
     ready = true;
-    await fixture.clock.advanceUntil(running);
+    await fixture.clock.stepUntil(running);
     expect(transport.responses[0]!.status).to.equal(503);
 
     const full = { freeBytes: () => Promise.resolve(0) };
     const refusing = fixture.newService({
       disk: Object.setPrototypeOf(full, fixture.disk) as typeof fixture.disk,
     });
-    fixture.clock.advance(10_000);
+    fixture.clock.advanceSync(10_000);
     await fixture.write(1);
-    const error = await fixture.clock.advanceUntil(
+    const error = await fixture.clock.stepUntil(
       download(new FaultyTransport((request) => refusing.serve(request)))
         .run()
         .catch((reason: unknown) => reason),
@@ -333,7 +333,7 @@ describe('SnapshotDownload', () => {
       ['shiplog-chain', '-1'],
       ['content-length', 'many'],
     ] as const) {
-      const message = await fixture.clock.advanceUntil(
+      const message = await fixture.clock.stepUntil(
         rejection(download(new FaultyTransport(peerOf(content, { [name]: value }))).run()),
       );
       expect(message).to.contain(`the snapshot's ${name} header is ${value}, expected`);
@@ -342,7 +342,7 @@ describe('SnapshotDownload', () => {
 
   it('refuses more bytes than were announced', async () => {
     const transport = new FaultyTransport(peerOf(Buffer.from('too much'), { 'content-length': '4' }));
-    expect(await fixture.clock.advanceUntil(rejection(download(transport).run()))).to.equal(
+    expect(await fixture.clock.stepUntil(rejection(download(transport).run()))).to.equal(
       'the peer sends more than the 4 bytes it announced',
     );
   });
@@ -351,7 +351,7 @@ describe('SnapshotDownload', () => {
     const transport = new FaultyTransport(
       peerOf(Buffer.from('the first of very many'), { 'content-length': '900000000000000' }),
     );
-    const message = await fixture.clock.advanceUntil(rejection(download(transport).run()));
+    const message = await fixture.clock.stepUntil(rejection(download(transport).run()));
     expect(message).to.match(/the snapshot has 900000000000000 bytes, only \d+ are free/);
     expect(begun).to.deep.equal([]);
     expect(existsSync(`${path}.part`)).to.equal(false);
@@ -361,9 +361,9 @@ describe('SnapshotDownload', () => {
     const refuse = (): never => {
       throw new Error('of another cluster');
     };
-    expect(
-      await fixture.clock.advanceUntil(rejection(download(faulty(), { onBegin: refuse }).run())),
-    ).to.equal('of another cluster');
+    expect(await fixture.clock.stepUntil(rejection(download(faulty(), { onBegin: refuse }).run()))).to.equal(
+      'of another cluster',
+    );
     expect(existsSync(`${path}.part`)).to.equal(false);
   });
 
@@ -389,7 +389,7 @@ describe('SnapshotDownload', () => {
       },
       fixture.disk,
     ) as typeof fixture.disk;
-    const error = await fixture.clock.advanceUntil(
+    const error = await fixture.clock.stepUntil(
       download(faulty(), { disk })
         .run()
         .catch((reason: unknown) => reason),
@@ -415,7 +415,7 @@ describe('SnapshotDownload', () => {
       fixture.disk,
     ) as typeof fixture.disk;
     expect(
-      await fixture.clock.advanceUntil(rejection(download(faulty(), { disk, syncBytes: 100_000 }).run())),
+      await fixture.clock.stepUntil(rejection(download(faulty(), { disk, syncBytes: 100_000 }).run())),
     ).to.equal('the disk did not take it');
     expect(existsSync(path)).to.equal(false);
   });
@@ -424,14 +424,14 @@ describe('SnapshotDownload', () => {
     const other = join(fixture.directory, 'other.sqlite');
     const cuts = (index: number): Fault => (index < 3 ? { cutAfterBytes: 60_000 } : {});
     const both = Promise.all([download(faulty(cuts)).run(), download(faulty(), { path: other }).run()]);
-    const [first, second] = await fixture.clock.advanceUntil(both);
+    const [first, second] = await fixture.clock.stepUntil(both);
     expect(first.sha256).to.equal(second.sha256);
     expect(readFileSync(path).equals(readFileSync(other))).to.equal(true);
   });
 
   it('asks only for /snapshot, with the headers it was given', async () => {
     const transport = faulty();
-    await fixture.clock.advanceUntil(download(transport, { headers: { 'x-extra': '1' } }).run());
+    await fixture.clock.stepUntil(download(transport, { headers: { 'x-extra': '1' } }).run());
     expect(transport.requests[0]).to.deep.include({ method: 'GET', target: '/snapshot' });
     expect(transport.requests[0]!.headers).to.deep.equal({ 'x-extra': '1', prefer: 'wait=5, undigested' });
     const response = await fixture.service.serve({ method: 'GET', target: '/snapshot', headers: {} });

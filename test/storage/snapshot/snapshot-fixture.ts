@@ -9,15 +9,15 @@ import {
 } from '../../../lib/storage/snapshot/snapshot-service.ts';
 import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import type { Store } from '../../../lib/storage/table/store.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 import { LogWriter, put } from '../../support/log-writer.ts';
 import { range, TEST_CLUSTER_ID } from '../sqlite/store-suite.ts';
-import { ManualClock } from './manual-clock.ts';
 
 /** A store with some rows, and the service of its snapshots. */
 export class SnapshotFixture {
   readonly directory: string;
   readonly disk = new RealDisk();
-  readonly clock = new ManualClock();
+  readonly clock = FakeClock.withRealTurns();
   readonly log = new LogWriter();
   readonly store: SqliteStore;
   readonly service: SnapshotService;

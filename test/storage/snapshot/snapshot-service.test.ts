@@ -120,7 +120,7 @@ describe('SnapshotService', () => {
   it('gives all who ask at once, and those who ask right after, one and the same file', async () => {
     const responses = await Promise.all([get(), get(), get()]);
     await fixture.write(1);
-    fixture.clock.advance(4_000);
+    fixture.clock.advanceSync(4_000);
     responses.push(await get());
     expect(new Set(responses.map(({ headers }) => headers['etag'])).size).to.equal(1);
     expect(readdirSync(fixture.snapshotDirectory)).to.have.length(1);
@@ -130,7 +130,7 @@ describe('SnapshotService', () => {
 
   it('makes a new file when the last one is old and something was written since', async () => {
     const first = await get();
-    fixture.clock.advance(6_000);
+    fixture.clock.advanceSync(6_000);
     const unchanged = await get();
     expect(unchanged.headers['etag']).to.equal(first.headers['etag']);
     await fixture.write(1);
@@ -147,7 +147,7 @@ describe('SnapshotService', () => {
     const { lsn } = fixture.log;
     const wanted = await fixture.service.serve({ method: 'GET', target: '/snapshot', headers: {} }, lsn);
     expect(wanted.headers['shiplog-position']).to.equal(`1.0001-${lsn}`);
-    fixture.clock.advance(6_000);
+    fixture.clock.advanceSync(6_000);
     await fixture.write(1);
     const forOthers = get();
     while (fixture.service.tasks.every(({ name }) => name !== 'make snapshot')) await Promise.resolve();
@@ -181,10 +181,10 @@ describe('SnapshotService', () => {
 
   it('keeps at most two files, and those that are being read', async () => {
     const first = await get();
-    fixture.clock.advance(6_000);
+    fixture.clock.advanceSync(6_000);
     await fixture.write(1);
     const second = await get();
-    fixture.clock.advance(6_000);
+    fixture.clock.advanceSync(6_000);
     await fixture.write(1);
     const third = await get();
     expect(third.headers['etag'], 'both are being read: the newest has to do').to.equal(
@@ -205,7 +205,7 @@ describe('SnapshotService', () => {
     });
     await service.start();
     const next = async () => {
-      fixture.clock.advance(6_000);
+      fixture.clock.advanceSync(6_000);
       await fixture.write(1);
       return service.serve({ method: 'GET', target: '/snapshot', headers: {} });
     };
@@ -229,10 +229,10 @@ describe('SnapshotService', () => {
 
   it('aborts a stalled reader when its file has to be evicted', async () => {
     const stalled = await get();
-    fixture.clock.advance(6_000);
+    fixture.clock.advanceSync(6_000);
     await fixture.write(1);
     const second = await get();
-    fixture.clock.advance(61_000);
+    fixture.clock.advanceSync(61_000);
     await fixture.write(1);
     const reading = second.body[Symbol.asyncIterator]();
     await reading.next();
@@ -247,7 +247,7 @@ describe('SnapshotService', () => {
     const whole = await get();
     const content = await readBody(whole.body, BYTES_MAX);
     const etag = whole.headers['etag']!;
-    fixture.clock.advance(20_000);
+    fixture.clock.advanceSync(20_000);
     await fixture.write(1);
     for (const condition of ['if-range', 'if-match']) {
       for (const [range, from, end] of [
@@ -301,7 +301,7 @@ describe('SnapshotService', () => {
     const first = await get();
     await readBody(first.body, BYTES_MAX);
     const etag = first.headers['etag']!;
-    fixture.clock.advance(11 * 60_000);
+    fixture.clock.advanceSync(11 * 60_000);
     while (readdirSync(fixture.snapshotDirectory).length > 0) {
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
@@ -313,7 +313,7 @@ describe('SnapshotService', () => {
         .and.not.have.any.keys('content-type', 'content-length');
       expect(await readBody(response.body, BYTES_MAX)).to.have.length(0);
     }
-    fixture.clock.advance(6_000);
+    fixture.clock.advanceSync(6_000);
     await fixture.write(1);
     const changed = await get({ 'if-none-match': etag });
     expect(changed.status).to.equal(200);
@@ -328,7 +328,7 @@ describe('SnapshotService', () => {
 
   it('answers 202 when the preferred wait is over, and continues the export', async () => {
     const waiting = get({ prefer: 'wait=5' });
-    fixture.clock.advance(5_000);
+    fixture.clock.advanceSync(5_000);
     expect((await waiting).status).to.equal(202);
     const response = await get({ prefer: 'wait=5' });
     expect(response.status).to.equal(200);
@@ -372,10 +372,10 @@ describe('SnapshotService', () => {
 
   it('removes files that were unused for ten minutes', async () => {
     await readBody((await get()).body, BYTES_MAX);
-    fixture.clock.advance(9 * 60_000);
+    fixture.clock.advanceSync(9 * 60_000);
     expect(readdirSync(fixture.snapshotDirectory)).to.have.length(1);
-    fixture.clock.advance(2 * 60_000);
-    await fixture.clock.advanceUntil(
+    fixture.clock.advanceSync(2 * 60_000);
+    await fixture.clock.stepUntil(
       (async () => {
         while (readdirSync(fixture.snapshotDirectory).length > 0) {
           await new Promise((resolve) => setTimeout(resolve, 1));
@@ -410,11 +410,11 @@ describe('SnapshotService', () => {
     const ask = (): Promise<TransportResponse> =>
       service.serve({ method: 'GET', target: '/snapshot', headers: {} });
     const first = await ask();
-    fixture.clock.advance(6_000);
+    fixture.clock.advanceSync(6_000);
     await fixture.write(1);
     await readBody(first.body, BYTES_MAX);
     expect(await rejection(ask()), 'who was cut may come back for the rest').to.match(/needs \d+ free bytes/);
-    fixture.clock.advance(11_000);
+    fixture.clock.advanceSync(11_000);
     const second = await ask();
     expect(second.headers['etag']).not.to.equal(first.headers['etag']);
     await readBody(second.body, BYTES_MAX);

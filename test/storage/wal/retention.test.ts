@@ -12,7 +12,7 @@ import {
   DIRECTORY,
   FIRST_EPOCH,
   NEEDED_BY_NOBODY,
-  StandingClock,
+  clockWithoutTimers,
   frame,
   makeWalDirectory,
   openWal,
@@ -162,11 +162,11 @@ describe('retention', () => {
     const calls: DiskCall[] = [];
     const disk = new MemoryDisk({ seed: 1, intercept: (call) => (calls.push(call), undefined) });
     await makeWalDirectory(disk);
-    const clock = new StandingClock();
+    const clock = clockWithoutTimers();
     const wal = await openWal(disk, { segmentBytes: 500, clock });
     await wal.append([FIRST_EPOCH]);
     for (let group = 0; group < 40; group += 1) {
-      clock.wall += 1000;
+      clock.jumpWall(1000);
       await wal.append([frame([put('k', 'v'.repeat(100))])]);
     }
     const paths = wal.segments.map((segment) => segment.path);

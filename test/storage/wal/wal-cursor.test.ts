@@ -17,7 +17,7 @@ import {
   DIRECTORY,
   FIRST_EPOCH,
   NEEDED_BY_NOBODY,
-  StandingClock,
+  clockWithoutTimers,
   frame,
   makeWalDirectory,
   openWal,
@@ -195,7 +195,7 @@ describe('a cursor of the log', () => {
 
   for (const tailBytesMax of [0, 1 << 20]) {
     it(`never skips a gap that retention tore, ${tailBytesMax === 0 ? 'reading files' : 'reading memory'}`, async () => {
-      const clock = new StandingClock();
+      const clock = clockWithoutTimers();
       for (let chunksBefore = 0; chunksBefore < 40; chunksBefore += 1) {
         const fresh = new MemoryDisk({ seed: chunksBefore });
         await makeWalDirectory(fresh);

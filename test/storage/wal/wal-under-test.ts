@@ -1,15 +1,16 @@
 /** A log to test: opened with small segments, chance and time from a seed, and sources to append. */
+import type { Disk } from '../../../lib/env/disk/disk.ts';
+import { type Logger, SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
+import type { Metrics } from '../../../lib/env/observe/metrics.ts';
+import type { Random } from '../../../lib/env/random.ts';
+import type { Clock } from '../../../lib/env/time/clock.ts';
 import { EpochHistory, type EpochRef, type LogPoint } from '../../../lib/protocol/epoch-history.ts';
 import type { DataOperation, Operation } from '../../../lib/protocol/operation.ts';
 import type { Value } from '../../../lib/protocol/value.ts';
-import type { Clock, Timer } from '../../../lib/env/time/clock.ts';
-import type { Disk } from '../../../lib/env/disk/disk.ts';
-import type { Random } from '../../../lib/env/random.ts';
-import { type Logger, SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
-import type { Metrics } from '../../../lib/env/observe/metrics.ts';
-import { noMetrics } from '../../support/no-metrics.ts';
 import type { LogNeeds } from '../../../lib/storage/wal/retention.ts';
 import { type FrameSource, Wal, frameOf } from '../../../lib/storage/wal/wal.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { noMetrics } from '../../support/no-metrics.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 export const DIRECTORY = '/node/wal';
@@ -34,7 +35,7 @@ export interface TestWalOptions {
 export function openWal(disk: Disk, options: TestWalOptions = {}): Promise<Wal> {
   return Wal.open({
     disk,
-    clock: options.clock ?? new StandingClock(),
+    clock: options.clock ?? clockWithoutTimers(),
     random: options.random ?? new SeededRandom(1),
     logger: options.logger ?? SILENT_LOGGER,
     metrics: NO_METRICS,
@@ -94,30 +95,14 @@ export function nextEpoch(wal: Wal, epoch: EpochRef): TestFrame {
   );
 }
 
-/** Time that moves only when it is told to. */
-export class StandingClock implements Clock {
-  wall = WALL_MS;
-  monotonic = 0;
-
-  monotonicMs(): number {
-    return this.monotonic;
-  }
-
-  wallMs(): number {
-    return this.wall;
-  }
-
-  sinceBootMs(): number {
-    return this.monotonicMs();
-  }
-
-  setTimer(): Timer {
+/** Returns a clock that starts at `WALL_MS`, and fails a test in which the log sets a timer. */
+export function clockWithoutTimers(): FakeClock {
+  const clock = FakeClock.withRealTurns();
+  clock.jumpWall(WALL_MS - clock.wallMs());
+  clock.setTimer = () => {
     throw new Error('the log sets no timers');
-  }
-
-  defer(callback: () => void): void {
-    queueMicrotask(callback);
-  }
+  };
+  return clock;
 }
 
 export const NO_METRICS: Metrics = noMetrics();

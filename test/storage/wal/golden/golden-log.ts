@@ -7,7 +7,7 @@ import type { Operation } from '../../../../lib/protocol/operation.ts';
 import type { Disk } from '../../../../lib/env/disk/disk.ts';
 import type { Random } from '../../../../lib/env/random.ts';
 import type { FrameSource } from '../../../../lib/storage/wal/wal.ts';
-import { CLUSTER_ID, StandingClock, frame, makeWalDirectory, openWal } from '../wal-under-test.ts';
+import { CLUSTER_ID, clockWithoutTimers, frame, makeWalDirectory, openWal } from '../wal-under-test.ts';
 
 export const GOLDEN_DIRECTORY = new URL('../../../fixtures/format-1/', import.meta.url).pathname;
 
@@ -110,7 +110,7 @@ export const GOLDEN_GROUPS: readonly ((
  */
 export async function writeGoldenLog(disk: Disk, directory: string): Promise<Operation[]> {
   await makeWalDirectory(disk, directory);
-  const clock = new StandingClock();
+  const clock = clockWithoutTimers();
   const wal = await openWal(disk, {
     directory,
     clock,
@@ -120,9 +120,11 @@ export async function writeGoldenLog(disk: Disk, directory: string): Promise<Ope
   });
   const operations: Operation[] = [];
   for (const groupAt of GOLDEN_GROUPS) {
-    clock.wall += 1000;
+    clock.jumpWall(1000);
     const group = groupAt(wal.end);
-    const sources: FrameSource[] = group.map(({ operations, epoch }) => frame(operations, epoch, clock.wall));
+    const sources: FrameSource[] = group.map(({ operations, epoch }) =>
+      frame(operations, epoch, clock.wallMs()),
+    );
     operations.push(...group.flatMap((frame) => frame.operations));
     await wal.append(sources);
   }
