@@ -81,6 +81,11 @@ export function parseSyncedAck(text: string): SyncedAck {
   return level;
 }
 
+export const URLS_ARGUMENT = [
+  '[urls...]',
+  'nodes to ask',
+  (list: string, before: readonly string[] = []): readonly string[] => [...before, parseUrlList(list)],
+] as const;
 export const URL_OPTION = [
   '--url <url>',
   `the node to ask, or several with commas (default: SHIPLOG_URL, else ${DEFAULT_URL})`,

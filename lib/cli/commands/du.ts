@@ -13,6 +13,7 @@ import {
   integerIn,
   parseText,
 } from '../arguments/common-options.ts';
+import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
 import type { CommandContext } from '../command-context.ts';
 import { clientOf } from '../connection/node-client.ts';
 import type { Terminal } from '../terminal/terminal.ts';
@@ -50,6 +51,7 @@ A size is that of keys and values; on disk, indexes and the log come on top. "no
     )
     .action(async (prefix: string | undefined, { url, delimiter, limit, json }: DuOptions) => {
       const { terminal } = context;
+      warnOfUrlAsPrefix(terminal, { prefix, url });
       const client = clientOf(context, url);
       const usage = await client.usage({ prefix: prefix ?? '', delimiter, limit }).catch(explainOldNode);
       // JSON.stringify leaves some characters in keys that control a terminal.

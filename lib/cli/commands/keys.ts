@@ -15,6 +15,7 @@ import {
   parseMin,
   parseText,
 } from '../arguments/common-options.ts';
+import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
 import { clientOf } from '../connection/node-client.ts';
 import type { ClientFiles } from '../terminal/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
@@ -77,6 +78,7 @@ A delete prints the \`shiplog undo\` command that brings the keys back.`,
     .action(async (prefix: string | undefined, options: KeysCommandOptions) => {
       const { terminal } = context;
       const { url, from, before, json, values, min } = options;
+      warnOfUrlAsPrefix(terminal, { prefix, url });
       const client = clientOf(context, url);
       const range = { prefix, from, before };
       if (values === true && json !== true) {

@@ -5,8 +5,8 @@ import {
   CA_OPTION,
   JSON_OPTION,
   TOKEN_OPTION,
+  URLS_ARGUMENT,
   URL_OPTION,
-  parseUrlList,
   urlsIn,
 } from '../arguments/common-options.ts';
 import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
@@ -38,10 +38,7 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
       'Shows a node, or a list with commas, and all members that they know. ' +
         'With several arguments, shows only those nodes.',
     )
-    .argument('[urls...]', 'nodes to ask', (url: string, before: string[] | undefined) => [
-      ...(before ?? []),
-      parseUrlList(url),
-    ])
+    .argument(...URLS_ARGUMENT)
     .option(...URL_OPTION)
     .option('--watch [seconds]', 'repeat every second, or at this interval, until Ctrl-C', parseInterval)
     .addOption(

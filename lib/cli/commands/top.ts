@@ -5,7 +5,13 @@ import { type ErrorCode, isShiplogError, messageOf } from '../../base/errors.ts'
 import { printable } from '../../env/observe/printable.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { TrafficDocument } from '../../protocol/traffic-document.ts';
-import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION } from '../arguments/common-options.ts';
+import {
+  CA_OPTION,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URLS_ARGUMENT,
+  URL_OPTION,
+} from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { clientOf } from '../connection/node-client.ts';
 import type { NodeAnswer, StatusSurvey } from '../status/status-survey.ts';
@@ -34,8 +40,10 @@ export function addTopCommand(program: Command, context: CommandContext): void {
     .summary('show the busiest clients and keys, and slow calls')
     .description(
       'Shows the calls of the last minute on all nodes, by token and address, with the busiest keys and the ' +
-        'latest slow calls. It is live on a terminal, and prints one sample into a pipe.',
+        'latest slow calls. It is live on a terminal, and prints one sample into a pipe. ' +
+        'With several arguments, it counts only those nodes.',
     )
+    .argument(...URLS_ARGUMENT)
     .option(...URL_OPTION)
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
@@ -45,13 +53,14 @@ export function addTopCommand(program: Command, context: CommandContext): void {
       `
 Examples:
   $ shiplog top
+  $ shiplog top http://10.0.0.1:4455,http://10.0.0.2:4455
   $ shiplog top --json | jq '.[].traffic.slowCalls'
 
 The token has to read all keys. Exit code 4: a node's figures are missing; 77: a node refuses the token.`,
     )
-    .action(async ({ url, json }: { url?: string; json?: boolean }) => {
+    .action(async (named: string[], { url, json }: { url?: string; json?: boolean }) => {
       const { terminal } = context;
-      const survey = quickSurvey(context, url === undefined ? [] : [url]);
+      const survey = quickSurvey(context, url === undefined ? named : [url, ...named]);
       const answers = await askAll(context, survey);
       const nodes = nodesIn(answers);
       if (json === true) terminal.json(answers);

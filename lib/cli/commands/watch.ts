@@ -17,6 +17,7 @@ import {
   parseText,
   urlsIn,
 } from '../arguments/common-options.ts';
+import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
 import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { describeValue } from '../terminal/describe-value.ts';
 import { writeResults } from '../terminal/write-results.ts';
@@ -58,6 +59,7 @@ The command gets the value on standard input, and the variables KEY, CHANGE
 the watch ends. Exit code 8: the log does not have the position any more.`,
     )
     .action(async (prefix: string | undefined, { url, after, initial, exec, json }: WatchFlags) => {
+      warnOfUrlAsPrefix(context.terminal, { prefix, url });
       const urls = urlsIn(url ?? defaultUrl(context));
       const node = clientOf(context, await firstToAsk(context, urls));
       // Contact the node first, so that a wrong address fails at once instead of being retried.
