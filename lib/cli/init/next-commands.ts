@@ -3,10 +3,22 @@ import { join } from 'node:path';
 import { IS_CHECKOUT } from '../../base/installation.ts';
 import type { CommandContext } from '../command-context.ts';
 import { commandLine, flagsOf } from '../terminal/command-line.ts';
-import type { ClusterDescription } from './cluster-description.ts';
+import { type ClusterDescription, machinesOf } from './cluster-description.ts';
 import { type Machine, bracketed, urlOfMachine } from './machine.ts';
 
 const PROGRAM = IS_CHECKOUT ? 'bin/shiplog' : 'shiplog';
+
+/** Suggests installing all machines of a new or restored cluster, which is not ready at once. */
+export function suggestFounding(
+  context: CommandContext,
+  directory: string,
+  cluster: ClusterDescription,
+): void {
+  suggestInstalling(context, directory, cluster, machinesOf(cluster).toReversed());
+  context.terminal.note(
+    '\nThe cluster takes a moment to start. If status shows pending checks, run it again.',
+  );
+}
 
 export function suggestInstalling(
   { terminal }: CommandContext,

@@ -71,7 +71,9 @@ function remarksOf(url: string, status: StatusDocument): string[] {
   const { name, upstream, fence, promise, salvage, table } = status;
   const remarks: string[] = [];
   if (waitsForCluster(status)) {
-    remarks.push(`${name} has no data, and waits for its cluster: its messages say which peer it waits for`);
+    remarks.push(
+      `${name} has no data, and waits for its cluster: its messages say whether for a peer or a restore`,
+    );
   }
   if (upstream !== null && upstream.lastError !== null && upstream.lastError !== fence?.reason) {
     remarks.push(

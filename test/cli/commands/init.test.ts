@@ -52,7 +52,7 @@ describe('shiplog init', () => {
 
   describe('for a new cluster', () => {
     it('writes a valid configuration for addresses, names and IPv6', async () => {
-      const { stdout } = await folder.init('10.0.0.1', 'DB2.internal', 'far=[FD00:0::3]:5000');
+      const { stdout, stderr } = await folder.init('10.0.0.1', 'DB2.internal', 'far=[FD00:0::3]:5000');
       const peers = ['https://10.0.0.1:4455', 'https://db2.internal:4455', 'https://[fd00::3]:5000'];
       for (const [index, [name, host]] of [
         ['node1', '10.0.0.1'],
@@ -72,6 +72,7 @@ describe('shiplog init', () => {
       expect(stdout).to.include(
         `scp -r ${folder.path('far')} 'root@[fd00::3]:'\nssh root@fd00::3 sh far/install.sh\n`,
       );
+      expect(stderr).to.include('If status shows pending checks, run it again');
     });
 
     it('lets a single node found its cluster, on the address that --listen names', async () => {

@@ -413,7 +413,7 @@ describe('status', () => {
     };
     await run(await start(tableRoute({ name: 'new', status })));
     expect(context.said.stderr).to.equal(
-      'new has no data, and waits for its cluster: its messages say which peer it waits for\n',
+      'new has no data, and waits for its cluster: its messages say whether for a peer or a restore\n',
     );
   });
 
