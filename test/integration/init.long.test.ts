@@ -63,7 +63,8 @@ describe('a cluster that shiplog init has made', function () {
       await site.kill(FIRST);
       await eventually(async () => (await statusOf(SECOND)).role === 'primary');
     });
-    await type([linesUnder('Connect a client')[0]!, ...linesUnder('Try a failover')]);
+    const variables = linesUnder('Connect a client').filter((line) => line.startsWith('export '));
+    await type([...variables, ...linesUnder('Try a failover')]);
     await expectAllWritesOn(SECOND);
   });
 
