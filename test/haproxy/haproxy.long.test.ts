@@ -16,8 +16,8 @@ import { verifyNodes } from '../torture/final-check.ts';
 import { History } from '../torture/history.ts';
 import { readLog, readSalvage } from '../torture/logged-operation.ts';
 import { promoteFurthest, runPromote } from '../torture/promotion.ts';
-import { RovingWorkload } from '../torture/roving-workload.ts';
-import type { Load } from '../torture/workload.ts';
+import { Workload } from '../torture/workload.ts';
+import type { Load } from '../torture/load.ts';
 import { CONFIG, HAPROXY_ENVIRONMENT, HaproxyProcess } from './haproxy-process.ts';
 import { WatchingPage } from './watching-page.ts';
 
@@ -67,7 +67,7 @@ describe('HAProxy with config/haproxy.cfg', function () {
 
   it('loses no acknowledged write and carries none out twice across a switchover and a failover, and finds each new primary', async () => {
     const history = new History(() => performance.now());
-    const workload = new RovingWorkload({
+    const workload = new Workload({
       urls: [haproxy.url],
       ack: '1',
       history,

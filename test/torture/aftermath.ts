@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { NodeProcess } from './node-process.ts';
-import type { Load } from './workload.ts';
+import type { Load } from './load.ts';
 
 /** With fewer than that it may only have finished what was under way. */
 const ACKNOWLEDGED_MORE = 50;

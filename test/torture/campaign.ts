@@ -24,7 +24,8 @@ import { History, type WriteRecord } from './history.ts';
 import { readKeys } from './pipelined-reads.ts';
 import type { RowContext, RowResult } from './row.ts';
 import { compareDigests, readTable } from './table-reader.ts';
-import { type Load, Workload } from './workload.ts';
+import type { Load } from './load.ts';
+import { Workload } from './workload.ts';
 
 /**
  * The strike falls at a random moment after this many: every round crosses a checkpoint and several segments.
@@ -100,11 +101,15 @@ class Campaign {
       environment,
       this.#fault.makePlaces,
     );
-    const workload = new Workload(
-      { primaryUrl: cluster.primary.url, replicaUrl: cluster.replica.url },
-      this.#history,
+    const { primary, replica } = cluster;
+    const workload = new Workload({
+      // Every fourth writer goes through the replica, which forwards.
+      urls: [replica.url, primary.url, primary.url, primary.url],
+      isPinned: true,
+      deletes: 'shared',
+      history: this.#history,
       random,
-    );
+    });
 
     for (let round = firstRound; round < firstRound + rounds; round += 1) {
       const findings = await this.#runRound(cluster, workload, round);

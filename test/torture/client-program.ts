@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { type Client, connect } from '../../lib/client/index.ts';
 import type { Finding } from './history-check.ts';
-import type { Load } from './workload.ts';
+import type { Load } from './load.ts';
 
 const LOCK_NAME = 'program';
 const LOCK_KEY = `lock/${LOCK_NAME}`;

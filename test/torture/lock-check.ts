@@ -1,4 +1,4 @@
-/** Judges the locks that `RovingWorkload.startLockRaces` asked for. */
+/** Judges the locks that `Workload.startLockRaces` asked for. */
 import type { Finding } from './history-check.ts';
 import type { WriteRecord } from './history.ts';
 

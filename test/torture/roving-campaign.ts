@@ -8,12 +8,12 @@
 import type { Finding } from './history-check.ts';
 import { History, type Outcome, type WriteRecord } from './history.ts';
 import { LOCK_PREFIX } from './lock-check.ts';
-import { RovingWorkload } from './roving-workload.ts';
+import { Workload } from './workload.ts';
 import type { RowContext, RowResult } from './row.ts';
 import { type JudgedRound, RovingCheck } from './roving-check.ts';
 import type { SettledCluster, RovingCluster } from './roving-cluster.ts';
 import type { SureReads } from './sure-reads.ts';
-import type { Load } from './workload.ts';
+import type { Load } from './load.ts';
 
 const SUCCEEDED_SHARE_MIN = 0.8;
 
@@ -21,7 +21,7 @@ export interface RovingRound {
   readonly round: number;
   readonly settled: SettledCluster;
   readonly load: Load;
-  readonly workload: RovingWorkload;
+  readonly workload: Workload;
   readonly history: History;
 }
 
@@ -30,7 +30,7 @@ export interface RovingCampaign {
   readonly ack: '1' | 'local' | 'step';
   /** May writes that were acknowledged be left behind, as long as a salvage file has them? */
   readonly mayBeSetAside: boolean;
-  /** See `RovingWorkloadOptions`. */
+  /** See `WorkloadOptions`. */
   readonly mayBeAlone?: boolean;
   /** See `RovingCheckOptions`. */
   readonly unrecordedKeys?: readonly string[];
@@ -81,7 +81,7 @@ class RovingRun {
     const history = this.#history;
     let settled = await this.#cluster.settled();
     const check = new RovingCheck({ history, random, mayBeSetAside, unrecordedKeys }, settled.visibleLsn);
-    const workload = new RovingWorkload({
+    const workload = new Workload({
       urls: this.#cluster.urls,
       ack,
       mayBeAlone,

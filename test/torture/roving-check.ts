@@ -16,7 +16,7 @@ import {
 } from './history-check.ts';
 import { readLog, readSalvage } from './logged-operation.ts';
 import { readKeys } from './pipelined-reads.ts';
-import { RovingWorkload } from './roving-workload.ts';
+import { Workload } from './workload.ts';
 import { compareDigests } from './table-reader.ts';
 import type { Seat, SettledCluster, RovingCluster } from './roving-cluster.ts';
 
@@ -65,7 +65,7 @@ export class RovingCheck {
     for (const seat of [settled.primary, ...settled.replicas]) {
       const keys = seat === settled.primary ? ofRound : this.#sample(ofRound);
       const readings = await readKeys(seat.url, [
-        ...new Set([...RovingWorkload.sharedKeys, ...keys, ...this.#sample(history.keys)]),
+        ...new Set([...Workload.sharedKeys, ...keys, ...this.#sample(history.keys)]),
       ]);
       const findings = onNode(seat, this.#judgeReadings(readings));
       if (findings.length > 0) return { ...judged, findings };
@@ -79,7 +79,7 @@ export class RovingCheck {
   /** Everything once more, from every side. The nodes are stopped at the end of it. */
   async finish(cluster: RovingCluster, settled: SettledCluster): Promise<readonly Finding[]> {
     const { history, unrecordedKeys = [] } = this.#options;
-    const keys = [...new Set([...history.keys, ...RovingWorkload.sharedKeys, ...unrecordedKeys])];
+    const keys = [...new Set([...history.keys, ...Workload.sharedKeys, ...unrecordedKeys])];
     const readings = await readKeys(settled.primary.url, keys);
     const recorded = readings.filter(({ key }) => !unrecordedKeys.includes(key));
     const findings = [

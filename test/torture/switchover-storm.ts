@@ -8,12 +8,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Finding } from './history-check.ts';
 import { History, type WriteRecord } from './history.ts';
 import { postPromote } from './promotion.ts';
-import { RovingWorkload } from './roving-workload.ts';
+import { Workload } from './workload.ts';
 import type { Row, RowContext, RowResult } from './row.ts';
 import { type SessionRead, checkSessionReads } from './session-check.ts';
 import { RovingCheck } from './roving-check.ts';
 import { type Seat, RovingCluster } from './roving-cluster.ts';
-import type { Load } from './workload.ts';
+import type { Load } from './load.ts';
 import { longestGapMs, percentile } from './write-gap.ts';
 import { WriteClient } from './write-client.ts';
 
@@ -81,7 +81,7 @@ class SwitchoverStorm {
       url,
       client: new WriteClient(url, CONNECTIONS_PER_NODE),
     }));
-    const workload = new RovingWorkload({
+    const workload = new Workload({
       urls: this.#cluster.urls,
       ack: 'local',
       history: this.#history,

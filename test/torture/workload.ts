@@ -1,39 +1,57 @@
 /**
- * The load under which faults happen: writers with values that are never used twice. Each writes keys of
- * its own, once, and overwrites and deletes keys that all share, with rising counters.
+ * The load under which faults happen. Each writer writes keys of its own once, and overwrites keys that all
+ * writers share. No value is ever written twice.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { SeededRandom } from '../support/seeded-random.ts';
-import type { History, Outcome } from './history.ts';
-import { type WriteAnswer, WriteClient } from './write-client.ts';
+import type { History, WriteRecord } from './history.ts';
+import { LOCK_PREFIX } from './lock-check.ts';
+import { Load } from './load.ts';
+import { WriteClient } from './write-client.ts';
 
 const WRITERS = 32;
 const SHARED_KEYS = 100;
-/** Every fourth writer goes through the replica, which forwards. */
-const FORWARDED_EVERY = 4;
-const UNIQUE_SHARE = 0.5;
-const DELETE_SHARE = 0.15;
-const PAUSE_MS_MAX = 3;
-const BURST_INTERVAL_MS = 50;
-/** So that writers don't spin while a node is away. */
+/** The shares of deletes and of new keys, by the option `deletes`. The other writes go to shared keys. */
+const MIXES = {
+  own: { deleteShare: 0.1, ownShare: 0.45 },
+  shared: { deleteShare: 0.15, ownShare: 0.5 },
+} as const;
+/** So that writers don't spin while there is no primary. */
 const REFUSED_PAUSE_MS = 20;
+const LOCK_RACE_INTERVAL_MS = 50;
+const SHOWN_TIMEOUT_MS = 30_000;
+const POLL_INTERVAL_MS = 5;
 
-export interface WorkloadTarget {
-  readonly primaryUrl: string;
-  readonly replicaUrl: string;
+export interface WorkloadOptions {
+  /** The writers are spread evenly over these URLs. */
+  readonly urls: readonly string[];
+  /** Keeps each writer at its URL. By default, it goes on with the next when a write fails. */
+  readonly isPinned?: boolean;
+  /**
+   * Says which keys the writers delete. By default they delete their own, once each, so that every write can
+   * be told from all others in a log. Shared keys are deleted and written again and again.
+   */
+  readonly deletes?: keyof typeof MIXES;
+  /** Each write asks for this level, or else gets the node's default. */
+  readonly ack?: '1' | 'local' | 'step';
+  /**
+   * Faults may cut the primary off from all replicas. What it answers then promises nothing, and counts as
+   * unknown.
+   */
+  readonly mayBeAlone?: boolean;
+  readonly history: History;
+  readonly random: SeededRandom;
+  /** After each put that was acknowledged; the writer waits for it. */
+  readonly onAcknowledged?: (write: WriteRecord) => Promise<void>;
 }
 
 export class Workload {
-  readonly #target: WorkloadTarget;
-  readonly #history: History;
-  readonly #random: SeededRandom;
+  readonly #options: WorkloadOptions;
   readonly #counters = new Map<string, number>();
 
-  constructor(target: WorkloadTarget, history: History, random: SeededRandom) {
-    this.#target = target;
-    this.#history = history;
-    this.#random = random;
+  constructor(options: WorkloadOptions) {
+    this.#options = options;
   }
 
   static get sharedKeys(): readonly string[] {
@@ -46,121 +64,121 @@ export class Workload {
     return load;
   }
 
-  async #runWriter(load: Load, round: number, writer: number): Promise<void> {
-    const { primaryUrl, replicaUrl } = this.#target;
-    const client = new WriteClient(writer % FORWARDED_EVERY === 0 ? replicaUrl : primaryUrl, 1);
-    for (let count = 0; !load.isStopping; count += 1) {
-      const record = this.#history.begin({ round, ...this.#nextWrite(round, writer, count) });
-      const answer = await client.write(record.key, record.value);
-      this.#history.end(record, answer);
-      load.count(answer);
-      const isTaken = answer.outcome === 'acknowledged' || answer.outcome === 'absent';
-      await (isTaken ? load.pause(this.#random) : sleep(REFUSED_PAUSE_MS));
+  /**
+   * Asks all nodes at once for a new lock, at a fixed interval, until the load stops. Two primaries would both
+   * grant it. No race waits for an earlier one, so the races also show when the cluster takes writes again
+   * while all other writers wait for a node that hangs.
+   */
+  startLockRaces(load: Load, round: number): void {
+    load.add(this.#runLockRaces(load, round));
+  }
+
+  /**
+   * One more write, through one node. Resolves when that node shows it; whoever waits for its answer is
+   * `load`.
+   * @throws Error when that takes too long.
+   */
+  async writeThrough(url: string, load: Load, round: number): Promise<void> {
+    const { history, random } = this.#options;
+    const key = `through-${round}`;
+    const record = history.begin({ round, key, value: padded(`${key}:`, random) });
+    load.add(this.#write(this.#clientOf(url), record, load));
+    const reader = new WriteClient(url, 1);
+    const deadlineMs = performance.now() + SHOWN_TIMEOUT_MS;
+    try {
+      while ((await reader.read(key)).value === null) {
+        if (performance.now() > deadlineMs) {
+          throw new Error(`${url} does not show a write after ${SHOWN_TIMEOUT_MS} ms`);
+        }
+        await sleep(POLL_INTERVAL_MS);
+      }
+    } finally {
+      reader.close();
     }
+  }
+
+  async #runLockRaces(load: Load, round: number): Promise<void> {
+    const attempts: Promise<void>[] = [];
+    for (let race = 0; !load.isStopping; race += 1) {
+      const key = `${LOCK_PREFIX}${round}-${race}`;
+      attempts.push(...this.#options.urls.map((url) => this.#askForLock(url, key, round)));
+      await sleep(LOCK_RACE_INTERVAL_MS);
+    }
+    await Promise.all(attempts);
+  }
+
+  async #askForLock(url: string, key: string, round: number): Promise<void> {
+    const { history, onAcknowledged } = this.#options;
+    const client = this.#clientOf(url);
+    const value = `${key}:${url}`;
+    const record = history.begin({ round, key, value });
+    history.end(record, await client.create(key, value));
+    client.close();
+    if (record.outcome === 'acknowledged') await onAcknowledged?.(record);
+  }
+
+  async #write(client: WriteClient, record: WriteRecord, load: Load): Promise<void> {
+    const answer = await client.write(record.key, record.value);
+    this.#options.history.end(record, answer);
+    load.count(answer);
     client.close();
   }
 
-  #nextWrite(
-    round: number,
-    writer: number,
-    count: number,
-  ): { readonly key: string; readonly value: string | null } {
-    if (this.#random.chance(UNIQUE_SHARE)) {
-      const key = `own-${round}-${writer}-${count}`;
-      return { key, value: padded(`${key}:`, this.#random) };
+  async #runWriter(load: Load, round: number, writer: number): Promise<void> {
+    const { urls, isPinned = false, mayBeAlone = false, history, random, onAcknowledged } = this.#options;
+    const clients = urls.map((url) => this.#clientOf(url));
+    const ownKeys: string[] = [];
+    let home = writer % clients.length;
+    for (let count = 0; !load.isStopping; count += 1) {
+      const record = history.begin({ round, ...this.#nextWrite(`own-${round}-${writer}-${count}`, ownKeys) });
+      const said = await clients[home]!.write(record.key, record.value);
+      const answer =
+        mayBeAlone && (said.isAlone === true || said.outcome === 'left-behind')
+          ? { ...said, outcome: 'unknown' as const, position: undefined }
+          : said;
+      history.end(record, answer);
+      load.count(answer);
+      if (answer.outcome !== 'acknowledged' && answer.outcome !== 'absent') {
+        if (!isPinned) home = (home + 1) % clients.length;
+        await sleep(REFUSED_PAUSE_MS);
+        continue;
+      }
+      if (answer.outcome === 'acknowledged' && record.value !== null) {
+        if (record.key.startsWith('own-')) ownKeys.push(record.key);
+        await onAcknowledged?.(record);
+      }
+      await load.pause(random);
     }
-    const key = `shared-${this.#random.below(SHARED_KEYS)}`;
-    if (this.#random.chance(DELETE_SHARE / (1 - UNIQUE_SHARE))) return { key, value: null };
+    for (const client of clients) client.close();
+  }
+
+  #clientOf(url: string): WriteClient {
+    const { ack } = this.#options;
+    return new WriteClient(url, 1, ack === undefined ? '' : `?ack=${ack}`);
+  }
+
+  #nextWrite(ownKey: string, ownKeys: string[]): { readonly key: string; readonly value: string | null } {
+    const { random, deletes = 'own' } = this.#options;
+    const { deleteShare, ownShare } = MIXES[deletes];
+    const sharedKey = (): string => `shared-${random.below(SHARED_KEYS)}`;
+    const draw = random.uniform();
+    if (draw < deleteShare && deletes === 'shared') return { key: sharedKey(), value: null };
+    if (draw < deleteShare && ownKeys.length > 0) {
+      // Taken from the list at once: whatever comes of the delete, there is no second one.
+      const [key] = ownKeys.splice(random.below(ownKeys.length), 1);
+      return { key: key!, value: null };
+    }
+    if (draw < deleteShare + ownShare) return { key: ownKey, value: padded(`${ownKey}:`, random) };
+    const key = sharedKey();
     const counter = (this.#counters.get(key) ?? 0) + 1;
     this.#counters.set(key, counter);
-    return { key, value: padded(`${key}:${counter}:`, this.#random) };
+    return { key, value: padded(`${key}:${counter}:`, random) };
   }
 }
 
 /** Mostly small, now and then larger than a page of SQLite, seldom larger than a whole segment. */
-export function padded(start: string, random: SeededRandom): string {
+function padded(start: string, random: SeededRandom): string {
   const draw = random.uniform();
   const length = draw < 0.002 ? 70_000 : draw < 0.02 ? 6_000 : random.below(200);
   return start + 'x'.repeat(length);
-}
-
-/** The writers of one round, while they run. */
-export class Load {
-  readonly #writers: Promise<void>[] = [];
-  readonly #counts: Record<Outcome, number> = {
-    acknowledged: 0,
-    absent: 0,
-    refused: 0,
-    'left-behind': 0,
-    unknown: 0,
-  };
-  readonly #statuses = new Map<number | undefined, number>();
-  #isStopping = false;
-  #pauseMsMax = PAUSE_MS_MAX;
-  #isEased = false;
-  #nextBurst: Promise<void> | undefined;
-
-  get isStopping(): boolean {
-    return this.#isStopping;
-  }
-
-  get counts(): Readonly<Record<Outcome, number>> {
-    return this.#counts;
-  }
-
-  /** Makes each writer pause for a random time, up to this one, between an answer and its next write. */
-  pace(pauseMsMax: number): void {
-    this.#pauseMsMax = pauseMsMax;
-  }
-
-  /**
-   * Slows the writers down to some hundred writes a second, in bursts whose writes can share a sync. That
-   * leaves the processors to the nodes that recover from a fault.
-   */
-  ease(): void {
-    this.#isEased = true;
-  }
-
-  /** A writer waits for this between an answer and its next write. */
-  pause(random: SeededRandom): Promise<void> {
-    if (!this.#isEased) return sleep(random.uniform() * this.#pauseMsMax);
-    this.#nextBurst ??= sleep(BURST_INTERVAL_MS).then(() => {
-      this.#nextBurst = undefined;
-    });
-    return this.#nextBurst;
-  }
-
-  add(writer: Promise<void>): void {
-    this.#writers.push(writer);
-  }
-
-  count({ outcome, status }: WriteAnswer): void {
-    this.#counts[outcome] += 1;
-    this.#statuses.set(status, this.answered(status) + 1);
-  }
-
-  /** How many were answered with this HTTP status. */
-  answered(status: number | undefined): number {
-    return this.#statuses.get(status) ?? 0;
-  }
-
-  /** @throws Error when that takes longer than `timeoutMs`. */
-  async acknowledged(count: number, timeoutMs: number): Promise<void> {
-    const deadlineMs = performance.now() + timeoutMs;
-    while (this.#counts.acknowledged < count) {
-      if (performance.now() > deadlineMs) {
-        throw new Error(
-          `${this.#counts.acknowledged} writes were acknowledged within ${timeoutMs} ms, ` +
-            `expected ${count}: ${JSON.stringify(this.#counts)}`,
-        );
-      }
-      await sleep(2);
-    }
-  }
-
-  /** Resolves when every write has its outcome. */
-  async stop(): Promise<void> {
-    this.#isStopping = true;
-    await Promise.all(this.#writers);
-  }
 }
