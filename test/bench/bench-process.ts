@@ -1,7 +1,8 @@
 /** Processes of the bench: pinned to a core, and ended with it. */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
+import { TestProcess } from '../support/test-process.ts';
 
 /** Servers have one core, all that measures them has another. */
 export const SERVER_CORE = 0;
@@ -14,43 +15,15 @@ export function isOnPath(program: string): boolean {
 }
 
 const STOP_MS_MAX = 20_000;
-/** Of what a process that failed said last. */
-const OUTPUT_SHOWN_MAX = 4_000;
 
-export class BenchProcess {
-  readonly #child: ChildProcess;
-  readonly #exited: Promise<number | null>;
-  readonly #name: string;
-  #stdout = '';
-  #stderr = '';
-
+export class BenchProcess extends TestProcess {
   /**
    * @param command program and arguments
    * @param core undefined = any
    */
   constructor(command: readonly string[], core: number | undefined) {
-    const [program, ...args] =
-      CAN_PIN && core !== undefined ? ['taskset', '--cpu-list', String(core), ...command] : command;
-    this.#name = command.join(' ');
-    this.#child = spawn(program!, args, { stdio: ['ignore', 'pipe', 'pipe'], env: environment() });
-    this.#child.stdout!.on('data', (chunk: Buffer) => (this.#stdout += chunk.toString()));
-    // Only the end matters: it says why a process failed.
-    this.#child.stderr!.on(
-      'data',
-      (chunk: Buffer) => (this.#stderr = (this.#stderr + chunk.toString()).slice(-OUTPUT_SHOWN_MAX)),
-    );
-    this.#exited = once(this.#child, 'close').then(([code]) => code as number | null);
-  }
-
-  /** That of the command itself: whatever pins or launches it becomes it. */
-  get pid(): number {
-    if (this.#child.pid === undefined) throw new Error(`${this.#name} could not be started`);
-    return this.#child.pid;
-  }
-
-  /** What it has said to standard output. */
-  get output(): string {
-    return this.#stdout;
+    const pinning = CAN_PIN && core !== undefined ? ['taskset', '--cpu-list', String(core)] : [];
+    super([...pinning, ...command], { env: environment() });
   }
 
   /**
@@ -67,24 +40,14 @@ export class BenchProcess {
    */
   async said(pattern: RegExp): Promise<RegExpExecArray> {
     for (;;) {
-      const match = pattern.exec(this.#stdout);
+      const match = pattern.exec(this.stdout);
       if (match !== null) return match;
       const more = await Promise.race([
-        once(this.#child.stdout!, 'data').then(() => true),
-        this.#exited.then(() => false),
+        once(this.child.stdout!, 'data').then(() => true),
+        this.exited.then(() => false),
       ]);
-      if (!more) {
-        throw new Error(
-          `${this.#name} ended without saying ` +
-            `${pattern}:\n${this.#stdout.slice(-OUTPUT_SHOWN_MAX)}\n${this.#stderr}`,
-        );
-      }
+      if (!more) throw this.failure(`ended without saying ${pattern}`);
     }
-  }
-
-  /** Waits for the end. The code is null if a signal ended the process. */
-  exitCode(): Promise<number | null> {
-    return this.#exited;
   }
 
   /**
@@ -92,25 +55,16 @@ export class BenchProcess {
    * @throws Error with what the process said.
    */
   async result<T>(): Promise<T> {
-    const code = await this.#exited;
-    const line = /^RESULT (.*)$/m.exec(this.#stdout)?.[1];
-    if (code !== 0 || line === undefined) {
-      throw new Error(`${this.#name} ended with ${code} and no result:\n${this.#stdout}\n${this.#stderr}`);
-    }
+    const code = await this.exited;
+    const line = /^RESULT (.*)$/m.exec(this.stdout)?.[1];
+    if (code !== 0 || line === undefined) throw this.failure(`ended with ${this.ending} and no result`);
     return JSON.parse(line) as T;
   }
 
   /** Killed where it does not end by itself: no run may hang on its end. */
-  async stop(): Promise<void> {
-    this.#child.kill('SIGTERM');
-    const killTimer = setTimeout(() => this.#child.kill('SIGKILL'), STOP_MS_MAX);
-    await this.#exited;
-    clearTimeout(killTimer);
-  }
-
-  async kill(): Promise<void> {
-    this.#child.kill('SIGKILL');
-    await this.#exited;
+  override stop(): Promise<number | null> {
+    const killTimer = setTimeout(() => this.signal('SIGKILL'), STOP_MS_MAX);
+    return super.stop().finally(() => clearTimeout(killTimer));
   }
 }
 

@@ -1,12 +1,9 @@
 /** Debian's haproxy with a shipped configuration, on free ports of the loopback. */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { type Socket, connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-
-import { eventually } from '../support/cluster.ts';
+import { TestProcess } from '../support/test-process.ts';
 
 export const CONFIG = join(import.meta.dirname, '../../config/haproxy.cfg');
 /** Debian keeps it in sbin, which is not on every user's PATH. */
@@ -15,6 +12,8 @@ export const HAPROXY_ENVIRONMENT = { ...process.env, PATH: `${process.env['PATH'
 /** As in the shipped file. */
 const FRONT = '127.0.0.1:4400';
 const NODES = ['127.0.0.1:4455', '127.0.0.1:4466'] as const;
+
+const READY_WITHIN_MS = 30_000;
 
 export interface HaproxyOptions {
   readonly directory: string;
@@ -45,17 +44,13 @@ export interface ServerCounts {
 
 export class HaproxyProcess {
   readonly url: string;
-  readonly #child: ChildProcess;
+  readonly #process: TestProcess;
   readonly #socketPath: string;
-  #output = '';
 
-  private constructor(url: string, child: ChildProcess, socketPath: string) {
+  private constructor(url: string, process: TestProcess, socketPath: string) {
     this.url = url;
-    this.#child = child;
+    this.#process = process;
     this.#socketPath = socketPath;
-    for (const stream of [child.stdout!, child.stderr!]) {
-      stream.on('data', (data: Buffer) => (this.#output += data.toString()));
-    }
   }
 
   /** Resolves when its checks have found the one primary and the one replica. */
@@ -77,38 +72,23 @@ export class HaproxyProcess {
     writeFileSync(configPath, config);
     // Beside the shipped file, so that this is all that differs: a way to ask what it did.
     writeFileSync(watchPath, `global\n    stats socket ${socketPath} level user\n`);
-    const child = spawn('haproxy', ['-db', '-f', configPath, '-f', watchPath], {
-      stdio: ['ignore', 'pipe', 'pipe'],
+    const child = new TestProcess(['haproxy', '-db', '-f', configPath, '-f', watchPath], {
       env: HAPROXY_ENVIRONMENT,
     });
     const haproxy = new HaproxyProcess(`http://127.0.0.1:${port}`, child, socketPath);
-    try {
-      await eventually(async () => {
-        if (child.exitCode !== null) {
-          throw new Error(`haproxy ended with ${child.exitCode}: ${haproxy.output}`);
-        }
+    await child.untilReady(
+      async () => {
         // Until its first check a server counts as up.
-        const counts = await Promise.all(backends.map((backend) => haproxy.countsOf(backend))).catch(
-          () => [],
-        );
-        return (
-          counts.length === backends.length &&
-          counts.every((servers) => Object.values(servers).filter(({ isUp }) => isUp).length === 1)
-        );
-      });
-    } catch (error) {
-      await haproxy.stop();
-      throw error;
-    }
+        const counts = await Promise.all(backends.map((backend) => haproxy.countsOf(backend)));
+        return counts.every((servers) => Object.values(servers).filter(({ isUp }) => isUp).length === 1);
+      },
+      { withinMs: READY_WITHIN_MS },
+    );
     return haproxy;
   }
 
   get pid(): number {
-    return this.#child.pid!;
-  }
-
-  get output(): string {
-    return this.#output;
+    return this.#process.pid;
   }
 
   /** By the names of the servers. */
@@ -138,10 +118,7 @@ export class HaproxyProcess {
   }
 
   async stop(): Promise<void> {
-    if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
-    const exited = once(this.#child, 'exit');
-    this.#child.kill('SIGKILL');
-    await exited;
+    await this.#process.kill();
   }
 }
 

@@ -1,18 +1,14 @@
 /** The browser example of docs/watch.md, run in a process of its own with the EventSource of Node.js. */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-
 import { eventually } from '../support/cluster.ts';
+import { TestProcess } from '../support/test-process.ts';
 
 const MANUAL = join(import.meta.dirname, '../../docs/watch.md');
 const NEW_SOURCE = 'new EventSource';
 
 export class WatchingPage {
-  readonly #child: ChildProcess;
-  readonly #exited: Promise<unknown>;
-  #output = '';
+  readonly #process: TestProcess;
 
   /** @param origin is the address from which the page was loaded. */
   constructor(origin: string) {
@@ -30,27 +26,22 @@ export class WatchingPage {
       ${example}
     `;
     const flags = ['--experimental-eventsource', '--no-warnings', '--input-type=module'];
-    this.#child = spawn(process.execPath, [...flags, '--eval', program]);
-    this.#exited = once(this.#child, 'exit');
-    for (const stream of [this.#child.stdout!, this.#child.stderr!]) {
-      stream.on('data', (data: Buffer) => (this.#output += data.toString()));
-    }
+    this.#process = new TestProcess([process.execPath, ...flags, '--eval', program]);
   }
 
   /** How many EventSources the page has made. */
   get sourceCount(): number {
-    return this.#output.split('\n').filter((line) => line === NEW_SOURCE).length;
+    return this.#process.output.split('\n').filter((line) => line === NEW_SOURCE).length;
   }
 
   /** Resolves when the page has printed this text: the orders that it renders, or a warning. */
   async untilPrinted(text: string): Promise<void> {
-    await eventually(async () => this.#output.includes(text)).catch((cause: unknown) => {
-      throw new Error(`the page did not print ${text}, but: ${this.#output}`, { cause });
+    await eventually(async () => this.#process.output.includes(text)).catch((cause: unknown) => {
+      throw new Error(`the page did not print ${text}, but: ${this.#process.output}`, { cause });
     });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#child.kill();
-    await this.#exited;
+    await this.#process.stop();
   }
 }

@@ -1,15 +1,14 @@
 /** A real Prometheus with the configuration that we ship. It scrapes often, and its alerts don't wait. */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { eventually } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
+import { TestProcess } from '../support/test-process.ts';
 
 export const CONFIG = join(import.meta.dirname, '../../config');
 
 export class Prometheus {
-  readonly #child: ChildProcess;
+  readonly #process: TestProcess;
   readonly #url: string;
 
   /** @param directory has `ca.pem` and `shiplog.token`. */
@@ -28,9 +27,9 @@ export class Prometheus {
   }
 
   private constructor(directory: string, port: number) {
-    this.#child = spawn(
-      'prometheus',
+    this.#process = new TestProcess(
       [
+        'prometheus',
         '--config.file=prometheus.yml',
         '--storage.tsdb.path=samples',
         `--web.listen-address=127.0.0.1:${port}`,
@@ -57,6 +56,6 @@ export class Prometheus {
   }
 
   async stop(): Promise<void> {
-    if (this.#child.kill('SIGKILL')) await once(this.#child, 'exit');
+    await this.#process.kill();
   }
 }

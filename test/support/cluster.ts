@@ -2,19 +2,16 @@
  * Real nodes: `bin/shiplog serve` processes on free ports of the loopback, with data directories of
  * their own below one temporary directory. Only processes started here are ever ended.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import http from 'node:http';
-import https from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NodeStatus } from '../../lib/protocol/status-document.ts';
 import { freePort } from './free-port.ts';
 import { LAUNCHER } from './program.ts';
-
-/** No test is about how busy a machine is. */
-const START_MS_MAX = 60_000;
+import { TestProcess } from './test-process.ts';
+import http from 'node:http';
+import https from 'node:https';
 
 export interface Answer {
   readonly status: number;
@@ -96,12 +93,9 @@ export class NodeProcess {
   program = LAUNCHER;
   readonly #flags: Flags;
   readonly #agent: http.Agent;
-  #child: ChildProcess | undefined;
-  #exited: Promise<number | null> | undefined;
+  #process: TestProcess | undefined;
   /** Shown with every request. */
   accessToken: string | undefined;
-  /** What the last incarnation wrote to standard error. */
-  stderr = '';
 
   constructor(name: string, dataDirectory: string, port: number, flags: Flags, agent: http.Agent) {
     this.name = name;
@@ -127,25 +121,24 @@ export class NodeProcess {
     const variables = Object.fromEntries(
       Object.entries(process.env).filter(([name]) => !name.startsWith('SHIPLOG_')),
     );
-    this.stderr = '';
-    const child = spawn(this.program, ['serve', ...args], {
+    this.#process = new TestProcess([this.program, 'serve', ...args], {
       env: variables,
       stdio: ['ignore', 'ignore', 'pipe'],
     });
-    child.stderr.setEncoding('utf8').on('data', (text: string) => {
-      this.stderr += text;
-    });
-    this.#child = child;
-    this.#exited = once(child, 'close').then(([code]) => code as number | null);
+  }
+
+  /** What the last incarnation wrote to standard error. */
+  get stderr(): string {
+    return this.#process?.stderr ?? '';
   }
 
   get pid(): number {
-    return this.#child!.pid!;
+    return this.#process!.pid;
   }
 
   /** Exit code of the process, once it has ended; null = by a signal. */
   get exited(): Promise<number | null> {
-    return this.#exited!;
+    return this.#process!.exited;
   }
 
   /**
@@ -153,14 +146,7 @@ export class NodeProcess {
    * @throws Error where the process ends first.
    */
   async healthy(): Promise<void> {
-    let code: number | null | undefined;
-    void this.exited.then((exitCode) => {
-      code = exitCode;
-    });
-    await eventually(async () => {
-      if (code !== undefined) throw new Error(`${this.name} ended with ${code}: ${this.stderr}`);
-      return (await this.request('GET', '/healthz').catch(() => undefined))?.status === 200;
-    }, START_MS_MAX);
+    await this.#process!.untilReady(async () => (await this.request('GET', '/healthz')).status === 200);
   }
 
   async restart(more: Flags = {}): Promise<void> {
@@ -169,7 +155,7 @@ export class NodeProcess {
   }
 
   signal(signal: NodeJS.Signals): void {
-    this.#child!.kill(signal);
+    this.#process!.signal(signal);
   }
 
   /**
@@ -177,14 +163,11 @@ export class NodeProcess {
    * @returns the exit code.
    */
   async stop(): Promise<number | null> {
-    this.signal('SIGTERM');
-    return await this.exited;
+    return await this.#process!.stop();
   }
 
   async kill(): Promise<void> {
-    if (this.#child === undefined) return;
-    this.#child.kill('SIGKILL');
-    await this.#exited;
+    await this.#process?.kill();
   }
 
   request(

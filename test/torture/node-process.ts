@@ -1,11 +1,9 @@
 /** One `shiplog serve` as a process of its own, ended by its pid alone. */
-import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, fstatSync, openSync, readFileSync, readdirSync, readlinkSync } from 'node:fs';
-import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-
 import { LAUNCHER, PROGRAM_DIRECTORY } from '../support/program.ts';
+import { TestProcess } from '../support/test-process.ts';
 import type { Workbench } from './workbench.ts';
 
 /** What `bin/shiplog` executes, without its shell and its look at the version of Node. */
@@ -54,8 +52,7 @@ export interface StatusShown {
 
 export class NodeProcess {
   readonly #options: NodeProcessOptions;
-  readonly #child: ChildProcess;
-  readonly #exited: Promise<unknown>;
+  readonly #process: TestProcess;
   /** Where this process began to write: others of the same name did before it. */
   readonly #logStart: number;
 
@@ -64,16 +61,15 @@ export class NodeProcess {
     this.#options = options;
     const log = openSync(this.#logFile, 'a');
     this.#logStart = fstatSync(log).size;
-    const [program, ...args] = [...(options.launcher ?? []), ...SHIPLOG, 'serve', ...flagsOf(options)];
-    this.#child = spawn(program!, args, {
+    const command = [...(options.launcher ?? []), ...SHIPLOG, 'serve', ...flagsOf(options)];
+    this.#process = new TestProcess(command, {
       // --exit-with-parent: the node stops when this process is gone, however it went.
       stdio: ['pipe', log, log],
       env: { UV_THREADPOOL_SIZE: '16', MALLOC_ARENA_MAX: '2', ...options.environment },
     });
     closeSync(log);
-    this.#child.stdin!.on('error', () => {});
-    this.#exited = once(this.#child, 'exit');
-    options.workbench.addProcess(this.#child);
+    this.#process.child.stdin!.on('error', () => {});
+    options.workbench.addProcess(this.#process.child);
   }
 
   get url(): string {
@@ -81,7 +77,7 @@ export class NodeProcess {
   }
 
   get pid(): number {
-    return this.#child.pid!;
+    return this.#process.pid;
   }
 
   get dataDirectory(): string {
@@ -89,7 +85,7 @@ export class NodeProcess {
   }
 
   get isRunning(): boolean {
-    return this.#child.exitCode === null && this.#child.signalCode === null;
+    return this.#process.isRunning;
   }
 
   /**
@@ -100,7 +96,7 @@ export class NodeProcess {
     const deadlineMs = performance.now() + READY_TIMEOUT_MS;
     while (!(await this.isHealthy())) {
       if (!this.isRunning) {
-        throw new Error(this.#withLog(`exited with ${this.#exitShown} instead of starting`));
+        throw new Error(this.#withLog(`exited with ${this.#process.ending} instead of starting`));
       }
       if (performance.now() > deadlineMs) {
         throw new Error(this.#withLog(`was not ready within ${READY_TIMEOUT_MS} ms`));
@@ -130,7 +126,7 @@ export class NodeProcess {
     const deadlineMs = performance.now() + timeoutMs;
     for (;;) {
       if (!this.isRunning) {
-        throw new Error(this.#withLog(`exited with ${this.#exitShown} instead of catching up`));
+        throw new Error(this.#withLog(`exited with ${this.#process.ending} instead of catching up`));
       }
       const visibleLsn = await this.visibleLsn();
       if (visibleLsn >= lsn) return;
@@ -170,21 +166,20 @@ export class NodeProcess {
   async ended(timeoutMs: number): Promise<number | NodeJS.Signals> {
     const timeout = new AbortController();
     const result = await Promise.race([
-      this.#exited,
+      this.#process.exited,
       sleep(timeoutMs, 'timeout', { signal: timeout.signal }).catch(() => undefined),
     ]);
     timeout.abort();
     if (result === 'timeout') throw new Error(this.#withLog(`has not ended within ${timeoutMs} ms`));
-    return this.#child.signalCode ?? this.#child.exitCode!;
+    return this.#process.child.signalCode ?? this.#process.child.exitCode!;
   }
 
   /** kill -9. Resolves when the system has taken the process away. */
   async kill(): Promise<void> {
     if (!this.isRunning) {
-      throw new Error(this.#withLog(`exited with ${this.#exitShown} before it was killed`));
+      throw new Error(this.#withLog(`exited with ${this.#process.ending} before it was killed`));
     }
-    this.#child.kill('SIGKILL');
-    await this.#exited;
+    await this.#process.kill();
   }
 
   /**
@@ -201,11 +196,11 @@ export class NodeProcess {
   }
 
   async #freeze(threads: () => readonly number[]): Promise<void> {
-    this.#child.kill('SIGSTOP');
+    this.#process.freeze();
     const deadlineMs = performance.now() + STOP_TIMEOUT_MS;
     while (threads().some((thread) => !isStopped(this.#stateOf(thread)))) {
       if (!this.isRunning) {
-        throw new Error(this.#withLog(`exited with ${this.#exitShown} before it was frozen`));
+        throw new Error(this.#withLog(`exited with ${this.#process.ending} before it was frozen`));
       }
       if (performance.now() > deadlineMs) {
         throw new Error(
@@ -217,7 +212,7 @@ export class NodeProcess {
   }
 
   thaw(): void {
-    this.#child.kill('SIGCONT');
+    this.#process.thaw();
   }
 
   /**
@@ -225,9 +220,9 @@ export class NodeProcess {
    * @throws Error when it takes too long or ends with another code than 0.
    */
   async stop(): Promise<void> {
-    this.#child.kill('SIGTERM');
+    this.#process.signal('SIGTERM');
     if ((await this.ended(STOP_TIMEOUT_MS)) !== 0) {
-      throw new Error(this.#withLog(`stopped with ${this.#exitShown}, expected exit code 0`));
+      throw new Error(this.#withLog(`stopped with ${this.#process.ending}, expected exit code 0`));
     }
   }
 
@@ -238,10 +233,6 @@ export class NodeProcess {
     } catch {
       return undefined;
     }
-  }
-
-  get #exitShown(): string {
-    return this.#child.signalCode ?? `exit code ${this.#child.exitCode}`;
   }
 
   get #logFile(): string {

@@ -2,9 +2,9 @@
  * A command in namespaces of its own, as in a container: it is process 1, has no capabilities, and sees only
  * its root directory and its mounts. The mounts end with the process, and the machine never sees them.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
 import { lstatSync, mkdirSync, readlinkSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { TestProcess } from '../../support/test-process.ts';
 
 export interface Mount {
   readonly source: string;
@@ -32,11 +32,7 @@ export interface ContainerOptions {
 const SYSTEM_PATHS = ['/usr', '/bin', '/sbin', '/lib', '/lib64', '/dev'];
 const SET_UP = 'mount --all --fstab "$1" && echo "$2" >/proc/sys/kernel/hostname && shift 2 && exec "$@"';
 
-export class ContainerProcess {
-  /** Resolves with the exit code, or with null if a signal has killed the process. */
-  readonly exited: Promise<number | null>;
-  readonly #child: ChildProcess;
-
+export class ContainerProcess extends TestProcess {
   constructor(options: ContainerOptions) {
     const { root, launcher, hostname, user, groups, command, variables } = options;
     const fstabFile = `${root}.fstab`;
@@ -53,20 +49,9 @@ export class ContainerProcess {
       ['env', '-i', ...Object.entries(variables).map(([name, value]) => `${name}=${value}`)],
       command,
     ];
-    this.#child = spawn('setpriv', ['--pdeathsig=KILL', ...programs.flat()], {
-      stdio: ['ignore', 'pipe', 'pipe'],
-      detached: true,
-    });
-    for (const stream of [this.#child.stdout!, this.#child.stderr!]) {
-      stream.setEncoding('utf8').on('data', options.onOutput);
-    }
-    this.exited = new Promise((resolve) => this.#child.once('close', resolve));
-  }
-
-  /** Signals the whole process group, because `unshare` does not pass signals on. */
-  signal(signal: 'SIGTERM' | 'SIGKILL'): void {
-    const { pid, exitCode, signalCode } = this.#child;
-    if (exitCode === null && signalCode === null) process.kill(-pid!, signal);
+    // The container gets a process group to signal, because `unshare` does not pass signals on.
+    super(['setpriv', '--pdeathsig=KILL', ...programs.flat()], { detached: true });
+    for (const stream of [this.child.stdout!, this.child.stderr!]) stream.on('data', options.onOutput);
   }
 }
 
