@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { type LocatedSalvage, locateSalvage } from '../../salvage/salvage-location.ts';
 import { loadConfig } from '../../server/config/load.ts';
 import type { CommandContext } from '../command-context.ts';
-import { configInput } from './config-flags.ts';
+import { configInput } from '../arguments/config-flags.ts';
 
 export interface SalvageLocationOptions {
   readonly dataDir?: readonly string[];

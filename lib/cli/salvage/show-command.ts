@@ -1,0 +1,138 @@
+/** `shiplog salvage show` compares a file with the cluster. */
+import type { Command } from 'commander';
+import { type Value, isBinary, valueInDocument } from '../../protocol/value.ts';
+import { printable } from '../../env/observe/printable.ts';
+import type { CommandContext } from '../command-context.ts';
+import { CA_OPTION, TOKEN_OPTION, URL_OPTION } from '../arguments/common-options.ts';
+import { addLocationOptions, salvageFilesOf } from './location-options.ts';
+import { commandLine, flagsOf } from '../terminal/command-line.ts';
+import { describeValue } from '../terminal/describe-value.ts';
+import { type ClassifiedWrite, OPERATION_CLASSES, noCounts } from '../../salvage/salvage-classification.ts';
+import { type LocatedSalvage, chooseSalvage } from '../../salvage/salvage-location.ts';
+import { documentOf } from './list-command.ts';
+import {
+  type ComparisonOptions,
+  NAME_ARGUMENT,
+  KEY_OPTION,
+  CLASS_WORDS,
+  countsInWords,
+  openComparison,
+} from './open-comparison.ts';
+
+export function addShow(salvage: Command, context: CommandContext): void {
+  const show = salvage
+    .command('show')
+    .summary('compare a file with the cluster')
+    .description(
+      'Shows the last operation of each key in a file, and what the cluster says about the key now. ' +
+        'Changes nothing.',
+    )
+    .argument(...NAME_ARGUMENT)
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...KEY_OPTION)
+    .option('--json', 'print JSON, a document each: file, operation, summary');
+  addLocationOptions(show)
+    .addHelpText(
+      'after',
+      `
+still newest  the key was last written at or before the fork: nobody has touched it since
+superseded    the key was written after the fork
+absent now    there is no such key: it may have been deleted after the fork, or is new
+in place      the cluster says the same already
+
+Examples:
+  $ shiplog salvage show --data-dir /var/lib/shiplog/primary
+  $ shiplog salvage show 1.c04d-42 --data-dir data/primary --url http://10.0.0.2:4455 --json`,
+    )
+    .action(async (name: string | undefined, options: ComparisonOptions) => {
+      const file = chooseSalvage(await salvageFilesOf(context, options), name);
+      if (file === undefined) context.terminal.success('nothing waits');
+      else await showFile(context, file, options);
+    });
+}
+
+/** A table on a terminal is cut off after this many rows, because a longer one is unreadable. */
+const TABLE_ROWS_MAX = 500;
+const SHOW_HEADING = ['class', 'operation', 'key', 'value', 'position'] as const;
+
+async function showFile(
+  context: CommandContext,
+  file: LocatedSalvage,
+  options: ComparisonOptions,
+): Promise<void> {
+  const { url, json } = options;
+  const { terminal } = context;
+  const comparison = await openComparison(context, file, options, { needsPrimary: false });
+  const { reason } = comparison.reader.header;
+  if (reason !== null) terminal.note(`set aside because ${reason}`);
+  const counts = noCounts();
+  const tableRows: (readonly string[])[] = [];
+  // Stop early if the reader closes the pipe, as `| head` does.
+  let isOutputGone = false;
+  void terminal.outputClosed.then(() => {
+    isOutputGone = true;
+  });
+  if (json === true) {
+    terminal.json({ type: 'file', ...(documentOf(file) as object), comparedWith: comparison.client.url });
+  } else if (!terminal.isInteractive) writeLine(context, SHOW_HEADING);
+  for await (const batch of comparison.classified()) {
+    for (const classified of batch) {
+      counts[classified.class] += 1;
+      if (json === true) {
+        terminal.json({
+          type: 'operation',
+          class: classified.class,
+          ...classified.write,
+          current: classified.current,
+        });
+      } else if (!terminal.isInteractive) writeLine(context, showRow(classified));
+      else if (tableRows.length < TABLE_ROWS_MAX) tableRows.push(showRow(classified));
+    }
+    if (isOutputGone) return;
+  }
+  const total = sum(OPERATION_CLASSES.map((each) => counts[each]));
+  if (json === true) {
+    terminal.json({ type: 'summary', keys: total, ...counts });
+    return;
+  }
+  if (terminal.isInteractive) terminal.table(SHOW_HEADING, tableRows, ['position']);
+  if (terminal.isInteractive && total > tableRows.length) {
+    terminal.note(`… and ${total - tableRows.length} more; through a pipe, or with --json, all are shown`);
+  }
+  const apply = commandLine(['shiplog', 'salvage', 'apply', file.name], {
+    'data-dir': file.dataDirectory,
+    url,
+    ...flagsOf(options),
+  });
+  const withAbsent = counts.absent === 0 ? '' : ', with --absent also what is absent now';
+  terminal.note(`${countsInWords(counts)}; \`${apply}\` writes back what is still newest${withAbsent}`);
+}
+
+function showRow({ class: operationClass, write }: ClassifiedWrite): readonly string[] {
+  return [
+    CLASS_WORDS[operationClass],
+    write.kind,
+    write.key,
+    write.kind === 'put' ? shortened(valueInDocument(write)) : '-',
+    write.position,
+  ];
+}
+
+const VALUE_LENGTH_MAX = 60;
+
+/** Truncates a text and quotes it, so that an empty value or a leading space is visible. */
+function shortened(value: Value): string {
+  if (isBinary(value)) return describeValue(value);
+  const start = JSON.stringify(value.slice(0, VALUE_LENGTH_MAX).toWellFormed());
+  return value.length > VALUE_LENGTH_MAX ? `${start}…` : start;
+}
+
+function writeLine({ terminal }: CommandContext, cells: readonly string[]): void {
+  terminal.write(`${cells.map(printable).join('\t')}\n`);
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, each) => total + each, 0);
+}
