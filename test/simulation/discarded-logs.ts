@@ -29,6 +29,11 @@ export class DiscardedLogs {
     this.#rots.push({ name, offset, byte });
   }
 
+  /** The names of this machine's segments in which the nemesis has flipped a bit. */
+  get rottedNames(): readonly string[] {
+    return this.#rots.map(({ name }) => name);
+  }
+
   /** A segment as it would be if no bit had rotted, where one did. */
   restored(name: string, content: Uint8Array): readonly Uint8Array[] {
     return this.#rots

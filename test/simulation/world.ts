@@ -394,7 +394,9 @@ export class World {
     if (isShiplogError(error, 'log-damaged')) {
       this.counters.damageRefusals += 1;
       // Crashes and power cuts tear a log's tail; only what the nemesis does to a disk damages one.
-      if (!this.ruins.has(machine.nodeId ?? '')) {
+      // A copy takes a new id before it reads its log, so `ruins` may know it only by its former one.
+      const hasRotted = machine.discarded.rottedNames.some((name) => error.message.includes(name));
+      if (!hasRotted && !this.ruins.has(machine.nodeId ?? '')) {
         this.violate('unexpected-damage', `${machine.name} refuses its own log: ${error.message}`);
       }
     }
