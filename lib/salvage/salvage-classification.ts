@@ -10,7 +10,8 @@
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import { parsePosition } from '../protocol/position.ts';
-import { type Value, isSameValue, valueInDocument, valueOf } from '../protocol/value.ts';
+import { type Value, isSameValue, valueInDocument } from '../protocol/value.ts';
+import { readValue } from '../client/admin/read-value.ts';
 import type { ShiplogClient } from '../client/admin/shiplog-client.ts';
 import type { ReadValue } from '../client/call-types.ts';
 import type { SalvagedOperation, SalvagedWrite } from '../cluster/salvage/salvage-file.ts';
@@ -140,8 +141,7 @@ export function classifyBatch(
 ): Promise<readonly ClassifiedWrite[]> {
   return Promise.all(
     batch.map(async (write) => {
-      const found = await client.getBytes(write.key);
-      const current = found && { ...found, value: valueOf(Buffer.from(found.value)) };
+      const current = await readValue(client, write.key);
       return { write, class: classifyWrite(write, current, abandoned), current: current?.position ?? null };
     }),
   );

@@ -11,7 +11,7 @@ import type { CommandContext } from '../command-context.ts';
 import { ACK_OPTION, CA_OPTION, TOKEN_OPTION, URL_OPTION, parseText } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
 import { clientOf } from '../connection/node-client.ts';
-import { readValue } from '../connection/read-value.ts';
+import { readValue } from '../../client/admin/read-value.ts';
 import { commandLine } from '../terminal/command-line.ts';
 
 const DEFAULT_EDITOR = 'vi';

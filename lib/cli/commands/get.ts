@@ -12,7 +12,7 @@ import {
   parseText,
 } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
-import { readValue } from '../connection/read-value.ts';
+import { readValue } from '../../client/admin/read-value.ts';
 import { describeValue } from '../terminal/describe-value.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 

@@ -26,16 +26,16 @@ import {
 } from '../../salvage/salvage-apply.ts';
 import type { SalvageComparison } from '../../salvage/salvage-comparison.ts';
 import { type LocatedSalvage, chooseSalvage } from '../../salvage/salvage-location.ts';
-import { archiveFile } from './done-command.ts';
+import { markDone } from './done-command.ts';
 import {
-  type ComparisonOptions,
+  type ComparisonFlags,
   NAME_ARGUMENT,
   KEY_OPTION,
   countsInWords,
   openComparison,
 } from './open-comparison.ts';
 
-interface ApplyOptions extends ComparisonOptions {
+interface ApplyOptions extends ComparisonFlags {
   readonly absent?: boolean;
   readonly overwrite?: boolean;
   readonly ack?: SyncedAck;
@@ -117,7 +117,7 @@ async function applyFile(
     plan.chosen.size === 0
       ? untouched(comparison, plan, rules)
       : await executeApply(comparison, plan, rules, stopOnSignal(context));
-  const donePath = isDone(comparison, account) ? await archiveFile(environment.disk, file) : undefined;
+  const donePath = isDone(comparison, account) ? await markDone(environment.disk, file) : undefined;
   report(context, file, comparison, account, donePath, options);
   if (account.unknown.length > 0) context.exitWith('outcomeUnknown');
   else if (account.stoppedBy !== undefined) context.exitWith(exitCodeOf(account.stoppedBy));

@@ -29,7 +29,7 @@ Examples:
       const files = [...new Set(names.map((name) => chooseSalvage(located, name)!))];
       const moved: { readonly name: string; readonly movedTo: string }[] = [];
       for (const file of files) {
-        moved.push({ name: file.name, movedTo: await archiveFile(context.environment.disk, file) });
+        moved.push({ name: file.name, movedTo: await markDone(context.environment.disk, file) });
       }
       if (options.json === true) context.terminal.json(moved);
       else for (const { name, movedTo } of moved) context.terminal.success(`${name} is ${movedTo} now`);
@@ -37,6 +37,6 @@ Examples:
 }
 
 /** Moves a salvage file to `salvage/done/`, which marks it as handled. Returns the file's new path. */
-export function archiveFile(disk: Disk, { dataDirectory, name, path }: LocatedSalvage): Promise<string> {
+export function markDone(disk: Disk, { dataDirectory, name, path }: LocatedSalvage): Promise<string> {
   return withDirectoryOwner(dirname(path), () => markSalvageDone(disk, dataDirectory, name));
 }

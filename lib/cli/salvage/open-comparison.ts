@@ -9,7 +9,7 @@ import { SalvageComparison } from '../../salvage/salvage-comparison.ts';
 import { OPERATION_CLASSES, type OperationClass } from '../../salvage/salvage-classification.ts';
 import type { LocatedSalvage } from '../../salvage/salvage-location.ts';
 
-export interface ComparisonOptions extends SalvageLocationOptions, ClientFiles {
+export interface ComparisonFlags extends SalvageLocationOptions, ClientFiles {
   readonly url?: string;
   readonly key?: readonly string[];
   readonly json?: boolean;
@@ -28,7 +28,7 @@ export const KEY_OPTION = [
 export async function openComparison(
   context: CommandContext,
   file: LocatedSalvage,
-  { url, key }: ComparisonOptions,
+  { url, key }: ComparisonFlags,
   { needsPrimary }: { readonly needsPrimary: boolean },
 ): Promise<SalvageComparison> {
   const comparison = await SalvageComparison.open(file, {

@@ -11,7 +11,7 @@ import { type ClassifiedWrite, OPERATION_CLASSES, noCounts } from '../../salvage
 import { type LocatedSalvage, chooseSalvage } from '../../salvage/salvage-location.ts';
 import { documentOf } from './list-command.ts';
 import {
-  type ComparisonOptions,
+  type ComparisonFlags,
   NAME_ARGUMENT,
   KEY_OPTION,
   CLASS_WORDS,
@@ -46,7 +46,7 @@ Examples:
   $ shiplog salvage show --data-dir /var/lib/shiplog/primary
   $ shiplog salvage show 1.c04d-42 --data-dir data/primary --url http://10.0.0.2:4455 --json`,
     )
-    .action(async (name: string | undefined, options: ComparisonOptions) => {
+    .action(async (name: string | undefined, options: ComparisonFlags) => {
       const file = chooseSalvage(await salvageFilesOf(context, options), name);
       if (file === undefined) context.terminal.success('nothing waits');
       else await showFile(context, file, options);
@@ -60,7 +60,7 @@ const SHOW_HEADING = ['class', 'operation', 'key', 'value', 'position'] as const
 async function showFile(
   context: CommandContext,
   file: LocatedSalvage,
-  options: ComparisonOptions,
+  options: ComparisonFlags,
 ): Promise<void> {
   const { url, json } = options;
   const { terminal } = context;

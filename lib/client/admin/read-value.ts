@@ -1,5 +1,5 @@
-import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
-import type { ReadOptions, ReadValue } from '../../client/call-types.ts';
+import type { ShiplogClient } from './shiplog-client.ts';
+import type { ReadOptions, ReadValue } from '../call-types.ts';
 import { type Value, valueOf } from '../../protocol/value.ts';
 
 /**
