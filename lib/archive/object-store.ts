@@ -31,10 +31,13 @@ export interface ObjectStore {
   /** Returns true if a listing of everything is empty. Only a store that can hide its folders has this call. */
   looksEmpty?(signal: AbortSignal): Promise<boolean>;
   /**
-   * From now on, calls below `prefix` fail while that folder does not exist. Only a store that looks empty when
-   * it is not mounted has this call.
+   * From now on, calls below `prefix` fail while that folder does not exist, unless the store was only emptied.
+   * Only a store that looks empty when it is not mounted has this call.
+   * @param rootMark the `rootMark` that an earlier process has saved.
    */
-  requireFolder?(prefix: string): void;
+  requireFolder?(prefix: string, rootMark: string | undefined): void;
+  /** Identifies the directory in which the required folder was last seen. */
+  readonly rootMark?: string | undefined;
 }
 
 /** Reads an object as `get` does. An error that is the object's fault, not the store's, is returned. */

@@ -1,7 +1,7 @@
 /**
  * What a node does for the archive whether or not it is the primary:
  * - It tries the store, so that a wrong key or a missing mount shows before a failover.
- * - It remembers that the archive has this cluster's history, so that it never begins anew in an empty directory.
+ * - It remembers that the archive has this cluster's history, so that it never begins anew in a bare mount point.
  * - As a replica, it fills the gaps for which it has the log.
  */
 import type { ArchiveOptions } from '../archive/archive-options.ts';
@@ -16,6 +16,7 @@ import { LogOnce } from '../env/observe/log-once.ts';
 import type { ArchiveAnnouncement } from '../protocol/archive-document.ts';
 import { type Check, triedCheck } from '../protocol/check-document.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { ArchiveFacts } from '../storage/directory/identity.ts';
 
 const CHECK_NAME = 'archive-access';
 const SAME_ARCHIVE = 'give every node the same archive; a directory has to be shared among their machines';
@@ -25,8 +26,8 @@ export interface ArchiveStandbyOptions {
   readonly archive: ArchiveOptions;
   readonly source: ArchiveSource;
   readonly directory: Pick<DataDirectory, 'identity'>;
-  /** Saves `Identity.archivedIn` in the background. */
-  readonly saveArchivedIn: (archivedIn: string) => void;
+  /** Saves these facts of the node's identity in the background. */
+  readonly saveArchivedIn: (facts: ArchiveFacts) => void;
   /**
    * Returns true while the arbiter has yet to store its record under the archive's own name. That record may
    * hide the archive from listings, so an earlier probe would prove nothing.
@@ -99,8 +100,12 @@ export class ArchiveStandby {
 
   #remember(): void {
     const { archive, source, directory, saveArchivedIn } = this.#options;
-    archive.store.requireFolder?.(clusterFolder(source.clusterId));
-    if (directory.identity.archivedIn !== this.#place) saveArchivedIn(this.#place);
+    const { store } = archive;
+    const { archivedIn, archiveRootMark } = directory.identity;
+    const isKnown = archivedIn === this.#place;
+    store.requireFolder?.(clusterFolder(source.clusterId), isKnown ? archiveRootMark : undefined);
+    if (isKnown && archiveRootMark === store.rootMark) return;
+    saveArchivedIn({ archivedIn: this.#place, archiveRootMark: store.rootMark });
   }
 
   /** URLs prove nothing: two may lead to one store, and one path may lead to a disk on each machine. */

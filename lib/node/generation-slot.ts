@@ -13,6 +13,7 @@ import { isSameCorrection } from '../protocol/clock-correction.ts';
 import { POSITION_ZERO, formatPosition } from '../protocol/position.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
+import type { ArchiveFacts } from '../storage/directory/identity.ts';
 import { OpenGeneration, type OpenGenerationOptions } from './open-generation.ts';
 
 /** Callers do not pass these options. `GenerationSlot` supplies them when it opens a generation. */
@@ -82,7 +83,7 @@ export class GenerationSlot implements CurrentGeneration {
       isEnding: () => isEnding(role.state),
       onFailed: (error) => role.fail(error),
       onTableMoved: () => this.#saveTableFileMark(),
-      saveArchivedIn: (archivedIn) => this.#saveArchivedIn(archivedIn),
+      saveArchivedIn: (facts) => this.#saveArchivedIn(facts),
     }).catch((error: unknown) => {
       // If the node fails during the log replay, `error` only says that the replay was aborted. Throw the
       // cause of the node's failure instead.
@@ -115,10 +116,10 @@ export class GenerationSlot implements CurrentGeneration {
     );
   }
 
-  #saveArchivedIn(archivedIn: string): void {
+  #saveArchivedIn(facts: ArchiveFacts): void {
     const { directory, fullDisk } = this.#options;
     fullDisk.trySaveInBackground('note which archive has the history', () =>
-      directory.changeIdentity({ kind: 'note', facts: { archivedIn } }),
+      directory.changeIdentity({ kind: 'note', facts }),
     );
   }
 

@@ -15,6 +15,7 @@ import type { Check } from '../protocol/check-document.ts';
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import type { Quota } from '../protocol/quota.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { ArchiveFacts } from '../storage/directory/identity.ts';
 import { Engine } from '../storage/engine.ts';
 import type { ClusterTime } from '../storage/table/cluster-time.ts';
 import type { LogNeeds } from '../storage/wal/retention.ts';
@@ -75,7 +76,7 @@ export interface OpenGenerationOptions {
   /** Is called when the log or the table has failed, so that the node must stop. */
   readonly onFailed: (error: unknown) => void;
   readonly onTableMoved: () => Promise<void>;
-  readonly saveArchivedIn: (archivedIn: string) => void;
+  readonly saveArchivedIn: (facts: ArchiveFacts) => void;
 }
 
 /** Keeps the whole log. This applies until the node knows how much log its followers need. */

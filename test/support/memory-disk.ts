@@ -225,7 +225,8 @@ export class MemoryDisk implements Disk {
     return this.#call({ name: 'exists', path }, () => {
       const node = this.#find(path);
       if (node === undefined) return undefined;
-      return node instanceof Inode ? { kind: 'file', sizeBytes: node.size } : { kind: 'directory' };
+      if (node instanceof Inode) return { kind: 'file', sizeBytes: node.size };
+      return { kind: 'directory', mark: `${this.#options.fileMark ?? ORIGINAL} ${path}` };
     });
   }
 

@@ -39,6 +39,7 @@ export class DirectoryObjectStore implements ObjectStore {
   readonly #lane = new DiskLane();
   #nextSweepMs = -Infinity;
   #requiredPrefix: string | undefined;
+  #rootMark: string | undefined;
 
   /** The first put creates `directory`, which is an absolute path. */
   constructor({ clock, disk, random }: Omit<Environment, 'transport'>, directory: string) {
@@ -85,19 +86,35 @@ export class DirectoryObjectStore implements ObjectStore {
     );
   }
 
-  requireFolder(prefix: string): void {
+  requireFolder(prefix: string, rootMark: string | undefined): void {
     this.#requiredPrefix = prefix;
+    this.#rootMark ??= rootMark;
+  }
+
+  get rootMark(): string | undefined {
+    return this.#rootMark;
   }
 
   async #checkMounted(name: string): Promise<void> {
     const prefix = this.#requiredPrefix;
     if (prefix === undefined || !name.startsWith(prefix)) return;
+    const rootMark = await this.#readRootMark();
+    // The directory that once had the folder is the archive, even if it has been emptied since.
+    if (rootMark !== undefined && rootMark === this.#rootMark) return;
     const folder = `${this.#root}/${prefix.slice(0, -1)}`;
-    if (await this.#disk.exists(folder)) return;
-    throw new Error(
-      "the folder with this cluster's history is missing. Mount the archive's file system; or, to begin a " +
-        `new history, create ${folder} as the node's user`,
-    );
+    if (!(await this.#disk.exists(folder))) {
+      throw new Error(
+        "the folder with this cluster's history is missing. Mount the archive's file system; or, to begin a " +
+          `new history, create ${folder} as the node's user`,
+      );
+    }
+    // If the file system was mounted just now, the first mark is that of the bare mount point.
+    if (rootMark === (await this.#readRootMark())) this.#rootMark = rootMark;
+  }
+
+  async #readRootMark(): Promise<string | undefined> {
+    const root = await this.#disk.describe(this.#root);
+    return root?.kind === 'directory' ? root.mark : undefined;
   }
 
   /** A call to the disk can't be cancelled. If the caller gives up, the work goes on and keeps the lane. */

@@ -52,7 +52,9 @@ export interface Disk {
 
 export type DiskEntry =
   | { readonly kind: 'file'; readonly sizeBytes: number }
-  | { readonly kind: 'directory' | 'other' };
+  /** The `mark` tells this directory from another at the same path, such as the one under a mount. */
+  | { readonly kind: 'directory'; readonly mark: string }
+  | { readonly kind: 'other' };
 
 export interface OpenOptions {
   /**

@@ -46,9 +46,11 @@ export class RealDisk implements Disk {
 
   async describe(path: string): Promise<DiskEntry | undefined> {
     try {
-      const stats = await stat(path);
-      if (stats.isFile()) return { kind: 'file', sizeBytes: stats.size };
-      return { kind: stats.isDirectory() ? 'directory' : 'other' };
+      const stats = await stat(path, { bigint: true });
+      if (stats.isFile()) return { kind: 'file', sizeBytes: Number(stats.size) };
+      if (!stats.isDirectory()) return { kind: 'other' };
+      // The mark leaves out the device's number, because that may change with each mount.
+      return { kind: 'directory', mark: `${stats.ino}-${stats.birthtimeNs}` };
     } catch (error) {
       if (isMissing(error)) return undefined;
       throw describeSystemError(error as Error, 'look at', path);

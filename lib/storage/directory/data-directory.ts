@@ -416,6 +416,7 @@ const STORED_IDENTITY = v.object({
   closedTable: OPTIONAL_TEXT,
   tableFile: OPTIONAL_TEXT,
   archivedIn: OPTIONAL_TEXT,
+  archiveRootMark: OPTIONAL_TEXT,
   reignEpochId: TEXT_OR_NULL,
   reignBeganIn: OPTIONAL_TEXT,
   // A `fence` entry means that this node was taken out of service and must stay so. Accept even a malformed

@@ -76,7 +76,11 @@ export interface Identity {
   readonly tableFile?: string | undefined;
   /** The cluster's id and the archive's URL, once this node knows that the archive has the cluster's history. */
   readonly archivedIn?: string | undefined;
+  /** Identifies the directory of that archive, to tell an emptied archive from one that is not mounted. */
+  readonly archiveRootMark?: string | undefined;
 }
+
+export type ArchiveFacts = Pick<Identity, 'archivedIn' | 'archiveRootMark'>;
 
 /** The initial content of node.json for a new node. Only the node id is missing. */
 export const BLANK = {
@@ -132,7 +136,7 @@ type NotedField =
   | 'clockCorrections'
   | 'closedTable'
   | 'tableFile'
-  | 'archivedIn';
+  | keyof ArchiveFacts;
 
 export function changedFields(identity: Identity, change: IdentityChange): Partial<Identity> {
   const termBeganIn = identity.reignBeganIn ?? identity.reignEpochId ?? undefined;

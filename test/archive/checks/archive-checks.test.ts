@@ -189,7 +189,7 @@ describe("the archive's checks", () => {
 
     beforeEach(() => {
       share = new MemoryDisk({ seed: 1 });
-      local = new MemoryDisk({ seed: 2 });
+      local = new MemoryDisk({ seed: 2, fileMark: 'local' });
       mounted = share;
     });
 
@@ -251,6 +251,34 @@ describe("the archive's checks", () => {
       await untilSound(a);
       expect(await local.list(`${folder}/snapshots`)).to.have.length(1);
     });
+
+    it('writes nothing into an empty mount point, also after a restart', async () => {
+      const a = await startPrimary(directory());
+      await local.makeDirectory('/backup');
+      mounted = local;
+      await restart(a);
+      await a.fill(3, 'unmounted');
+      expect(await failureOf(a, 'archive-upload')).to.include("Mount the archive's file system");
+      expect(await local.list('/backup')).to.deep.equal([]);
+    });
+
+    for (const isRunning of [true, false]) {
+      it(`begins anew in a directory that was emptied while the node ${isRunning ? 'ran' : 'was down'}`, async () => {
+        const a = await startPrimary(directory());
+        const folder = `/backup/${a.node.clusterId}`;
+        await cluster.clock.advance(1_000);
+        if (!isRunning) await a.stop();
+        for (const name of await share.list('/backup')) await share.remove(`/backup/${name}`);
+        if (!isRunning) {
+          a.archive = directory();
+          await a.start();
+        }
+        await a.fill(3, 'emptied');
+        await cluster.clock.advance(5_000);
+        await untilSound(a);
+        expect(await share.list(`${folder}/snapshots`)).to.have.length(1);
+      });
+    }
 
     it('begins anew under another URL', async () => {
       const a = await startPrimary(directory());
