@@ -114,13 +114,14 @@ paths:
       operationId: setText
       tags: [keys]
       summary: Store text
-      description: The text must be UTF-8. The node also takes one JSON string, or a form with the field `value`.
+      description: The text must be UTF-8. A JSON body is exactly one string. The node also takes a `ValueForm`.
       security: [{ token: [client-write] }, {}]
       requestBody:
         required: true
         content:
-          # Given several types, some generated clients send JSON without its type, and so store the quotes.
+          # The form is not listed: given two schemas, Orval sends JSON without its type, and so stores the quotes.
           text/plain: { schema: { type: string } }
+          application/json: { schema: { type: string } }
       responses:
         '200': { $ref: '#/components/responses/Written' }
         '307': { $ref: '#/components/responses/Redirect' }
@@ -1095,6 +1096,13 @@ components:
       description: '`behind`: this replica lags. `alone`: this primary is cut off, and may have been replaced.'
       type: string
       enum: [behind, alone]
+    ValueForm:
+      description: A body for `setText`, sent as `application/x-www-form-urlencoded`.
+      type: object
+      required: [value]
+      properties:
+        value: { type: string }
+
     BatchRequest:
       type: object
       required: [operations]

@@ -15,6 +15,7 @@ interface CallOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** An object is sent as JSON. */
   readonly body?: string | Buffer | object;
+  readonly type?: string;
 }
 
 const ADMIN = 'admin'.padEnd(43, 'x');
@@ -87,7 +88,7 @@ describe('real answers and the OpenAPI description', function () {
       await call(200, `${method} /set/one?ttl=1h&ack=1&timeout=60s`, { body });
       await call(412, `${method} /set/one`, { body, headers: { 'if-none-match': '*' } });
     }
-    await call(200, 'POST /set/one?ttl=keep', { body: 'text' });
+    await call(200, 'POST /set/one?ttl=keep', { body: '"text"', type: 'application/json' });
     await call(200, 'POST /set/form?ack=memory', { body: 'a' });
     const { headers } = await call(200, 'GET /get/one?read=step');
     await call(200, `GET /get/one?min=${positionIn(headers)}&wait=60s`, { node: replica, ...AS_JSON });
@@ -329,11 +330,11 @@ function operationOf(method: string, path: string): Operation {
 }
 
 /** Builds a request, whose body has one character for each byte. */
-function requestOf({ token = ADMIN, headers: given, body }: CallOptions): Message {
+function requestOf({ token = ADMIN, headers: given, body, type }: CallOptions): Message {
   const headers = new Headers({ authorization: `Bearer ${token}`, ...given });
   if (body === undefined) return { headers, body: '' };
-  const withBody = (type: string, text: string): Message => {
-    headers.set('content-type', type);
+  const withBody = (usualType: string, text: string): Message => {
+    headers.set('content-type', type ?? usualType);
     return { headers, body: text };
   };
   if (typeof body === 'string') return withBody('text/plain', body);

@@ -31,8 +31,10 @@ const START_UP_CODES: readonly ErrorCode[] = [
 ];
 
 describe('the OpenAPI description', () => {
-  it('passes the linter', async () => {
-    expect(await lint(readFileSync(FILE, 'utf8'))).to.deep.equal([]);
+  it('passes the linter, but for a schema that only generated programs use', async () => {
+    expect(await lint(readFileSync(FILE, 'utf8'))).to.deep.equal([
+      'no-unused-components at #/components/schemas/ValueForm: Component: "ValueForm" is never used.',
+    ]);
   });
 
   it('would not pass the linter with a broken reference', async () => {
@@ -40,10 +42,11 @@ describe('the OpenAPI description', () => {
     expect((await lint(broken)).join('\n')).to.contain('no-unresolved-refs');
   });
 
-  it('gives each request body one media type, so that a generated client names it', () => {
-    const ambiguous = OPERATIONS.filter(
-      ({ requestBody }) => Object.keys(requestBody?.content ?? {}).length > 1,
-    );
+  it('gives each request body one schema, so that a generated client names its media type', () => {
+    const ambiguous = OPERATIONS.filter(({ requestBody }) => {
+      const schemas = Object.values(requestBody?.content ?? {}).map((media) => JSON.stringify(media));
+      return new Set(schemas).size > 1;
+    });
     expect(ambiguous.map(({ route }) => route)).to.deep.equal([]);
   });
 
