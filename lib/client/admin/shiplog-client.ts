@@ -28,6 +28,7 @@ import { outcomeUnknown, protocolError } from '../errors.ts';
 import type { Channel } from '../request/channel.ts';
 import { Exchange, type ExchangeOptions } from '../request/exchange.ts';
 import { jsonLines } from '../request/json-lines.ts';
+import { type DeletionProgress, deletionProgress } from './deletion-progress.ts';
 import { isResponseLost } from './lost-response.ts';
 import { probePrimary } from './probe-primary.ts';
 import { type StatusDocument, readStatus } from './status-document.ts';
@@ -166,7 +167,7 @@ export class ShiplogClient {
   async *deleteKeys(
     range: KeysRange | { readonly all: 'yes' },
     { ack }: { readonly ack?: AckLevel } = {},
-  ): AsyncGenerator<{ readonly deleted: number; readonly position: string }, void> {
+  ): AsyncGenerator<DeletionProgress, void> {
     const exchange = this.#exchange({ headMs: KEYS_TIMEOUT_MS, idleMs: KEYS_TIMEOUT_MS });
     try {
       await exchange.sendExpectingOk({
@@ -180,7 +181,7 @@ export class ShiplogClient {
             `the deletion broke off after ${String(deleted)} keys: ${String(message)}; run it again`,
           );
         }
-        yield { deleted: Number(deleted), position: String(position) };
+        yield deletionProgress(Number(deleted), String(position));
         if (type === 'done') return;
       }
       throw protocolError('the answer ended too early');

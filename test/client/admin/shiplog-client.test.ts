@@ -43,6 +43,27 @@ describe('ShiplogClient', () => {
     expect(await client.del('greeting')).to.equal(undefined);
   });
 
+  describe('deleteKeys', () => {
+    async function lastProgress() {
+      const client = await clientOf((_, response) =>
+        response.end('{"type":"done","deleted":1200,"position":"1.c04d-9"}\n'),
+      );
+      return (await client.deleteKeys({ prefix: 'old/' }).next()).value!;
+    }
+
+    it('yields a count that a program can print, compare and add', async () => {
+      const count: number = await lastProgress();
+      expect([`${count}`, count > 0, 1 + count]).to.deep.equal(['1200', true, 1201]);
+      expect([count.toFixed(1), count.toLocaleString('en')]).to.deep.equal(['1200.0', '1,200']);
+    });
+
+    it('yields a plain object with the count and its position', async () => {
+      const progress: { deleted: number; position: string } = await lastProgress();
+      expect(progress).to.deep.equal({ deleted: 1200, position: '1.c04d-9' });
+      expect(JSON.stringify(progress)).to.equal('{"deleted":1200,"position":"1.c04d-9"}');
+    });
+  });
+
   it('writes a text as large as a value may be', async () => {
     const server = await TestServer.start();
     const { transport, clock } = environment;
