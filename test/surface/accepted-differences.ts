@@ -1,0 +1,13 @@
+export interface AcceptedDifference {
+  /** The line that the failing test prints. */
+  readonly difference: string;
+  readonly reason: string;
+}
+
+/** Where today's code may differ from a recorded release. An entry that no longer applies fails the tests. */
+export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
+  {
+    difference: 'lost: setText body application/x-www-form-urlencoded',
+    reason: 'If the form is listed, an Orval client stores every text with quotes. Nodes still take forms.',
+  },
+];
