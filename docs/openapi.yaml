@@ -285,6 +285,10 @@ paths:
         - $ref: '#/components/parameters/min'
         - $ref: '#/components/parameters/wait'
         - $ref: '#/components/parameters/read'
+        - name: values
+          in: query
+          description: With `false`, the answer omits the values, which may then take 256 MiB. A missing key still has a null `value`.
+          schema: { type: boolean }
       requestBody:
         required: true
         content:
@@ -1195,7 +1199,7 @@ components:
       type: object
       required: [keys]
       properties:
-        keys: { type: array, minItems: 1, maxItems: 1024, items: { $ref: '#/components/schemas/Key' } }
+        keys: { type: array, minItems: 1, maxItems: 4096, items: { $ref: '#/components/schemas/Key' } }
     ValuesResponse:
       type: object
       required: [position, values]

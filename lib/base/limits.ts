@@ -23,15 +23,20 @@ export const LIMITS = {
    * JSON escaping, which can turn one byte into six characters (\u0000).
    */
   batchBodyBytesMax: 6 * (16 * MIB + 1 * KIB) + KIB,
-  /** The most keys that one request may read. */
-  readKeysMax: 1024,
+  /** The most keys that one request may read. Nodes up to 0.25 answer `batch-too-large` beyond 1,024. */
+  readKeysMax: 4096,
   /**
    * The limit on the total size of the values in one multi-key read, or in one page of a listing. The first
    * value is returned whatever its size.
    */
   readBytesMax: 16 * MIB,
+  /**
+   * Replaces `readBytesMax` for a read that omits the values. The node still loads each row, and serves no
+   * other request meanwhile. Beyond either limit, the error is `answer-too-large`.
+   */
+  readOmittedBytesMax: 256 * MIB,
   /** The size limit of the JSON request body that lists the keys of a multi-key read. */
-  readBodyBytesMax: 8 * MIB,
+  readBodyBytesMax: 25 * MIB,
   /** The default number of keys in one page of a listing. A client may ask for up to `listedKeysMax`. */
   listedKeys: 1_000,
   listedKeysMax: 10_000,

@@ -7,6 +7,7 @@
  * 4. `RetriedRequest` chooses a node, and retries on the others.
  * 5. `Exchange` sends one attempt. The calls for operators, in `admin/`, use this layer too.
  */
+import { isShiplogError } from '../base/errors.ts';
 import { LOCK_PREFIX } from '../protocol/lock-prefix.ts';
 import type {
   BatchOperation,
@@ -99,12 +100,27 @@ export class Client {
     return this.#keyCalls.entryBytes(key, options);
   }
 
-  /** Reads up to 1,024 keys at one position. A missing key gives undefined. */
+  /** Reads up to 4,096 keys at one position. A missing key gives undefined. */
   async entriesBytes(
     keys: readonly string[],
     options: CallOptions = {},
   ): Promise<readonly (ReadValue<Uint8Array> | undefined)[]> {
     return keys.length === 0 ? [] : this.session.run(calls.getManyBytes(keys, 'base64'), options);
+  }
+
+  /** Works like `entriesBytes`, and returns only the position and the expiry of each key. */
+  async versions(
+    keys: readonly string[],
+    options: CallOptions = {},
+  ): Promise<readonly (Omit<ReadValue, 'value'> | undefined)[]> {
+    if (keys.length === 0) return [];
+    return this.session.within(options, (deadline) =>
+      this.session.send(calls.getVersions(keys, 'values=false'), deadline).catch((error: unknown) => {
+        // Nodes up to 0.25 can't omit the values.
+        if (!isShiplogError(error, 'unknown-parameter')) throw error;
+        return this.session.send(calls.getVersions(keys, 'bytes=base64'), deadline);
+      }),
+    );
   }
 
   /** Returns the time with which the cluster compares deadlines, in ms since 1970. Most calls need no request. */

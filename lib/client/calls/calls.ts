@@ -85,6 +85,24 @@ export function getManyBytes(
   return getManyAs(keys, bytes, bytesIn);
 }
 
+/** @param query `values=false`, or `bytes=base64` for a node that can only answer with the values. */
+export function getVersions(
+  keys: readonly string[],
+  query: 'values=false' | 'bytes=base64',
+): Call<readonly (Omit<ReadValue, 'value'> | undefined)[]> {
+  return {
+    method: 'POST',
+    target: `/mget?${query}`,
+    headers: SENDS_JSON,
+    body: JSON.stringify({ keys }),
+    read: (body) =>
+      documentWithList<{ values: Fetched[] }>(body, 'values', keys.length).values.map(
+        ({ value, position, expires }) =>
+          value === null ? undefined : { position, ...(expires !== undefined && { expires }) },
+      ),
+  };
+}
+
 export function set(key: string, value: string | Uint8Array, options: SetOptions): Call<Written> {
   const { ttl, expires, ack } = options;
   // Send a set with `expires` as a batch of one, because only `/batch` accepts an absolute expiry time.

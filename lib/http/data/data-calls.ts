@@ -67,9 +67,9 @@ export const DATA_CALLS: readonly DataCall[] = [
     methods: ['POST'],
     bodies: 'of reads',
     isRead: true,
-    admit: ({ head }) => [head.reading, head.bodyKind, acceptsBase64(head.query)],
+    admit: ({ head }) => [head.reading, head.bodyKind, acceptsBase64(head.query), head.query.flag('values')],
     answer: mget,
-    parameters: [BYTES_PARAMETER],
+    parameters: [BYTES_PARAMETER, 'values'],
   },
   {
     route: '/keys',

@@ -9,10 +9,13 @@ import { acceptsBase64, binaryValue } from '../answer/binary-value.ts';
 import { type DataAnswer, documentAnswer } from '../answer/data-answer.ts';
 import { LARGE_ANSWER_BYTES, checkJsonBudget, untilTurn } from '../answer/large-answer.ts';
 import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
-import { isBinary } from '../../protocol/value.ts';
+import { type Value, isBinary } from '../../protocol/value.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
 import { isReplicated, replicatedPosition, untilEverywhere, untilShown } from './until-shown.ts';
+
+/** A key's row. It has no value if the request says `values=false`. */
+type Found = Omit<ReadResult, 'value'> & { readonly value: Value | undefined };
 
 export async function mget(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
   request.keep();
@@ -41,8 +44,8 @@ function answerWith(
   hasTurn = false,
 ): DataAnswer | Promise<DataAnswer> {
   const { node, clock, largeAnswers } = calls;
-  const values = readWithin(node.reads, keys);
-  const length = values.reduce((sum, found) => sum + (found?.value.length ?? 0), 0);
+  const values = readWithin(node.reads, keys, request.head.query.flag('values', true));
+  const length = values.reduce((sum, found) => sum + (found?.value?.length ?? 0), 0);
   if (length >= LARGE_ANSWER_BYTES) {
     if (!hasTurn) {
       return untilTurn(request.requester, clock).then(() => answerWith(keys, request, calls, true));
@@ -73,31 +76,40 @@ function answerWith(
  * values.
  * @throws ShiplogError `binary-value`.
  */
-function shownText(key: string, found: ReadResult | undefined, hasBase64: boolean): string {
+function shownText(key: string, found: Found | undefined, hasBase64: boolean): string {
   if (found === undefined) return `{"key":${JSON.stringify(key)},"value":null}`;
-  const { value } = found;
-  if (isBinary(value) && !hasBase64) throw binaryValue(key);
-  const member = isBinary(value)
-    ? `"base64":"${value.toString('base64')}"`
-    : `"value":${JSON.stringify(value)}`;
+  const member = found.value === undefined ? '' : `,${valueMember(key, found.value, hasBase64)}`;
   const expires =
     typeof found.expiresAtMs !== 'number' ? '' : `,"expires":"${formatDeadline(found.expiresAtMs)}"`;
-  return `{"key":${JSON.stringify(key)},${member}${expires},"position":"${formatPosition(found.position)}"}`;
+  return `{"key":${JSON.stringify(key)}${member}${expires},"position":"${formatPosition(found.position)}"}`;
+}
+
+function valueMember(key: string, value: Value, hasBase64: boolean): string {
+  if (!isBinary(value)) return `"value":${JSON.stringify(value)}`;
+  if (!hasBase64) throw binaryValue(key);
+  return `"base64":"${value.toString('base64')}"`;
 }
 
 /**
- * Reads the keys, and checks that their values fit in one response.
+ * Reads the keys, and checks that their values are within the limit of one request.
  * @throws ShiplogError `answer-too-large`, which says how many keys would fit.
  */
-function readWithin(reads: Reads, keys: readonly string[]): readonly (ReadResult | undefined)[] {
+function readWithin(
+  reads: Reads,
+  keys: readonly string[],
+  hasValues: boolean,
+): readonly (Found | undefined)[] {
+  const bytesMax = hasValues ? LIMITS.readBytesMax : LIMITS.readOmittedBytesMax;
   let bytes = 0;
-  return reads.readAll(keys, (value, index) => {
-    bytes += Buffer.byteLength(value);
-    if (index > 0 && bytes > LIMITS.readBytesMax) {
+  return keys.map((key, index) => {
+    const found = reads.read(key);
+    if (found === undefined) return undefined;
+    bytes += Buffer.byteLength(found.value);
+    if (index > 0 && bytes > bytesMax) {
       throw new ShiplogError(
         'answer-too-large',
         `the values of the first ${index + 1} keys take ${bytes} bytes, ` +
-          `expected at most ${LIMITS.readBytesMax}: ` +
+          `expected at most ${bytesMax}: ` +
           `ask for the first ${index} keys now and for the others in another request, ` +
           'with the position as min',
         {
@@ -105,6 +117,7 @@ function readWithin(reads: Reads, keys: readonly string[]): readonly (ReadResult
         },
       );
     }
+    return hasValues ? found : { ...found, value: undefined };
   });
 }
 

@@ -408,6 +408,20 @@ describe('the mget route', () => {
     server.node.route = { kind: 'local' };
   });
 
+  it('omits the values on request, and then takes more of them', async () => {
+    await server.post('/set/a', 'x'.repeat(MIB));
+    const ask = (count: number, flag = 'false'): Promise<Response> =>
+      server.post(
+        `/mget?values=${flag}`,
+        JSON.stringify({ keys: [...Array.from({ length: count }, () => 'a'), 'none'] }),
+      );
+    const { values } = (await (await ask(20)).json()) as { values: unknown[] };
+    expect(values[19]).to.have.all.keys('key', 'position');
+    expect(values[20]).to.deep.equal({ key: 'none', value: null });
+    expect(await problemOf(await ask(257), 413, 'answer-too-large')).to.include({ fits: 256 });
+    await problemOf(await ask(1, 'no'), 400, 'bad-request');
+  });
+
   it('refuses what is no list of keys', async () => {
     for (const [body, code, detail] of [
       ['{"keys":"a"}', 'bad-request', /keys is a string, expected \{"keys"/],
