@@ -7,7 +7,7 @@
  * 4. `RetriedRequest` chooses a node, and retries on the others.
  * 5. `Exchange` sends one attempt. The calls for operators, in `admin/`, use this layer too.
  */
-import { isShiplogError } from '../base/errors.ts';
+import { isShiplogError } from '../base/coded-error.ts';
 import { LOCK_PREFIX } from '../protocol/lock-prefix.ts';
 import type {
   BatchOperation,
