@@ -8,7 +8,7 @@
  * For speed, two common kinds of write use callbacks instead of promises: unconditional sets (`PlainSet`),
  * and other writes of one key that wait only for the local sync.
  */
-import { ShiplogError, unreachable } from '../base/errors.ts';
+import { ShiplogError, isShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Clock, deadlineAfter } from '../env/time/clock.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
@@ -233,7 +233,7 @@ export class WriteService implements Writes {
       operation: inClusterTime(operation),
       condition: commitCondition(condition, engine),
     }));
-    const result = await new Promise<BatchOutcome>((onResult, onFailed) => {
+    const committing = new Promise<BatchOutcome>((onResult, onFailed) => {
       const reachedQuota = quotas.reached(quotaName);
       const options = { awaitsSync: level !== 'memory', request, reachedQuota, onResult, onFailed };
       groupCommit.execute(
@@ -242,6 +242,12 @@ export class WriteService implements Writes {
           : { kind: 'batch', operations, ...options },
       );
     });
+    let result: BatchOutcome;
+    try {
+      result = await committing;
+    } catch (error) {
+      return this.#failBatch(error, engine, level, durability);
+    }
     if (result.outcome === 'accepted') return batchResultOf(result, 'memory', engine);
     const lsn = result.outcome === 'written' ? result.endLsn : result.restsOnLsn;
     const isWritten = result.outcome === 'written' && result.lsns.some((each) => each !== null);
@@ -250,6 +256,22 @@ export class WriteService implements Writes {
       throw notCounted(result.refusal, { operation: result.index, key: writes[result.index]!.operation.key });
     }
     return batchResultOf(result, ack, engine);
+  }
+
+  /**
+   * Rethrows the error of a batch. A client that settles a write concludes from `idempotency-key-reused` that
+   * the write is in the log for good. So that refusal waits for replicas, as a failed condition does.
+   */
+  async #failBatch(
+    error: unknown,
+    engine: Engine,
+    level: AckLevel,
+    durability: WriteDurability,
+  ): Promise<never> {
+    if (isShiplogError(error, 'idempotency-key-reused')) {
+      await this.#acknowledged(engine.visibleLsn, level, durability, false);
+    }
+    throw error;
   }
 
   async *deleteKeys(range: KeyRange, durability: WriteDurability = {}): AsyncGenerator<KeyRemoval, void> {
