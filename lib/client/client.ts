@@ -3,7 +3,7 @@
  *
  * 1. `KeyCalls` checks the arguments, and combines the calls of one event loop turn into one request.
  * 2. `Session` tracks the latest log position, so that reads never go back in time.
- * 3. `Nodes` limits the requests in flight.
+ * 3. `Nodes` settles the writes that were given up, and limits the requests in flight.
  * 4. `RetriedRequest` chooses a node, and retries on the others.
  * 5. `Exchange` sends one attempt. The calls for operators, in `admin/`, use this layer too.
  */
@@ -26,14 +26,15 @@ import type {
   Written,
   BatchCheck,
 } from './call-types.ts';
-import { checkKey, checkWriteOptions } from './calls/arguments.ts';
+import { checkKey, checkKeySelection, checkWriteOptions } from './calls/arguments.ts';
 import { askingForBytes, bytesIn } from './calls/bytes.ts';
 import { KeyCalls } from './calls/key-calls.ts';
 import { type Update, type UpdateClient, updateInTurn } from './calls/update.ts';
 import { outcomeUnknown } from './errors.ts';
 import { JsonView } from './json-view.ts';
 import { type Lock, type LockOptions, takeLock } from './lock.ts';
-import { Nodes, type NodesOptions } from './nodes.ts';
+import { type AccessOptions, Nodes, type NodesOptions } from './nodes.ts';
+import type { KeySelection } from './queues/key-index.ts';
 import { Session } from './session.ts';
 import { type WatchOptions, watch, watchBytes } from './watch.ts';
 import * as calls from './calls/calls.ts';
@@ -230,6 +231,7 @@ export class Client {
    */
   async clear(options: KeysRange & { readonly all?: boolean } & CallOptions): Promise<number> {
     const { prefix, from, before, all } = options;
+    await this.settle({ prefix: typeof prefix === 'string' ? prefix : '' }, options);
     const request = {
       method: 'DELETE',
       target: `/keys${calls.queryOf({ prefix, from, before, all: all === true ? 'yes' : undefined })}`,
@@ -283,6 +285,25 @@ export class Client {
   /** Returns whether a primary, or a replica that keeps up with one, answers within a second. Never rejects. */
   hasPrimary(): Promise<boolean> {
     return this.session.nodes.hasPrimary();
+  }
+
+  /**
+   * Resolves when no failed or aborted write of these keys through this client can happen any more. Each write
+   * does this by itself for the keys that it changes. A failed `clear` and the writes of locks are not covered.
+   */
+  async settle(keys: KeySelection, options: CallOptions = {}): Promise<void> {
+    checkKeySelection(keys);
+    const { unsettled } = this.session.nodes;
+    if (unsettled.isEmpty) return;
+    await this.session.within(options, (deadline) => unsettled.settle(keys, undefined, deadline));
+  }
+
+  /**
+   * Replaces the URLs, the CA and the token for later requests to the same cluster, also in clients from `at`.
+   * @throws ShiplogError `bad-config`, and then changes nothing.
+   */
+  reconfigure(urls: string | readonly string[], options: AccessOptions): void {
+    this.session.nodes.reconfigure([urls].flat(), options);
   }
 
   #update<Value>(

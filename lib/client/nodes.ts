@@ -4,10 +4,13 @@
  */
 import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions } from './call-types.ts';
-import { type CallRequest, type RequestLane, document, resultOf } from './calls/calls.ts';
+import { type Call, type CallRequest, type RequestLane, document, resultOf } from './calls/calls.ts';
+import { sendSettlement } from './calls/settlement.ts';
 import { KeyQueue } from './queues/key-queue.ts';
 import { mayQueueCalls } from './queues/may-queue-calls.ts';
 import { Semaphore } from './queues/semaphore.ts';
+import { UnsettledWrites } from './queues/unsettled-writes.ts';
+import type { Channel } from './request/channel.ts';
 import { fetchChannel } from './request/fetch-channel.ts';
 import { privateCaChannel, nodeChannel } from './request/node-channel.ts';
 import { ClusterFacts, type StatusFacts } from './routing/cluster-facts.ts';
@@ -41,6 +44,8 @@ export interface NodesOptions {
   readonly fresh?: boolean | undefined;
 }
 
+export type AccessOptions = Pick<NodesOptions, 'ca' | 'token' | 'tokenFile'>;
+
 /** Each lane has at most this many requests in flight. A request in flight occupies a socket. */
 const LANE_REQUESTS_MAX = 64;
 
@@ -50,25 +55,43 @@ export class Nodes {
   /** The calls of `update` in this program, by key. */
   readonly updateQueue = new KeyQueue();
   readonly facts = new ClusterFacts(() => this.#askStatus());
+  readonly unsettled = new UnsettledWrites((settlement, deadline) =>
+    sendSettlement(settlement, (call) => this.#call(call, deadline)),
+  );
   readonly #isFresh: boolean;
-  readonly #context: RequestContext;
+  readonly #plainChannel: Channel;
+  readonly #hasOwnFetch: boolean;
   readonly #timeoutMs: number;
   readonly #lanes: Readonly<Record<RequestLane, Semaphore>>;
+  #context: RequestContext;
   #clientId: string | undefined;
   #writeCount = 0;
 
   /** @throws ShiplogError `bad-config` for an invalid URL or `ca`; `bad-request` for an invalid `timeout`. */
   constructor(urls: readonly string[], options: NodesOptions) {
-    const { token, tokenFile, timeout, ca, fetch: ownFetch, nodeHttp = false, fresh = false } = options;
+    const { timeout, fetch: ownFetch, nodeHttp = false, fresh = false } = options;
     const fetching = fetchChannel(ownFetch);
-    const plain = nodeHttp && ownFetch === undefined ? nodeChannel(fetching) : fetching;
-    const channel = ca && ownFetch === undefined ? privateCaChannel(ca, plain) : plain;
-    const selector = new NodeSelector(parseNodeUrls(urls, ownFetch !== undefined), channel);
-    this.#context = { channel, selector, tokens: new TokenSource(token, tokenFile) };
+    this.#hasOwnFetch = ownFetch !== undefined;
+    this.#plainChannel = nodeHttp && !this.#hasOwnFetch ? nodeChannel(fetching) : fetching;
+    this.#context = this.#contextOf(urls, options);
     this.#isFresh = fresh;
     this.#timeoutMs = msOf(timeout ?? '15s');
     const limit = mayQueueCalls() ? LANE_REQUESTS_MAX : Infinity;
     this.#lanes = { read: new Semaphore(limit), write: new Semaphore(limit), lock: new Semaphore(limit) };
+  }
+
+  /** @throws ShiplogError `bad-config`, and then changes nothing. */
+  reconfigure(urls: readonly string[], options: AccessOptions): void {
+    const context = this.#contextOf(urls, options);
+    context.tokens.check();
+    this.#context = context;
+    if (this.#writeCount > 0) this.findPrimary();
+  }
+
+  #contextOf(urls: readonly string[], { ca, token, tokenFile }: AccessOptions): RequestContext {
+    const channel = ca && !this.#hasOwnFetch ? privateCaChannel(ca, this.#plainChannel) : this.#plainChannel;
+    const selector = new NodeSelector(parseNodeUrls(urls, this.#hasOwnFetch), channel);
+    return { channel, selector, tokens: new TokenSource(token, tokenFile) };
   }
 
   timeoutMsOf({ timeout }: CallOptions): number {
@@ -103,15 +126,27 @@ export class Nodes {
     const laneName = request.lane ?? (request.isWrite ? 'write' : 'read');
     const lane = this.#lanes[laneName];
     const readResponse = this.#isFresh && laneName === 'read' ? this.#unlessStale(read) : read;
+    // A lock's writes are conditional, and the lock repeats or undoes them under their own idempotency keys.
+    const writtenKeys = laneName === 'lock' ? undefined : request.writtenKeys;
+    if (writtenKeys !== undefined && !this.unsettled.isEmpty) {
+      await this.unsettled.settle(writtenKeys(), request.ack, deadline);
+    }
     if (!lane.tryAcquire() && !(await lane.acquire(deadline))) {
       throw deadline.errorOf(`the call was not sent: it waited ${deadline.timeoutMs} ms for earlier calls`);
     }
+    const headers: Record<string, string> = { ...request.headers };
+    let retried: RetriedRequest<Result> | undefined;
     try {
       if (this.#context.tokens.isUnread) await this.#context.tokens.reload();
-      const headers: Record<string, string> = { ...request.headers };
       if (request.isWrite) headers['idempotency-key'] = request.idempotencyKey ?? this.newIdempotencyKey();
       else if (min !== undefined) headers['shiplog-min-position'] = min;
-      return await new RetriedRequest(this.#context, { ...request, headers }, deadline, readResponse).run();
+      retried = new RetriedRequest(this.#context, { ...request, headers }, deadline, readResponse);
+      return await retried.run();
+    } catch (error) {
+      if (writtenKeys !== undefined && retried?.mayStillHappen === true) {
+        this.unsettled.noteGivenUp(writtenKeys(), headers['idempotency-key']!);
+      }
+      throw error;
     } finally {
       lane.release();
     }
@@ -138,9 +173,11 @@ export class Nodes {
   /** Reads may wait for the status, so it takes another lane. */
   #askStatus(): Promise<StatusFacts> {
     const call = { ...document<StatusFacts>('/status'), lane: 'lock' } as const;
-    return withDeadline(this.#timeoutMs, undefined, (deadline) =>
-      this.send(call, deadline, undefined, (exchange) => resultOf(call, exchange)),
-    );
+    return withDeadline(this.#timeoutMs, undefined, (deadline) => this.#call(call, deadline));
+  }
+
+  #call<Result>(call: Call<Result>, deadline: Deadline): Promise<Result> {
+    return this.send(call, deadline, undefined, (exchange) => resultOf(call, exchange));
   }
 
   /** Directs later reads to the next node, if they still go to the node at `url`. */

@@ -112,3 +112,8 @@ function kindOf(value: unknown): string {
   if (value === undefined || value === null) return String(value);
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`;
 }
+
+export function checkKeySelection(keys: unknown): void {
+  if (Array.isArray(keys) || typeof (keys as { prefix?: unknown } | null)?.prefix === 'string') return;
+  throw new CodedError('bad-request', `got ${typeof keys}, expected an array of keys or { prefix }`);
+}

@@ -40,6 +40,10 @@ export interface CallRequest extends HttpRequest {
   readonly lane?: RequestLane;
   /** By default, each write gets a new idempotency key. */
   readonly idempotencyKey?: string;
+  /** Lists the keys that a write changes. A write without this function takes no part in `UnsettledWrites`. */
+  readonly writtenKeys?: (() => readonly string[]) | undefined;
+  /** A write settles earlier writes at its own ack level. */
+  readonly ack?: WriteOptions['ack'];
 }
 
 export interface Call<Result> extends CallRequest {
@@ -116,6 +120,8 @@ export function set(key: string, value: string | Uint8Array, options: SetOptions
     headers: { 'content-type': type, ...conditionOf(options) },
     body: value,
     isWrite: true,
+    writtenKeys: () => [key],
+    ack,
     read: writtenIn,
   };
 }
@@ -126,6 +132,8 @@ export function del(key: string, options: WriteOptions): Call<Written | undefine
     target: targetOf('del', key, { ack: options.ack }),
     headers: conditionOf(options),
     isWrite: true,
+    writtenKeys: () => [key],
+    ack: options.ack,
     mayBeAbsent: true,
     read: writtenIn,
   };
@@ -142,7 +150,15 @@ export function incr(key: string, options: WriteOptions & Counting): Call<Counte
     ...writtenIn(body, headers),
   });
   const target = targetOf('incr', key, { ack, by, max, ttl, window });
-  return { method: 'POST', target, headers: conditionOf(options), isWrite: true, read };
+  return {
+    method: 'POST',
+    target,
+    headers: conditionOf(options),
+    isWrite: true,
+    writtenKeys: () => [key],
+    ack,
+    read,
+  };
 }
 
 export function batch(
@@ -155,8 +171,19 @@ export function batch(
     headers: SENDS_JSON,
     body: JSON.stringify({ operations: operations.map(withoutBytes) }),
     isWrite: true,
+    writtenKeys: () => keysWrittenBy(operations),
+    ack,
     read: (body) => documentWithList<BatchWritten>(body, 'results', operations.length),
   };
+}
+
+/** Returns the keys that the operations change. It skips checks, and operations that a node would refuse. */
+export function keysWrittenBy(operations: readonly unknown[]): string[] {
+  return operations.flatMap((operation) => {
+    const fields = (operation ?? {}) as Readonly<Record<string, unknown>>;
+    const key = fields['set'] ?? fields['del'] ?? fields['incr'] ?? fields['touch'];
+    return typeof key === 'string' ? key : [];
+  });
 }
 
 export function keys({

@@ -151,6 +151,9 @@ export class KeyCalls {
       ...sender,
       timeoutMsOf: (options) => nodes.timeoutMsOf(options),
       isBusy: () => nodes.isBusy(lane),
+      onAborted: (item, request) => {
+        if (lane === 'write') nodes.unsettled.noteRunning(calls.keysWrittenBy([item]), request);
+      },
     });
   }
 

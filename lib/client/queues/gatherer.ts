@@ -18,6 +18,8 @@ export interface GatherTarget<Item, Result> {
   isBusy(): boolean;
   /** Returns whether the nodes accept only one item in a request. By default, they accept many. */
   needsSingleRequests?(): boolean;
+  /** Is called when a call is aborted after `send` has got its item. The request may go on for other calls. */
+  onAborted(item: Item, request: Promise<unknown>): void;
 }
 
 interface GatheredCall<Item, Result> {
@@ -27,6 +29,8 @@ interface GatheredCall<Item, Result> {
   /** Takes the value that `convert` returns. */
   readonly resolve: (converted: never) => void;
   readonly reject: (error: unknown) => void;
+  /** The latest request that carries this call. Only a call with a signal has it. */
+  request?: Promise<unknown>;
 }
 
 /** The calls that will share one request. */
@@ -99,7 +103,7 @@ export class Gatherer<Item, Result> {
     if (this.#groups.get(name) !== group) return;
     this.#groups.delete(name);
     const { calls, ack, timeoutMs } = group;
-    const signals = calls[0]!.signal === undefined ? undefined : followSignals(calls);
+    const signals = calls[0]!.signal === undefined ? undefined : followSignals(calls, this.#target);
     if (signals?.allAborted.aborted === true) return;
     const deadline = new Deadline(timeoutMs, signals?.allAborted);
     void this.#send(calls, ack, deadline).then(() => {
@@ -123,7 +127,9 @@ export class Gatherer<Item, Result> {
     }
     try {
       const items = calls.map(({ item }) => item);
-      const results = await this.#target.send(items, ack, deadline);
+      const request = this.#target.send(items, ack, deadline);
+      if (deadline.signal !== undefined) for (const call of calls) call.request = request;
+      const results = await request;
       calls.forEach(({ convert, resolve }, index) => resolve(convert(results[index]!) as never));
     } catch (error) {
       if (calls.length === 1 || !maySucceedInParts(error)) {
@@ -170,6 +176,7 @@ function groupNameOf(options: GatherOptions | undefined): string {
 /** Rejects each call when its signal aborts. `allAborted` aborts once every call has been rejected so. */
 function followSignals<Item, Result>(
   calls: readonly GatheredCall<Item, Result>[],
+  target: GatherTarget<Item, Result>,
 ): { readonly allAborted: AbortSignal; readonly detach: () => void } {
   const callsBySignal = new Map<AbortSignal, GatheredCall<Item, Result>[]>();
   for (const call of calls) {
@@ -180,7 +187,10 @@ function followSignals<Item, Result>(
   const controller = new AbortController();
   const rejectCallsOf = (signal: AbortSignal): void => {
     signal.removeEventListener('abort', onAbort);
-    for (const { reject } of callsBySignal.get(signal)!) reject(signal.reason);
+    for (const { item, request, reject } of callsBySignal.get(signal)!) {
+      if (request !== undefined) target.onAborted(item, request);
+      reject(signal.reason);
+    }
     callsBySignal.delete(signal);
     if (callsBySignal.size === 0) controller.abort(signal.reason);
   };

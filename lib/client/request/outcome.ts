@@ -34,17 +34,29 @@ interface Attempt {
 /** Tracks whether any of the attempts of one write may have been executed. */
 export class WriteOutcome {
   readonly #uncertain = new Set<Attempt>();
+  readonly #unanswered = new Set<Attempt>();
 
   get mayHaveHappened(): boolean {
     return this.#uncertain.size > 0;
   }
 
+  /**
+   * Whether a node may yet execute an attempt. That is possible even after a refusal such as `limit-reached`,
+   * because the primary records only a failed condition under the idempotency key.
+   */
+  get mayStillHappen(): boolean {
+    return this.#unanswered.size > 0;
+  }
+
   noteSent(attempt: Attempt): void {
+    this.#unanswered.add(attempt);
     this.#uncertain.add(attempt);
   }
 
   noteFailure(attempt: Attempt, error: unknown): void {
     if (mayHaveExecuted(error)) return;
+    this.#unanswered.delete(attempt);
+    if (isShiplogError(error, 'precondition-failed')) this.#unanswered.clear();
     for (const earlier of this.#uncertain) {
       if (earlier === attempt || refutes(error, earlier.url === attempt.url)) this.#uncertain.delete(earlier);
     }

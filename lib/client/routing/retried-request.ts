@@ -84,6 +84,11 @@ export class RetriedRequest<Result> {
     this.#nextAttempt = new Countdown(context.channel.timers, () => void this.#onWaitOver());
   }
 
+  /** Whether a node may yet execute this write, although `run` has failed. */
+  get mayStillHappen(): boolean {
+    return this.#outcome.mayStillHappen;
+  }
+
   /**
    * Sends the request, with retries, and returns the result of the first successful attempt.
    * @throws one of these:

@@ -27,7 +27,24 @@ export class TokenSource {
   /** Reads the token file again, if there is one. The token is the last word of the file's first entry. */
   async reload(): Promise<void> {
     if (this.#file === undefined) return;
-    const bytes = await process.getBuiltinModule('node:fs/promises').readFile(this.#file);
+    this.#parse(await process.getBuiltinModule('node:fs/promises').readFile(this.#file));
+  }
+
+  /**
+   * Reads the token file at once, if the first request would read it.
+   * @throws ShiplogError `bad-config` if the file or the token is unusable.
+   */
+  check(): void {
+    try {
+      if (this.isUnread) this.#parse(process.getBuiltinModule('node:fs').readFileSync(this.#file!));
+      this.current();
+    } catch (cause) {
+      throw new CodedError('bad-config', (cause as Error).message, { cause });
+    }
+    if (this.isUnread) throw new CodedError('bad-config', `${this.#file} holds no token`);
+  }
+
+  #parse(bytes: Buffer): void {
     if (isUtf16(bytes)) {
       throw new CodedError('token-required', `${this.#file} is UTF-16 text: save it as UTF-8`, {
         status: 401,

@@ -1,0 +1,50 @@
+/**
+ * A settlement is a request that changes nothing, sent under the idempotency key of a write that was given up.
+ * The primary executes whichever of the two arrives first, and refuses the other.
+ */
+import { CodedError, isShiplogError } from '../../base/coded-error.ts';
+import type { ErrorCode } from '../../base/errors.ts';
+import type { AckLevel } from '../../protocol/ack-level.ts';
+import { POSITION_ZERO, formatPosition } from '../../protocol/position.ts';
+import { OutcomeUnknown } from '../errors.ts';
+import { mayHaveExecuted } from '../request/outcome.ts';
+import { type Call, batch } from './calls.ts';
+
+export interface Settlement {
+  readonly idempotencyKey: string;
+  /** This is one of the keys that the write changes, so the client's token may write it. */
+  readonly key: string;
+  readonly ack: AckLevel | undefined;
+}
+
+const SETTLING_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  // The settlement came first.
+  'precondition-failed',
+  // The write came first.
+  'idempotency-key-reused',
+  // The nodes refuse the key, and therefore the write too.
+  'bad-key',
+  'bad-utf8',
+  'prefix-required',
+]);
+
+/**
+ * Sends a settlement as a delete whose condition never holds.
+ * @throws the reason of the failure, in a form that does not suggest that the caller's own write was sent.
+ */
+export async function sendSettlement(
+  { idempotencyKey, key, ack }: Settlement,
+  send: (call: Call<unknown>) => Promise<unknown>,
+): Promise<void> {
+  const call = batch([{ del: key, ifMatch: formatPosition(POSITION_ZERO) }], { ack });
+  try {
+    await send({ ...call, idempotencyKey, writtenKeys: undefined });
+  } catch (error) {
+    const cause = error instanceof OutcomeUnknown ? (error.cause ?? error) : error;
+    if (!isShiplogError(cause)) throw cause;
+    if (SETTLING_REFUSALS.has(cause.code)) return;
+    if (!mayHaveExecuted(cause)) throw cause;
+    const message = `the call was not sent, because an earlier write could not be settled: ${cause.message}`;
+    throw new CodedError('timeout', message, { status: 504, cause });
+  }
+}
