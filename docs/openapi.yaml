@@ -245,7 +245,7 @@ paths:
       operationId: writeBatch
       tags: [bulk]
       summary: Set, delete, increment and touch many keys, all or none
-      description: A batch has up to 4 MiB, or one operation. Conditions are judged by the state before the batch.
+      description: A batch has up to 24 MiB. Conditions are judged by the state before the batch.
       security: [{ token: [client-write] }, {}]
       parameters:
         - $ref: '#/components/parameters/ack'
@@ -1114,7 +1114,7 @@ components:
         operations:
           type: array
           minItems: 1
-          maxItems: 4096
+          maxItems: 16384
           items:
             oneOf:
               - $ref: '#/components/schemas/SetOperation'

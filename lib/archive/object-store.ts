@@ -1,7 +1,7 @@
 /** The place that holds an archive: a directory or a bucket. */
 import { isShiplogError } from '../base/errors.ts';
 
-/** The largest object that a store has to take. A single frame of the log can have 17 MiB. */
+/** The largest object that a store has to take. A single frame of the log can have 25 MiB. */
 export const OBJECT_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface ListedObject {

@@ -11,13 +11,19 @@ export const GIB = 1024 * MIB;
 export const LIMITS = {
   keyBytesMax: 1 * KIB,
   valueBytesMax: 16 * MIB,
-  /** The size limit of a batch. A batch may exceed it only if the batch has just one operation. */
-  batchBytesMax: 4 * MIB,
+  /** The size limit of a batch's operations, as the log encodes them. */
+  batchBytesMax: 24 * MIB,
   /**
    * The most operations in a batch. The limit keeps SQLite's transactions short, since a batch is applied in
    * a single transaction.
    */
-  batchOperationsMax: 4096,
+  batchOperationsMax: 16_384,
+  /** The size limit of the response to a batch, which has a position and a number for each operation. */
+  batchAnswerBytesMax: 2 * MIB,
+  /** The size limit of the writes that share one sync. A larger write or batch is synced alone. */
+  groupBytesMax: 4 * MIB,
+  /** The most operations in a frame that holds the single writes of several clients. */
+  sharedFrameOperationsMax: 4096,
   /**
    * The size limit of a batch request's body. The largest key and value must fit. The factor 6 allows for
    * JSON escaping, which can turn one byte into six characters (\u0000).
@@ -92,7 +98,9 @@ export const LIMITS = {
    */
   digestsMax: 4,
   /** The size limit of a log frame's payload. A node refuses a larger one, whether from a file or a peer. */
-  framePayloadBytesMax: 17 * MIB,
+  framePayloadBytesMax: 25 * MIB,
+  /** A frame with more payload is a "large frame", which releases up to 0.25 can't read. */
+  ordinaryFramePayloadBytesMax: 17 * MIB,
   frameOperationsMax: 1 << 20,
   /** The size limit of a control message between nodes: a control frame, or a request or response body. */
   controlPayloadBytesMax: 1 * MIB,
@@ -211,10 +219,13 @@ export const LIMITS = {
 } as const;
 
 assert(
-  LIMITS.framePayloadBytesMax >= LIMITS.valueBytesMax + LIMITS.keyBytesMax + 64,
-  'the largest operation fits a frame',
+  LIMITS.ordinaryFramePayloadBytesMax >= LIMITS.valueBytesMax + LIMITS.keyBytesMax + 64,
+  'the largest operation fits an ordinary frame',
 );
-assert(LIMITS.batchBytesMax <= LIMITS.framePayloadBytesMax, 'a batch fits a frame');
+assert(
+  LIMITS.batchBytesMax + LIMITS.answerOutcomeBytesMax <= LIMITS.framePayloadBytesMax,
+  'a batch and its idempotency record fit a frame',
+);
 assert(LIMITS.batchOperationsMax <= LIMITS.frameOperationsMax, 'a batch fits a frame');
 assert(
   LIMITS.importBatchOperations <= LIMITS.batchOperationsMax &&

@@ -16,16 +16,6 @@ export interface Reads {
    */
   read(key: string): ReadResult | undefined;
 
-  /**
-   * Reads several keys from one consistent state, and returns their rows in the order of `keys`.
-   * @param onValue is called with each value, and may throw to stop the read.
-   * @throws ShiplogError `not-ready` while the node has no consistent state.
-   */
-  readAll(
-    keys: readonly string[],
-    onValue?: (value: Value, index: number) => void,
-  ): readonly (ReadResult | undefined)[];
-
   /** Returns direct access to the row cache, or undefined while the node has no consistent state. */
   hotReads(): HotReads | undefined;
 

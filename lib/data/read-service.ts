@@ -9,7 +9,6 @@ import type { KeyRange } from '../protocol/key-range.ts';
 import { POSITION_ZERO, type Position, formatPosition } from '../protocol/position.ts';
 import type { KeyedRow, RowContent, StoredRow } from '../protocol/row.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
-import type { Value } from '../protocol/value.ts';
 import { type Clock, type Deadline, deadlineAfter } from '../env/time/clock.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { HotReads } from '../storage/hot-reads.ts';
@@ -62,18 +61,6 @@ export class ReadService implements Reads {
       if (isShiplogError(error, 'store-failed')) this.#host.fail(error);
       throw error;
     }
-  }
-
-  readAll(
-    keys: readonly string[],
-    onValue: (value: Value, index: number) => void = () => {},
-  ): readonly (ReadResult | undefined)[] {
-    // This loop is synchronous, so no write becomes visible between the first key and the last.
-    return keys.map((key, index) => {
-      const found = this.read(key);
-      if (found !== undefined) onValue(found.value, index);
-      return found;
-    });
   }
 
   hotReads(): HotReads | undefined {

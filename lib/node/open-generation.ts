@@ -108,6 +108,7 @@ export class OpenGeneration {
       logger,
       writableEpoch,
       queueBytesMax: options.queueBytesMax,
+      admitLargeFrame: () => this.downstream?.knownWrites.admit('largeFrames'),
       refusalOfPuts: () => engine.diskReserve.refusal(),
     });
     this.ackBoundKeeper = new AckBoundKeeper({
@@ -204,7 +205,7 @@ export class OpenGeneration {
       // they have long received, by answering it as `alone`, and a failover need not keep such a write.
       ackBound: () => (node.arbiter === undefined ? undefined : this.engine.ackBound.current),
       onSweep: () => this.#compareClocks(),
-      visibleWriteLevel: () => this.engine.table.writeLevel,
+      visibleWriteLevel: () => Math.max(this.engine.table.writeLevel, this.engine.wal.writeLevel),
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
       // Read the role from node.json, not from the in-memory role state. A promotion updates node.json first,
       // and then enrolls the followers as members. The enrollment must already see this node as the primary.

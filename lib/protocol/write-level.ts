@@ -21,6 +21,11 @@ export const WRITE_KINDS = {
   orderedIds: { level: 4, what: 'ordered request ids' },
   /** Puts of values that are not UTF-8. An older release would damage such a value when it reads it. */
   binary: { level: 5, what: 'binary values' },
+  /**
+   * Frames above `LIMITS.ordinaryFramePayloadBytesMax`. An older release would take one for a torn write. The
+   * format of the log's segments records this level, and the table's format stays the same.
+   */
+  largeFrames: { level: 6, what: 'batches above 17 MiB' },
 } as const satisfies Readonly<Record<string, { readonly level: number; readonly what: string }>>;
 
 export type WriteKind = keyof typeof WRITE_KINDS;

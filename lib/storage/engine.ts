@@ -85,7 +85,7 @@ const RETENTION_INTERVAL_MS = 60_000;
  * During the log replay at startup, at most this many bytes may wait in memory to be applied to SQLite. The
  * limit equals the largest backlog of a running node: `unappliedBytesMax` plus one commit of maximum size.
  */
-const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.batchBytesMax + LIMITS.framePayloadBytesMax;
+const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.groupBytesMax + LIMITS.framePayloadBytesMax;
 
 export class Engine implements HotReads {
   readonly clusterId: string;

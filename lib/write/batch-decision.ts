@@ -90,7 +90,7 @@ export function checkBatchSize(count: number, bytes: number): void {
       `the batch has ${count} operations, expected at most ${LIMITS.batchOperationsMax}`,
     );
   }
-  if (count > 1 && bytes > LIMITS.batchBytesMax) {
+  if (bytes > LIMITS.batchBytesMax) {
     throw new ShiplogError(
       'batch-too-large',
       `the operations take ${bytes} bytes or more, expected at most ${LIMITS.batchBytesMax} in one batch`,
@@ -107,6 +107,22 @@ export function writtenOutcome({
     written: isWritten.map(Number).join(''),
     ...(counts !== undefined && { counts: Object.fromEntries(counts) }),
   };
+}
+
+/**
+ * Returns the size of a batch's outcome in its idempotency record.
+ * @throws ShiplogError `batch-too-large` if the results of the increments don't fit the record.
+ */
+export function checkedOutcomeBytes(decided: DecidedOperations): number {
+  const bytes = JSON.stringify(writtenOutcome(decided)).length;
+  if (bytes > LIMITS.answerOutcomeBytesMax) {
+    throw new ShiplogError(
+      'batch-too-large',
+      `the results take ${bytes} bytes, expected at most ${LIMITS.answerOutcomeBytesMax} ` +
+        'under one idempotency key: send fewer increments in one batch',
+    );
+  }
+  return bytes;
 }
 
 function isOfPuts(

@@ -11,7 +11,7 @@
  */
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import { Broadcast } from '../base/async/broadcast.ts';
-import { ShiplogError, isDiskFull, isShiplogError, messageOf, unreachable } from '../base/errors.ts';
+import { ShiplogError, assert, isDiskFull, isShiplogError, messageOf, unreachable } from '../base/errors.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import type { DataOperation, PutOperation } from '../protocol/operation.ts';
 import { decodeOperations, encodedPutSize } from '../protocol/operation-codec.ts';
@@ -26,8 +26,15 @@ import { type Clock, nextTurn } from '../env/time/clock.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import type { Metrics } from '../env/observe/metrics.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
+import { isLargeFrame } from '../storage/wal/frame.ts';
 import type { FrameSource } from '../storage/wal/wal.ts';
-import { type PresentRow, checkBatchSize, decideBatch, writtenOutcome } from './batch-decision.ts';
+import {
+  type PresentRow,
+  checkBatchSize,
+  checkedOutcomeBytes,
+  decideBatch,
+  writtenOutcome,
+} from './batch-decision.ts';
 import type {
   BatchCommit,
   BatchedOperation,
@@ -68,6 +75,8 @@ export interface GroupCommitOptions {
    * Returns the size limit of the queue. The limit may change while the node runs, so every write calls this.
    */
   readonly queueBytesMax: () => number;
+  /** @throws ShiplogError `outdated-member` unless every reader of the log knows large frames. */
+  readonly admitLargeFrame: () => void;
   /**
    * Checks whether the disk is so full that only deletes are allowed.
    * @returns undefined if the disk is known to have room. Otherwise it returns a promise that resolves to:
@@ -181,7 +190,7 @@ export class GroupCommit {
    * A pool of reusable buffers for encoded writes. It must hold enough for the writes that are being synced
    * to disk, plus the writes that queue up meanwhile.
    */
-  readonly #spare = new SpareMemory(3 * LIMITS.batchBytesMax);
+  readonly #spare = new SpareMemory(3 * LIMITS.groupBytesMax);
   #queue: QueueEntry[] = [];
   #queueBytes = 0;
   #queueOperations = 0;
@@ -212,8 +221,8 @@ export class GroupCommit {
   /**
    * Queues a write. The result is reported once the write is synced, or earlier if there is nothing to write.
    * This method does not throw. It passes a ShiplogError to `onFailed` instead:
-   * - `overloaded`, `stopping`, `not-primary`, `disk-full`, `batch-too-large`, `quota-exceeded`: nothing was
-   *   written.
+   * - `overloaded`, `stopping`, `not-primary`, `disk-full`, `batch-too-large`, `quota-exceeded`,
+   *   `outdated-member`: nothing was written.
    * - `outcome-unknown`: the write may or may not survive.
    */
   execute(write: CommitRequest): void {
@@ -227,6 +236,7 @@ export class GroupCommit {
           return this.#queueBatch(write);
         case 'plain-batch':
           checkBatchSize(write.puts.operationCount, write.puts.payload.length);
+          assert(write.puts.payload.length <= LIMITS.groupBytesMax, 'a plain batch needs no large frame');
           return this.#queueEncoded(new QueuedPutBatch(write));
         case 'guarded':
           return this.#queueEncoded(new QueuedGuardedWrites(write));
@@ -285,6 +295,14 @@ export class GroupCommit {
     const operationCount = operations.length;
     const payload = encodeRequested(operations, request);
     checkBatchSize(operationCount, payload.length);
+    // The smallest configurable queue takes any ordinary frame. A large one may never fit, so a retry is futile.
+    const queueBytesMax = this.#options.queueBytesMax();
+    if (isLargeFrame(payload.length) && payload.length > queueBytesMax) {
+      throw new ShiplogError(
+        'batch-too-large',
+        `the operations take ${payload.length} bytes, expected at most ${queueBytesMax} (--queue-bytes-max)`,
+      );
+    }
     this.#queueEncoded({
       kind: 'batch',
       request,
@@ -640,6 +658,8 @@ export class GroupCommit {
       );
       this.#checkQuota(batch.reachedQuota, written, group.earlier);
     }
+    const outcomeBytes = request === undefined ? 0 : checkedOutcomeBytes(decided);
+    if (isLargeFrame(decided.bytesMax + outcomeBytes)) this.#options.admitLargeFrame();
     if (request !== undefined) group.requestIds.add(request.requestId);
     if (!batch.awaitsSync) {
       batch.resolve({ outcome: 'accepted', isWritten, ...(counts !== undefined && { counts }) });
@@ -770,7 +790,7 @@ export class GroupCommit {
 
 /** Returns whether a write of this size may join the group. An empty group takes a write of any size. */
 function hasRoom(group: Group, bytes: number): boolean {
-  return group.bytes === 0 || group.bytes + bytes <= LIMITS.batchBytesMax;
+  return group.bytes === 0 || group.bytes + bytes <= LIMITS.groupBytesMax;
 }
 
 function onlyDeletes(entry: QueueEntry): boolean {

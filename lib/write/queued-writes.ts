@@ -204,7 +204,9 @@ export class QueuedPuts implements SharedWrites {
   }
 
   fits(bytes: number): boolean {
-    return this.#listeners.length < LIMITS.batchOperationsMax && this.#length + bytes <= LIMITS.batchBytesMax;
+    return (
+      this.#listeners.length < LIMITS.sharedFrameOperationsMax && this.#length + bytes <= LIMITS.groupBytesMax
+    );
   }
 
   add(
@@ -216,7 +218,7 @@ export class QueuedPuts implements SharedWrites {
   ): void {
     if (this.#length + bytes > this.#bytes.length) {
       const larger = this.#spare.take(
-        Math.max(this.#length + bytes, Math.min(4 * this.#bytes.length, LIMITS.batchBytesMax)),
+        Math.max(this.#length + bytes, Math.min(4 * this.#bytes.length, LIMITS.groupBytesMax)),
       );
       this.#bytes.copy(larger, 0, 0, this.#length);
       this.#spare.give(this.#bytes);
@@ -425,7 +427,7 @@ export class SharedFrame implements Frame {
   readonly #writes: SharedWrites[] = [];
 
   fits({ operationCount }: Encoded): boolean {
-    return this.operationCount + operationCount <= LIMITS.batchOperationsMax;
+    return this.operationCount + operationCount <= LIMITS.sharedFrameOperationsMax;
   }
 
   add(writes: SharedWrites): void {

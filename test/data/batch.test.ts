@@ -34,9 +34,9 @@ function write(
  */
 function seen(machine: Machine): string | undefined {
   const values = new Set(
-    machine.node.reads
-      .readAll(Array.from({ length: KEYS }, (_, index) => `k${index}`))
-      .map((row) => asText(row?.value)?.split(' ')[0]),
+    Array.from({ length: KEYS }, (_, index) => machine.node.reads.read(`k${index}`)).map(
+      (row) => asText(row?.value)?.split(' ')[0],
+    ),
   );
   expect([...values], `a part of a batch on ${machine.name}`).to.have.length(1);
   return [...values][0];

@@ -167,7 +167,7 @@ describe('a hostile upstream', () => {
     }
     upstream.writeFault = { kind: 'error', code: 'ENOSPC' };
     await upstream.speak(filled);
-    expect(sentBytes).to.be.within(LIMITS.batchBytesMax, 2 * LIMITS.batchBytesMax);
+    expect(sentBytes).to.be.within(LIMITS.groupBytesMax, 2 * LIMITS.groupBytesMax);
   });
 });
 

@@ -38,7 +38,6 @@ import { type Position, formatPosition } from '../../lib/protocol/position.ts';
 import type { PromoteEvent, PromoteOptions } from '../../lib/protocol/promotion-document.ts';
 import { derive, isDerived, type RequestedOperation } from '../../lib/protocol/requested-operation.ts';
 import type { NodeRole, NodeStatus } from '../../lib/protocol/status-document.ts';
-import type { Value } from '../../lib/protocol/value.ts';
 import type { HotReads } from '../../lib/storage/hot-reads.ts';
 import { type Listable, keyPageOf, keysWithin } from '../support/key-pages.ts';
 
@@ -104,17 +103,6 @@ export class FakeNode implements NodeApi {
   read(key: string): ReadResult | undefined {
     if (!this.ready) throw new ShiplogError('not-ready', 'still loading the first snapshot');
     return this.rows.get(key);
-  }
-
-  readAll(
-    keys: readonly string[],
-    onValue: (value: Value, index: number) => void = () => {},
-  ): readonly (ReadResult | undefined)[] {
-    return keys.map((key, index) => {
-      const found = this.read(key);
-      if (found !== undefined) onValue(found.value, index);
-      return found;
-    });
   }
 
   writeRoute(): WriteRoute | Promise<WriteRoute> {

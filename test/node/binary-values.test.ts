@@ -30,7 +30,7 @@ describe('a binary value in a cluster', () => {
     await primary.start();
     await cluster.clock.advance(5_000);
     for (const { node } of [primary, replica, late]) {
-      const values = node.reads.readAll(['k', 'in the log']).map((row) => row?.value);
+      const values = ['k', 'in the log'].map((key) => node.reads.read(key)?.value);
       expect(values).to.deep.equal([EVERY_BYTE, BINARY]);
     }
   });
@@ -46,7 +46,7 @@ describe('a binary value in a cluster', () => {
       ]),
     );
     await cluster.clock.advance(1_000);
-    const rows = replica.node.reads.readAll(['k', 'other']);
+    const rows = ['k', 'other'].map((key) => replica.node.reads.read(key));
     expect(rows.map((row) => [row?.value, typeof row?.expiresAtMs])).to.deep.equal([
       [EVERY_BYTE, 'number'],
       [BINARY, 'number'],

@@ -302,7 +302,8 @@ class LogDecoding {
     if (bytes.length < HEADER_SIZE) throw new BadBytes(`${bytes.length} bytes are no segment header`);
     expectEqual('magic', bytes.toString('latin1', 0, 8), 'SHIPLOGW');
     expectEqual('checksum', bytes.readUInt32LE(124), crc32(bytes.subarray(0, 124)));
-    expectEqual('format version', bytes.readUInt32LE(8), 1);
+    const version = bytes.readUInt32LE(8);
+    if (version !== 2) expectEqual('format version', version, 1);
     expectEqual('header size', bytes.readUInt32LE(12), HEADER_SIZE);
     expectZero(bytes, 68, 4);
     expectZero(bytes, 96, 28);
@@ -345,7 +346,9 @@ class LogDecoding {
     const count = header.readUInt32LE(16);
     const epoch = readU64(header, 24);
     const wallMs = readU64(header, 32);
-    if (payloadLength < 8 || payloadLength > 17 * MIB) throw new BadBytes(`payload length ${payloadLength}`);
+    const version = bytes.readUInt32LE(8);
+    const lengthMax = (version === 1 ? 17 : 25) * MIB;
+    if (payloadLength < 8 || payloadLength > lengthMax) throw new BadBytes(`payload length ${payloadLength}`);
     if (count < 1 || count > MIB) throw new BadBytes(`${count} operations`);
     expectEqual('first LSN', firstLsn, this.#lsn + 1);
     expectZero(header, 20, 4);

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { ShiplogError } from '../../lib/base/errors.ts';
-import { LIMITS } from '../../lib/base/limits.ts';
+import { LIMITS, MIB } from '../../lib/base/limits.ts';
 import type { BatchedOperation, BatchOutcome } from '../../lib/write/commit-request.ts';
 import { type EncodedPuts, encodeOperations, operationsOf } from '../../lib/protocol/operation-codec.ts';
 import { rejectionOf } from '../env/rejection.ts';
@@ -192,7 +192,7 @@ describe('a batch in group commit', () => {
 
   it('is never split, and shares a group only if it fits', async () => {
     const test = await CommitUnderTest.create();
-    const half = 'x'.repeat(LIMITS.batchBytesMax / 2 - 100);
+    const half = 'x'.repeat(LIMITS.groupBytesMax / 2 - 100);
     const outcomes = await test.clock.until(
       Promise.all([
         test.put('a', half),
@@ -210,7 +210,7 @@ describe('a batch in group commit', () => {
     expect((await framesOf(test)).map((frame) => frame.join(''))).to.deep.equal(['a', 'bc', 'de']);
   });
 
-  it('is refused if it exceeds a frame, unless it has a single operation', async () => {
+  it('is refused if it exceeds a frame, and takes the largest value', async () => {
     const test = await CommitUnderTest.create();
     const half = 'x'.repeat(LIMITS.batchBytesMax / 2);
     expect(await rejectionOf(commitBatch(test.groupCommit, [put('a', half), put('b', half)]))).to.include({
@@ -225,7 +225,11 @@ describe('a batch in group commit', () => {
     );
     expect((await framesOf(test)).map((frame) => frame.length)).to.deep.equal([LIMITS.batchOperationsMax]);
     expect(
-      (await test.clock.until(commitBatch(test.groupCommit, [put('large', half + half)]))).outcome,
+      (
+        await test.clock.until(
+          commitBatch(test.groupCommit, [put('large', 'x'.repeat(LIMITS.valueBytesMax))]),
+        )
+      ).outcome,
     ).to.equal('written');
   });
 
@@ -274,10 +278,46 @@ describe('a batch in group commit', () => {
   });
 });
 
+describe('a large batch in group commit', () => {
+  const request = { requestId: 'a'.repeat(32), fingerprint: 'b'.repeat(16) };
+  const page = 'x'.repeat(MIB);
+
+  it('needs the support of all members only for a large frame, even if touches make it large', async () => {
+    const test = await CommitUnderTest.create();
+    test.admitLargeFrame = () => {
+      throw new ShiplogError('outdated-member', 'b is old');
+    };
+    await test.clock.until(test.put('a', page));
+    const touches = Array.from({ length: 17 }, () => touch('a'));
+    const refusal = rejectionOf(commitBatch(test.groupCommit, touches, { request, awaitsSync: false }));
+    expect(await test.clock.until(refusal)).to.include({ code: 'outdated-member' });
+    const outcome = await test.clock.until(commitBatch(test.groupCommit, touches.slice(1), { request }));
+    expect(outcome).to.include({ outcome: 'written', endLsn: 18 });
+    expect(test.wal.writeLevel).to.equal(1);
+  });
+
+  it('is refused for good if it exceeds the whole queue', async () => {
+    const test = await CommitUnderTest.create();
+    test.queueBytesMax = 17 * MIB;
+    const pages = Array.from({ length: 17 }, () => put('a', page));
+    expect(await rejectionOf(commitBatch(test.groupCommit, pages))).to.include({ code: 'batch-too-large' });
+  });
+
+  it('is refused if its results exceed an idempotency record', async () => {
+    const test = await CommitUnderTest.create();
+    const increments = Array.from({ length: 10_000 }, (_, index): BatchedOperation => ({
+      operation: { kind: 'increment', key: `k${index}`, by: 10n ** 18n },
+    }));
+    const refusal = rejectionOf(commitBatch(test.groupCommit, increments, { request }));
+    expect(await test.clock.until(refusal)).to.include({ code: 'batch-too-large' });
+    expect(await framesOf(test)).to.deep.equal([]);
+  });
+});
+
 describe('a batch with touches in group commit', () => {
   const request = { requestId: 'a'.repeat(32), fingerprint: 'b'.repeat(16) };
-  /** Each of these characters takes two bytes, so the value is a little over a third of a batch. */
-  const third = 'ü'.repeat(Math.ceil(LIMITS.batchBytesMax / 6));
+  /** Each of these characters takes two bytes, so the value is a little over a third of a group. */
+  const third = 'ü'.repeat(Math.ceil(LIMITS.groupBytesMax / 6));
 
   it('sees earlier operations, keeps values, and writes nothing for a missing key', async () => {
     const test = await CommitUnderTest.create();
@@ -306,14 +346,14 @@ describe('a batch with touches in group commit', () => {
     expect(test.table.get('b')!.expiresAtMs).not.to.be.a('number');
   });
 
-  it('is refused if the values exceed a batch, unless it has a single operation', async () => {
+  it('is refused if the values exceed a batch', async () => {
     const test = await CommitUnderTest.create();
     const { groupCommit, clock } = test;
     await clock.until(Promise.all([test.put('a', third), test.put('large', third.repeat(4))]));
     const frameCount = (await framesOf(test)).length;
     for (const operations of [
-      [touch('a'), touch('a'), touch('a')],
-      [touch('a'), put('b', third), put('c', third)],
+      Array.from({ length: 18 }, () => touch('a')),
+      [...Array.from({ length: 16 }, () => touch('a')), put('b', third), put('c', third)],
     ]) {
       const refusal = rejectionOf(commitBatch(groupCommit, operations, { request, awaitsSync: false }));
       expect(await clock.until(refusal)).to.include({ code: 'batch-too-large' });

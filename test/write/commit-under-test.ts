@@ -72,6 +72,7 @@ export class CommitUnderTest {
   epoch: EpochRef | undefined = EPOCH;
   queueBytesMax: number = LIMITS.queueBytesMax;
   refusalOfPuts: GroupCommitOptions['refusalOfPuts'];
+  admitLargeFrame: (() => void) | undefined;
   waitForCheckpoint: () => Promise<void> = () => Promise.resolve();
 
   static async create(
@@ -165,6 +166,7 @@ export class CommitUnderTest {
       logger,
       writableEpoch: () => this.epoch,
       queueBytesMax: () => this.queueBytesMax,
+      admitLargeFrame: () => this.admitLargeFrame?.(),
       refusalOfPuts: () => this.refusalOfPuts?.(),
     });
   }

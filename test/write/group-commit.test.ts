@@ -82,11 +82,13 @@ describe('group commit', () => {
     const test = await CommitUnderTest.create();
     await test.clock.until(
       Promise.all(
-        Array.from({ length: LIMITS.batchOperationsMax + 10 }, (_, index) => test.put(`k${index}`, 'v')),
+        Array.from({ length: LIMITS.sharedFrameOperationsMax + 10 }, (_, index) =>
+          test.put(`k${index}`, 'v'),
+        ),
       ),
     );
     expect(test.count('sync'), 'two frames, one group').to.equal(1);
-    const value = 'x'.repeat(LIMITS.batchBytesMax / 2 - 100);
+    const value = 'x'.repeat(LIMITS.groupBytesMax / 2 - 100);
     await test.clock.until(Promise.all(['a', 'b', 'c'].map((key) => test.put(key, value))));
     expect(test.count('sync'), 'two values fit, the third does not').to.equal(3);
   });

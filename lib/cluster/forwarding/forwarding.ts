@@ -279,12 +279,11 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
         },
         signal: this.#connection.signal,
       })
-      // Limit the size of the response. The limit is high enough for the largest valid response, which lists
-      // a log position for each of a batch's 4,096 operations.
+      // No write has a larger response than a batch.
       .then(async (response) => ({
         status: response.status,
         headers: response.headers,
-        body: await readBody(response.body, LIMITS.controlPayloadBytesMax),
+        body: await readBody(response.body, LIMITS.batchAnswerBytesMax),
       }))
       .then(
         (response) => this.onAnswer(response),

@@ -51,7 +51,7 @@ const LENGTHS_BYTES = 4;
 const TIMEOUT_BYTES = 4;
 /**
  * The largest message size that the decoder accepts. It is enough for the largest valid answer: the answer to
- * a batch of 4,096 operations, with a log position for each.
+ * a batch of `FORWARDED_BODY_BYTES_MAX`, with a log position for each operation.
  */
 const MESSAGE_BYTES_MAX = LIMITS.controlPayloadBytesMax;
 const BUFFER_BYTES = 64 * KIB;

@@ -20,7 +20,7 @@ export interface StreamSessionOptions extends ConfirmationSenderOptions {
 }
 
 /** The session stops reading the stream while more than this many received bytes wait to be committed. */
-const PENDING_BYTES_MAX = LIMITS.batchBytesMax;
+const PENDING_BYTES_MAX = LIMITS.groupBytesMax;
 /**
  * A replica counts as busy if it serves at least this many reads within two turns of the event loop. A busy
  * replica briefly stops reading the log stream, so that more frames share one disk sync.

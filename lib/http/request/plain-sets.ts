@@ -35,7 +35,7 @@ const ESCAPES = new Map(
 );
 
 export function plainSetsIn(body: ByteRange): EncodedPuts | undefined {
-  return body.end - body.start <= LIMITS.batchBytesMax && isText(body.bytes, body.start, body.end)
+  return body.end - body.start <= LIMITS.groupBytesMax && isText(body.bytes, body.start, body.end)
     ? new Scanner(body).scan()
     : undefined;
 }

@@ -34,6 +34,11 @@ export function lastLsnOf(header: FrameHeader): number {
   return header.firstLsn + header.operationCount - 1;
 }
 
+/** Returns whether a frame needs write level 6, and a segment that allows large frames. */
+export function isLargeFrame(payloadBytes: number): boolean {
+  return payloadBytes > LIMITS.ordinaryFramePayloadBytesMax;
+}
+
 export interface FrameContent {
   readonly firstLsn: number;
   readonly epochNumber: number;

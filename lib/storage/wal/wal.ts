@@ -24,11 +24,13 @@ import type { Clock } from '../../env/time/clock.ts';
 import type { EpochHistory, EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
 import { checkOperations, encodeOperations } from '../../protocol/operation-codec.ts';
 import type { Batch, ControlOperation, EpochEndOperation, Operation } from '../../protocol/operation.ts';
+import { FIRST_WRITE_LEVEL, WRITE_KINDS } from '../../protocol/write-level.ts';
 import {
   FRAME_HEADER_BYTES,
   type FrameHeader,
   chainOfFrame,
   encodeFrame,
+  isLargeFrame,
   lastLsnOf,
   sealFrameHeader,
 } from './frame.ts';
@@ -148,6 +150,8 @@ export class Wal {
    */
   #damagedCount = 0;
   #isActiveDamaged = false;
+  /** True once a segment allows large frames. Every new segment then allows them too. */
+  #allowsLargeFrames: boolean;
   #isAppending = false;
   /** Resolves when the latest append has finished, even if that append failed. */
   #appending: Promise<unknown> = Promise.resolve();
@@ -159,6 +163,7 @@ export class Wal {
     this.syncs = new SyncTimeline(options.clock);
     this.directory = options.directory;
     this.#segments = [...recovered.segments];
+    this.#allowsLargeFrames = recovered.segments.some(({ header }) => header.allowsLargeFrames);
     this.#end = recovered.end;
     this.#history = recovered.history;
     this.#ended = recovered.ended;
@@ -223,6 +228,11 @@ export class Wal {
 
   get tail(): WalTail {
     return this.#tail;
+  }
+
+  /** The write level that the sizes of the frames require. The table knows what their operations require. */
+  get writeLevel(): number {
+    return this.#allowsLargeFrames ? WRITE_KINDS.largeFrames.level : FIRST_WRITE_LEVEL;
   }
 
   get isPoisoned(): boolean {
@@ -293,14 +303,14 @@ export class Wal {
   }
 
   #appendWithinSpace(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
-    return this.#needsRotation() ? this.#rotateAndAppend(sources) : this.#appendGroup(sources);
+    return this.#needsRotation(sources) ? this.#rotateAndAppend(sources) : this.#appendGroup(sources);
   }
 
   async #rotateAndAppend(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
     try {
-      await this.#rotate(sources[0]!);
+      await this.#rotate(sources);
     } catch (error) {
-      if (!isDiskFull(error) || !this.#isActiveWritable()) throw error;
+      if (!isDiskFull(error) || !this.#activeTakes(sources)) throw error;
       // The disk has no space for a new segment, so let the active segment grow past its target size.
       return this.#appendGroup(sources);
     }
@@ -429,8 +439,14 @@ export class Wal {
     return this.#poison;
   }
 
-  #needsRotation(): boolean {
-    return !this.#isActiveWritable() || this.#segments.at(-1)!.sizeBytes >= this.#options.segmentBytes;
+  #needsRotation(sources: readonly FrameSource[]): boolean {
+    return !this.#activeTakes(sources) || this.#segments.at(-1)!.sizeBytes >= this.#options.segmentBytes;
+  }
+
+  /** Returns true if the last segment is writable, and its format allows these frames. */
+  #activeTakes(sources: readonly FrameSource[]): boolean {
+    if (!this.#isActiveWritable()) return false;
+    return this.#segments.at(-1)!.header.allowsLargeFrames === true || !hasLargeFrame(sources);
   }
 
   /** Returns true if the last segment can take more records, even though it may be past its target size. */
@@ -450,8 +466,12 @@ export class Wal {
    * - The directory is synced before any record is written. So a crash can not lose a file that holds
    *   records.
    */
-  async #rotate(next: FrameSource): Promise<void> {
+  async #rotate(sources: readonly FrameSource[]): Promise<void> {
     const { disk, random, clock, segmentBytes } = this.#options;
+    const next = sources[0]!;
+    const allowsLargeFrames = this.#allowsLargeFrames || hasLargeFrame(sources);
+    // An active segment without frames has the name of the new one, so the rename replaces it.
+    const replacesActive = this.#segments.at(-1)?.header.before.lsn === this.#end.lsn;
     const header = {
       clusterId: this.#options.clusterId,
       epoch: next.type === 'operations' ? next.epoch : this.#epochOf(next),
@@ -459,6 +479,7 @@ export class Wal {
       createdMs: clock.wallMs(),
       frameSalt: random.bytes(SALT_BYTES),
       markSalt: random.bytes(SALT_BYTES),
+      ...(allowsLargeFrames && { allowsLargeFrames }),
     };
     // The seal gives up the active segment's preallocated space, so the new file must have such space first.
     const zeros = Buffer.alloc(this.#isActiveWritable() ? fewZerosBytes(segmentBytes) : 0);
@@ -469,7 +490,9 @@ export class Wal {
       await disk.remove(sparePath);
       file = await disk.open(sparePath, { mode: 'create', dataSync: true });
       await writeFully(file, 0, encodeSegmentHeader(header), zeros);
-      if (this.#activeFile !== undefined && !this.#isActiveSealed) await this.#writeLastMark('seal');
+      if (this.#activeFile !== undefined && !this.#isActiveSealed && !replacesActive) {
+        await this.#writeLastMark('seal');
+      }
       // A rename can fail on a full disk if the directory has to grow. A failed rename changes nothing, so
       // the caller can safely retry later.
       await disk.rename(sparePath, path);
@@ -491,6 +514,11 @@ export class Wal {
     this.#activeFile = new SegmentFile(file, SEGMENT_HEADER_BYTES + zeros.length, segmentBytes);
     this.#isActiveSealed = false;
     this.#isActiveDamaged = false;
+    this.#allowsLargeFrames = allowsLargeFrames;
+    if (replacesActive) {
+      this.#segments.pop();
+      this.#damagedCount = Math.min(this.#damagedCount, this.#segments.length);
+    }
     this.#segments.push(new Segment(path, header, SEGMENT_HEADER_BYTES, this.#nowMs));
   }
 
@@ -692,6 +720,10 @@ export class Wal {
       this.#activeFile = undefined;
     }
   }
+}
+
+function hasLargeFrame(sources: readonly FrameSource[]): boolean {
+  return sources.some((source) => isLargeFrame(frameSize(source) - FRAME_HEADER_BYTES));
 }
 
 function frameSize(source: FrameSource): number {

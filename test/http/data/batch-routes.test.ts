@@ -237,7 +237,7 @@ describe('the batch route', () => {
   it('refuses more operations or bytes than fit', async () => {
     const many = Array.from({ length: LIMITS.batchOperationsMax + 1 }, (_, index) => ({ del: `${index}` }));
     expect((await problemOf(await batch(many), 413, 'batch-too-large'))['detail']).to.match(
-      /4097 entries, expected at most 4096/,
+      /16385 entries, expected at most 16384/,
     );
     expect((await batch(many.slice(1))).status).to.equal(200);
     for (const [route, bytesMax] of [

@@ -69,10 +69,10 @@ describe('a segment header', () => {
   it('names a version that this program does not read', () => {
     expect(() =>
       decodeSegmentHeader(
-        changed((bytes) => bytes.writeUInt32LE(2, 8)),
+        changed((bytes) => bytes.writeUInt32LE(3, 8)),
         'x.wal',
       ),
-    ).to.throw('format version 2');
+    ).to.throw('format version 3');
   });
 
   it('is refused where a field is out of bounds, even under a good checksum', () => {
