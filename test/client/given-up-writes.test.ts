@@ -141,7 +141,7 @@ describe('a write that the program has given up', () => {
     expect(settled).to.deep.equal(['id0', 'id1']);
   });
 
-  it('does not count as settled while the replicas lack it', async () => {
+  it('does not count as settled while the replicas lack it (slow)', async () => {
     const replica = await cluster.start('replica', { follow: node.url });
     await eventually(() => db.set('k', 'first', { ack: 1 }).then(Boolean, () => false));
     const deliver = await giveUpSet('k');
