@@ -32,7 +32,26 @@ export function parseUrlList(text: string): string {
 
 /** Splits a list of URLs at commas and white space. The file `client/urls` has one URL on each line. */
 export function urlsIn(list: string): readonly string[] {
-  return list.trim().split(/[\s,]+/);
+  return urlsAfter([], list);
+}
+
+/**
+ * Splits a list that follows the URLs of earlier arguments. After an HTTPS URL, a bare `host:port` means HTTPS
+ * too, so that the token does not travel in plain text.
+ */
+export function urlsAfter(earlier: readonly string[], list: string): readonly string[] {
+  let isSecure = earlier.some(hasHttps);
+  return list
+    .trim()
+    .split(/[\s,]+/)
+    .map((url) => {
+      isSecure ||= hasHttps(url);
+      return isSecure && !url.includes('://') ? `https://${url}` : url;
+    });
+}
+
+function hasHttps(list: string): boolean {
+  return list.toLowerCase().includes('https://');
 }
 
 /**
@@ -84,7 +103,10 @@ export function parseSyncedAck(text: string): SyncedAck {
 export const URLS_ARGUMENT = [
   '[urls...]',
   'nodes to ask',
-  (list: string, before: readonly string[] = []): readonly string[] => [...before, parseUrlList(list)],
+  (list: string, before: readonly string[] = []): readonly string[] => [
+    ...before,
+    parseUrlList(urlsAfter(before, list).join(',')),
+  ],
 ] as const;
 export const URL_OPTION = [
   '--url <url>',

@@ -33,6 +33,7 @@ import {
   TOKEN_OPTION,
   integerIn,
   parseUrl,
+  urlsAfter,
   urlsIn,
 } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
@@ -91,7 +92,11 @@ export function addBenchCommand(program: Command, context: CommandContext): void
     .option(
       '--replica <url>',
       'also measure how far this replica is behind; may be given again',
-      (url: string, before: readonly string[]) => [...before, parseUrl(url)],
+      (url: string, before: readonly string[]) => {
+        // The URL stays as it was typed, because its default scheme depends on the node's URL.
+        parseUrl(url);
+        return [...before, url];
+      },
       [],
     )
     .option('--no-fill', 'do not write all keys once before a load with reads')
@@ -113,9 +118,11 @@ Without --rate each connection sends its next request when it has an answer: a s
 load smaller, and percentiles look better than they are. With --rate, latency includes the time that a request waited for its turn.
 Ctrl-C ends it with the figures so far. Exit code 1: some requests failed; 4: the node did not answer, or stopped answering.`,
     )
-    .action(async (url: string | undefined, options: BenchOptions) =>
-      new BenchRun(context, targetOf(context, url), options).run(),
-    );
+    .action(async (url: string | undefined, options: BenchOptions) => {
+      const target = targetOf(context, url);
+      const replica = options.replica.flatMap((each) => urlsAfter([target], each)).map(parseUrl);
+      return new BenchRun(context, target, { ...options, replica }).run();
+    });
 }
 
 /**

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Command } from 'commander';
-import { parseUrl, parseUrlList } from '../../../lib/cli/arguments/common-options.ts';
+import { URLS_ARGUMENT, parseUrl, parseUrlList } from '../../../lib/cli/arguments/common-options.ts';
 import { addStatusCommand } from '../../../lib/cli/commands/status.ts';
 import { clientOf } from '../../../lib/cli/connection/node-client.ts';
 import { PAUSE_MS } from '../../../lib/cli/connection/node-search.ts';
@@ -56,6 +56,14 @@ describe('a list of nodes', () => {
   it('has commas or lines between its URLs', () => {
     expect(parseUrlList('a:1, https://b:2/\nhttp://a:1\n')).to.equal('http://a:1,https://b:2');
     for (const text of ['', ',', 'a:1,ftp://b']) expect(() => parseUrlList(text)).to.throw('Expected a URL');
+  });
+
+  it('keeps https for a later entry without a scheme', () => {
+    expect(parseUrlList('HTTPS://a:1,b:2 http://c:3,d:4')).to.equal(
+      'https://a:1,https://b:2,http://c:3,https://d:4',
+    );
+    const [, , parseArgument] = URLS_ARGUMENT;
+    expect(parseArgument('b:2', parseArgument('https://a:1'))).to.deep.equal(['https://a:1', 'https://b:2']);
   });
 
   it('is refused where a command acts on one node', () => {
