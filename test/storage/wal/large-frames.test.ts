@@ -1,4 +1,4 @@
-import { readFile, truncate } from 'node:fs/promises';
+import { cp, readFile, truncate } from 'node:fs/promises';
 import { expect } from 'chai';
 import { MIB } from '../../../lib/base/limits.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
@@ -53,6 +53,13 @@ describe('a large frame in the log', () => {
     expect(await versions()).to.deep.equal([1, 2]);
     await reopen();
     expect(wal.end.lsn).to.equal(4);
+  });
+
+  it('keeps its write level in a log of 0.26, where it was torn and a small put followed', async () => {
+    await wal.close();
+    await cp(new URL('../../fixtures/format-2', import.meta.url), directory.path, { recursive: true });
+    await reopen();
+    expect([wal.writeLevel, wal.end.lsn]).to.deep.equal([6, 2]);
   });
 
   it('is dropped whole if it is torn', async () => {
