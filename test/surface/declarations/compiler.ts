@@ -7,6 +7,8 @@ import { promisify } from 'node:util';
 import { API, type Project } from 'typescript/unstable/sync';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
+/** The compiler is a Go program. With one thread and few collections, it takes far less CPU time. */
+const GO_VARIABLES = { GOMAXPROCS: '1', GOGC: 'off', GOMEMLIMIT: '1GiB' };
 
 export class Compiler implements Disposable {
   readonly #scratch = mkdtempDisposableSync(join(tmpdir(), 'shiplog-declarations-'));
@@ -31,7 +33,9 @@ export class Compiler implements Disposable {
     const options = { noCheck: true, emitDeclarationOnly: true, removeComments: true };
     const config = this.#configure(sources, { ...options, rootDir, outDir: this.directory });
     const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
-    await promisify(execFile)(process.execPath, [tsc, '--project', config, '--checkers', '1']);
+    await promisify(execFile)(process.execPath, [tsc, '--project', config, '--singleThreaded'], {
+      env: { ...process.env, ...GO_VARIABLES },
+    });
   }
 
   /** Loads files for questions about their syntax and types. Each compiler opens one project. */
@@ -42,7 +46,7 @@ export class Compiler implements Disposable {
       skipLibCheck: false,
       noUnusedLocals: false,
     });
-    this.#api = new API({ cwd: this.directory });
+    this.#api = startApi(this.directory);
     return this.#api.updateSnapshot({ openProjects: [config] }).getProject(config)!;
   }
 
@@ -54,5 +58,16 @@ export class Compiler implements Disposable {
   #configure(files: readonly string[], compilerOptions: object): string {
     const config = { extends: join(ROOT, 'tsconfig.build.json'), compilerOptions, files, include: [] };
     return this.write('tsconfig.json', JSON.stringify(config));
+  }
+}
+
+/** `API` has no option for the environment of its process, which therefore inherits the variables. */
+function startApi(cwd: string): API {
+  const { env } = process;
+  process.env = { ...env, ...GO_VARIABLES };
+  try {
+    return new API({ cwd });
+  } finally {
+    process.env = env;
   }
 }

@@ -41,7 +41,7 @@ const CHANGES: readonly Change[] = [
   ['a new alternative in a result', "'replica'", "'replica' | 'witness'", 'Row.role: an output'],
 ];
 
-describe('exportDifferences', () => {
+describe('exportDifferences (slow)', () => {
   let compiler: Compiler;
   let project: Project;
   let old: string;

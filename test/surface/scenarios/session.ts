@@ -48,7 +48,7 @@ export class Session implements AsyncDisposable {
   }
 
   async until(node: ServeProcess, condition: (status: NodeStatus) => boolean): Promise<void> {
-    await node.untilReady(async () => condition(await node.status()), { withinMs: 30_000 });
+    await node.untilReady(async () => condition(await node.status()), { withinMs: 30_000, intervalMs: 250 });
   }
 
   /**
