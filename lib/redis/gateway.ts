@@ -1,116 +1,162 @@
 /**
- * A server for Redis' protocol that keeps its keys in a cluster. It uses only the public client, and has no data
- * of its own, so any number of gateways can serve one cluster. ARCHITECTURE.md shows the way of a command.
+ * Serves Redis' protocol, and keeps the keys in a cluster. It uses only the public client, and has no data of its
+ * own, so any number of gateways can serve one cluster. ARCHITECTURE.md shows the way of a command.
  */
-import { once } from 'node:events';
-import { type AddressInfo, type ListenOptions, type Server, type Socket, createServer } from 'node:net';
-import { type ConnectOptions, connect } from '../client/index.ts';
+import type { Socket } from 'node:net';
+import { type Client, type ConnectOptions, connect } from '../client/index.ts';
 import type { Environment } from '../env/environment.ts';
 import { nextTurn } from '../env/time/clock.ts';
-import { Connection } from './connection/connection.ts';
-import { Session, type Shared } from './connection/session.ts';
+import { COMMANDS } from './command-table.ts';
+import { Connection, type ConnectionParts } from './connection/connection.ts';
+import { MemoryBudget } from './connection/memory-budget.ts';
+import { PartingWrites } from './connection/parting-writes.ts';
 import { GATEWAY_LIMITS } from './limits.ts';
 import { ScriptCache } from './lua/script-cache.ts';
 import { ScriptThread } from './lua/script-thread.ts';
+import { type GatewayLog, throttledWarnings } from './observe/gateway-log.ts';
+import { type GatewayFigures, GatewayStats } from './observe/gateway-stats.ts';
+import { KeyspaceCensus } from './observe/keyspace-census.ts';
 import { bytesOfText } from './resp/reply.ts';
+import { Cluster } from './store/cluster.ts';
 import { Database } from './store/database.ts';
 import { KeyScans } from './store/key-scans.ts';
+import { ScanCursors } from './store/scan-cursors.ts';
 import { TransactionQueue } from './transactions/transaction-queue.ts';
 
-export interface GatewayOptions {
-  readonly environment: Pick<Environment, 'clock' | 'random'>;
+/** What can change while a gateway runs. */
+export interface GatewaySettings {
   readonly urls: readonly string[];
   readonly access?: ConnectOptions;
-  /** Database N has its keys under this prefix, followed by `N/`. */
-  readonly prefix: string;
   readonly password?: string | undefined;
-  readonly version: string;
-  readonly warn: (message: string) => void;
 }
 
-/** Clients can invent any number of commands, so the gateway logs only this many different warnings. */
-const WARNINGS_MAX = 1_000;
-const KEEP_ALIVE_MS = 60_000;
+export interface GatewayOptions extends GatewaySettings {
+  readonly environment: Pick<Environment, 'clock' | 'random'>;
+  /** Database N has its keys under this prefix, followed by `N/`. */
+  readonly prefix: string;
+  readonly version: string;
+  /** How long a command waits for the cluster, from its arrival. */
+  readonly timeoutMs: number;
+  /** The limit for the commands and replies of all connections together. */
+  readonly memoryBytesMax?: number | undefined;
+  readonly log: GatewayLog;
+}
+
+/** A closing gateway waits this long for a quiet moment on each connection. */
+const DRAIN_MS = 3_000;
 
 export class Gateway {
-  readonly #shared: Shared;
-  readonly #server: Server;
+  readonly #client: Client;
+  readonly #parts: ConnectionParts;
   readonly #connections = new Set<Connection>();
-  #acceptedCount = 0;
+  readonly #closed = new AbortController();
+  readonly #startedMs: number;
+  #password: string | undefined;
 
   constructor(options: GatewayOptions) {
-    this.#shared = sharedPartsOf(options);
-    this.#server = createServer(
-      { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
-      (socket) => this.#accept(socket),
-    );
+    const { urls, access, password, timeoutMs, environment } = options;
+    this.#client = connect(urls, { ...access, timeout: `${timeoutMs}ms`, fresh: true, nodeHttp: true });
+    this.#password = password;
+    this.#startedMs = environment.clock.monotonicMs();
+    this.#parts = this.#assemble(options);
   }
 
   /** Reads a key and the time, to find a wrong URL, token or release early. @throws the client's errors. */
   async tryCluster(): Promise<void> {
-    const { client, layout } = this.#shared.databases[0]!.database;
-    await client.getBytes(layout.prefix, { timeout: '3s' });
-    await client.now();
+    const { cluster, layout } = this.#parts.databases[0]!.database;
+    await cluster.read((client) => client.getBytes(layout.prefix, { timeout: '3s' }));
+    await cluster.nowMs();
   }
 
-  /** Returns the URL at which clients reach the gateway. */
-  async listen(place: ListenOptions): Promise<string> {
-    await once(this.#server.listen(place), 'listening');
-    this.#server.on('error', (error) => this.#shared.warnOnce(`can't accept a connection: ${error.message}`));
-    if (place.path !== undefined) return `unix://${place.path}`;
-    const { address, family, port } = this.#server.address() as AddressInfo;
-    return `redis://${family === 'IPv6' ? `[${address}]` : address}:${port}`;
+  /** The socket has to allow half-open connections. */
+  accept(socket: Socket): void {
+    const { counts } = this.#parts.stats;
+    counts.acceptedConnections += 1;
+    const connection = new Connection(socket, counts.acceptedConnections, this.#parts);
+    this.#connections.add(connection);
+    void connection.ended.then(() => this.#connections.delete(connection));
+    if (this.#connections.size <= GATEWAY_LIMITS.connectionsMax) return;
+    counts.rejectedConnections += 1;
+    socket.write('-ERR max number of clients reached\r\n');
+    connection.end();
+  }
+
+  /** Closes no connection. @throws ShiplogError `bad-config`, with nothing changed. */
+  reconfigure({ urls, access = {}, password }: GatewaySettings): void {
+    this.#client.reconfigure(urls, access);
+    this.#password = password;
+  }
+
+  /** Logs a warning, unless it was logged lately. */
+  warn(message: string): void {
+    this.#parts.warn(message);
+  }
+
+  figures(): GatewayFigures {
+    const { clock, stats, budget, cluster } = this.#parts;
+    return {
+      ...stats.counts,
+      commands: stats.commands,
+      uptimeMs: clock.monotonicMs() - this.#startedMs,
+      connections: this.#connections.size,
+      bufferedBytes: budget.totalBytes,
+      bufferedBytesMax: budget.bytesMax,
+      canRead: cluster.reads.isAvailable,
+      canWrite: cluster.writes.isAvailable,
+    };
   }
 
   /** Answers the commands that are running, and closes all connections. */
   async close(): Promise<void> {
-    const closed = once(this.#server.close(), 'close');
-    for (const connection of this.#connections) connection.end();
-    await closed;
-    await this.#shared.scriptThread.stop();
+    // A TLS handshake may still add a connection while the others drain.
+    while (this.#connections.size > 0) {
+      const connections = [...this.#connections];
+      for (const connection of connections) connection.drain();
+      const timer = this.#parts.clock.setTimer(DRAIN_MS, () => connections.forEach((each) => each.end()));
+      await Promise.all(connections.map(({ ended }) => ended));
+      timer.cancel();
+    }
+    this.#closed.abort();
+    await this.#parts.scriptThread.stop();
   }
 
-  #accept(socket: Socket): void {
-    this.#acceptedCount += 1;
-    const connection = new Connection(socket, new Session(this.#shared, this.#acceptedCount));
-    this.#connections.add(connection);
-    socket.once('close', () => this.#connections.delete(connection));
-    if (this.#connections.size <= GATEWAY_LIMITS.connectionsMax) return;
-    socket.write('-ERR max number of clients reached\r\n');
-    connection.end();
-  }
-}
-
-function sharedPartsOf({
-  environment,
-  urls,
-  access,
-  prefix,
-  password,
-  version,
-  warn,
-}: GatewayOptions): Shared {
-  const { clock, random } = environment;
-  const client = connect(urls, { ...access, fresh: true, nodeHttp: true });
-  const warnings = new Set<string>();
-  const warnOnce = (message: string): void => {
-    if (warnings.has(message) || warnings.size === WARNINGS_MAX) return;
-    warnings.add(message);
-    warn(message);
-  };
-  const parts = { clock, random, warnOnce, scriptThread: new ScriptThread(clock) };
-  const databases = Array.from({ length: GATEWAY_LIMITS.databaseCount }, (_, index) => {
-    const database = new Database(client, `${prefix}${index}/`);
-    return { database, queue: new TransactionQueue(database, parts) };
-  });
-  let turnEnd: Promise<void> | undefined;
-  return {
-    ...parts,
+  #assemble({
+    environment,
+    prefix,
     version,
-    databases,
-    password: password && bytesOfText(password),
-    scripts: new ScriptCache(),
-    scans: new KeyScans(random),
-    untilTurnEnds: () => (turnEnd ??= nextTurn(clock).then(() => (turnEnd = undefined))),
-  };
+    timeoutMs,
+    memoryBytesMax,
+    log,
+  }: GatewayOptions): ConnectionParts {
+    const { clock, random } = environment;
+    const stats = new GatewayStats();
+    const warn = throttledWarnings(clock, log);
+    const closed = this.#closed.signal;
+    const cluster = new Cluster(this.#client, `${prefix}0/`, { clock, log, stats, timeoutMs, closed });
+    const cursors = new ScanCursors(cluster, prefix, warn);
+    const common = { clock, random, stats, warn, scriptThread: new ScriptThread(clock) };
+    const databases = Array.from(
+      { length: GATEWAY_LIMITS.databaseCount },
+      (_, index) => new Database(cluster, `${prefix}${index}/`),
+    );
+    let turnEnd: Promise<void> | undefined;
+    return {
+      ...common,
+      version,
+      timeoutMs,
+      cluster,
+      databases: databases.map((database) => {
+        const scans = new KeyScans(database, cursors);
+        return { database, scans, queue: new TransactionQueue({ ...common, database, scans }) };
+      }),
+      commands: COMMANDS,
+      scripts: new ScriptCache(),
+      census: new KeyspaceCensus(clock, databases),
+      budget: new MemoryBudget(clock, memoryBytesMax ?? GATEWAY_LIMITS.memoryBytes),
+      partingWrites: new PartingWrites(),
+      password: () => this.#password && bytesOfText(this.#password),
+      figures: () => this.figures(),
+      untilTurnEnds: () => (turnEnd ??= nextTurn(clock).then(() => (turnEnd = undefined))),
+    };
+  }
 }

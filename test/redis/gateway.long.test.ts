@@ -75,7 +75,7 @@ describe('shiplog redis', () => {
   });
 
   it('refuses a transaction that exceeds a batch whole, but not such a pipeline', async () => {
-    await wire.call('set', 'large', MEBIBYTE);
+    await wire.call('set', 'large', MEBIBYTE.repeat(5));
     const copies = [1, 2, 3, 4, 5].map((index) => [
       'eval',
       `return redis.call('set', 'copy${index}', redis.call('get', 'large'))`,
@@ -153,14 +153,14 @@ describe('shiplog redis', () => {
     );
   });
 
-  it('closes the connection if the outcome of a write is unknown', async () => {
+  it('answers an unknown outcome with an error, and keeps the connection', async () => {
     await using impatient = await spawnGateway([node], '--timeout', '500ms');
     using other = new Wire(impatient.port);
     node.signal('SIGSTOP');
     try {
       expect(await other.call('get', 'key')).to.match(/^-ERR timeout/);
-      other.socket.write('incr unknown\r\n');
-      expect(await other.closed).to.equal('');
+      expect(await other.call('incr', 'unknown')).to.match(/^-ERR outcome-unknown/);
+      expect(await other.call('client', 'id')).to.equal(':1');
     } finally {
       node.signal('SIGCONT');
     }

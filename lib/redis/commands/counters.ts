@@ -1,5 +1,6 @@
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
-import { type Arguments, type DataCommands, isInt64, parseInteger } from './command.ts';
+import { blindIncrement } from './blind-writes.ts';
+import { type Arguments, type DataCommands, WRITE, isInt64, parseInteger } from './command.ts';
 import type { View } from '../transactions/view.ts';
 
 /** Redis prints this many places. The gateway computes in decimal, because a double has too few digits for them. */
@@ -7,11 +8,31 @@ const DECIMAL_PLACES = 17;
 const DECIMAL = /^([+-]?)(?=\.?\d)(\d{0,2000})(?:\.(\d{0,2000}))?(?:e([+-]?\d{1,3}))?$/i;
 
 export const COUNTER_COMMANDS: DataCommands = {
-  incr: { arity: 2, run: (view, [key]) => add(view, key, 1n) },
-  decr: { arity: 2, run: (view, [key]) => add(view, key, -1n) },
-  incrby: { arity: 3, run: (view, [key, amount]) => add(view, key, parseInteger(amount)) },
-  decrby: { arity: 3, run: (view, [key, amount]) => add(view, key, -parseInteger(amount)) },
-  incrbyfloat: { arity: 3, run: addDecimal },
+  incr: {
+    arity: 2,
+    flags: WRITE,
+    run: (view, [key]) => add(view, key, 1n),
+    blind: ([key]) => blindIncrement(key, '1'),
+  },
+  decr: {
+    arity: 2,
+    flags: WRITE,
+    run: (view, [key]) => add(view, key, -1n),
+    blind: ([key]) => blindIncrement(key, '-1'),
+  },
+  incrby: {
+    arity: 3,
+    flags: WRITE,
+    run: (view, [key, amount]) => add(view, key, parseInteger(amount)),
+    blind: ([key, amount]) => blindIncrement(key, amount),
+  },
+  decrby: {
+    arity: 3,
+    flags: WRITE,
+    run: (view, [key, amount]) => add(view, key, -parseInteger(amount)),
+    blind: ([key, amount]) => blindIncrement(key, `-${amount}`),
+  },
+  incrbyfloat: { arity: 3, flags: WRITE, run: addDecimal },
 };
 
 function add(view: View, key: Bytes, amount: bigint): Reply {

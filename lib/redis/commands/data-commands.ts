@@ -4,7 +4,8 @@ import { OK, type Reply, ReplyError } from '../resp/reply.ts';
 import {
   type Arguments,
   type DataCommand,
-  noKeys,
+  NO_KEYS,
+  keysOf,
   nameOf,
   argumentsOf,
   parseInteger,
@@ -13,41 +14,57 @@ import {
 import type { View } from '../transactions/view.ts';
 import { COUNTER_COMMANDS } from './counters.ts';
 import { KEY_COMMANDS } from './keys.ts';
+import { LISTING_COMMANDS } from './listings.ts';
 import { STRING_COMMANDS } from './strings.ts';
+
+export const PING: DataCommand = { arity: -1, flags: [], keys: NO_KEYS, run: (_view, args) => ping(args) };
+/** Inside MULTI this does nothing, because EXEC ends all watches. */
+export const UNWATCH: DataCommand = { arity: 1, flags: ['noscript'], keys: NO_KEYS, run: () => OK };
+const EVAL: DataCommand = {
+  arity: -3,
+  flags: ['write', 'script_runner', 'noscript'],
+  keys: keysOfScript,
+  run: evaluateScript,
+};
 
 export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
   Object.entries<DataCommand>({
     ...STRING_COMMANDS,
     ...COUNTER_COMMANDS,
     ...KEY_COMMANDS,
-    ping: { arity: -1, keys: noKeys, run: (_view, args) => ping(args) },
-    echo: { arity: 2, keys: noKeys, run: (_view, [text]) => text },
+    ...LISTING_COMMANDS,
+    ping: PING,
+    echo: { arity: 2, flags: [], keys: NO_KEYS, run: (_view, [text]) => text },
     time: {
       arity: 1,
-      keys: noKeys,
+      flags: [],
+      keys: NO_KEYS,
       run: ({ nowMs }) => [Math.floor(nowMs / 1_000), (nowMs % 1_000) * 1_000].map(String),
     },
-    // Inside MULTI this does nothing, because EXEC ends all watches.
-    unwatch: { arity: 1, keys: noKeys, run: () => OK },
-    eval: { arity: -3, keys: keysOfScript, run: evaluateScript },
+    unwatch: UNWATCH,
+    eval: EVAL,
     // A connection turns EVALSHA into EVAL if the gateway knows the script.
-    evalsha: { arity: -3, keys: noKeys, run: () => ({ error: 'NOSCRIPT No matching script.' }) },
+    evalsha: { ...EVAL, run: () => ({ error: 'NOSCRIPT No matching script.' }) },
   }),
 );
 
+/** The command has to be known. */
+export function dataCommandOf(words: Words): DataCommand {
+  return DATA_COMMANDS.get(nameOf(words))!;
+}
+
 /** Runs a known command whose arity is right. */
 export function runCommand(view: View, words: Words): Reply {
-  const name = nameOf(words);
+  const command = dataCommandOf(words);
+  if (command.flags.includes('readonly')) {
+    for (const key of keysOf(command, words)) view.counts[view.has(key) ? 'hits' : 'misses'] += 1;
+  }
   try {
-    return DATA_COMMANDS.get(name)!.run(view, argumentsOf(words), name);
+    return command.run(view, argumentsOf(words), nameOf(words));
   } catch (error) {
     if (!(error instanceof ReplyError)) throw error;
     return { error: error.message };
   }
-}
-
-export function keysOfCommand(words: Words): Words {
-  return DATA_COMMANDS.get(nameOf(words))!.keys?.(argumentsOf(words)) ?? [words[1]!];
 }
 
 export function ping(args: Words): Reply {

@@ -1,11 +1,15 @@
 import type { Words } from '../resp/command-parser.ts';
 import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
+import { blindTouch } from './blind-writes.ts';
 import {
   type Arguments,
   type DataCommand,
   type DataCommands,
   type TimeUnit,
-  allKeys,
+  ALL_KEYS,
+  READ,
+  TWO_KEYS,
+  WRITE,
   deadlineOf,
   parseInteger,
 } from './command.ts';
@@ -24,23 +28,30 @@ const EXPIRE_CONDITIONS: Readonly<Record<string, (oldMs: number, newMs: number) 
 
 const DELETE: DataCommand = {
   arity: -2,
-  keys: allKeys,
+  flags: ['write', 'divisible'],
+  keys: ALL_KEYS,
   run: (view, keys) => keys.filter((key) => view.delete(key)).length,
+  blind: (keys) => keys.map((key) => ({ kind: 'del', key })),
 };
 
 export const KEY_COMMANDS: DataCommands = {
   del: DELETE,
   unlink: DELETE,
-  exists: { arity: -2, keys: allKeys, run: (view, keys) => keys.filter((key) => view.get(key)).length },
-  type: { arity: 2, run: (view, [key]) => ({ status: view.get(key) === undefined ? 'none' : 'string' }) },
-  rename: { arity: 3, keys: allKeys, run: rename },
+  exists: {
+    arity: -2,
+    flags: ['readonly', 'divisible'],
+    keys: ALL_KEYS,
+    run: (view, keys) => keys.filter((key) => view.has(key)).length,
+  },
+  type: { arity: 2, flags: READ, run: (view, [key]) => ({ status: view.has(key) ? 'string' : 'none' }) },
+  rename: { arity: 3, flags: WRITE, keys: TWO_KEYS, run: rename },
   expire: expireIn('EX'),
   pexpire: expireIn('PX'),
   expireat: expireIn('EXAT'),
   pexpireat: expireIn('PXAT'),
-  persist: { arity: 2, run: persist },
-  ttl: { arity: 2, run: (view, [key]) => timeLeft(view, key, 1_000) },
-  pttl: { arity: 2, run: (view, [key]) => timeLeft(view, key, 1) },
+  persist: { arity: 2, flags: WRITE, run: persist },
+  ttl: { arity: 2, flags: READ, run: (view, [key]) => timeLeft(view, key, 1_000) },
+  pttl: { arity: 2, flags: READ, run: (view, [key]) => timeLeft(view, key, 1) },
 };
 
 function rename(view: View, [from, to]: Arguments): Reply {
@@ -52,19 +63,20 @@ function rename(view: View, [from, to]: Arguments): Reply {
   return OK;
 }
 
+/** EXPIRE key time [NX | XX] [GT | LT] */
 function expireIn(unit: TimeUnit): DataCommand {
   return {
     arity: -3,
+    flags: WRITE,
     run(view, [key, time, ...options], name) {
       const conditions = parseConditions(options);
       const deadlineMs = deadlineOf(view, parseInteger(time), unit, name);
-      const entry = view.get(key);
-      if (entry === undefined) return 0;
-      const oldMs = entry.deadlineMs ?? Infinity;
-      if (!conditions.every((condition) => EXPIRE_CONDITIONS[condition]!(oldMs, deadlineMs))) return 0;
-      view.set(key, { value: entry.value, deadlineMs });
-      return 1;
+      const isAllowed = conditions.every((condition) =>
+        EXPIRE_CONDITIONS[condition]!(view.deadlineMsOf(key) ?? Infinity, deadlineMs),
+      );
+      return Number(isAllowed && view.replaceDeadline(key, deadlineMs));
     },
+    blind: ([key, time, ...options]) => (options.length > 0 ? undefined : blindTouch(key, unit, time)),
   };
 }
 
@@ -82,14 +94,11 @@ function parseConditions(options: Words): readonly string[] {
 }
 
 function persist(view: View, [key]: Arguments): Reply {
-  const entry = view.get(key);
-  if (entry?.deadlineMs === undefined) return 0;
-  view.set(key, { value: entry.value });
-  return 1;
+  return Number(view.deadlineMsOf(key) !== undefined && view.replaceDeadline(key, undefined));
 }
 
 function timeLeft(view: View, key: Bytes, unitMs: number): Reply {
-  const entry = view.get(key);
-  if (entry === undefined) return NO_KEY;
-  return entry.deadlineMs === undefined ? NO_DEADLINE : Math.round((entry.deadlineMs - view.nowMs) / unitMs);
+  const deadlineMs = view.deadlineMsOf(key);
+  if (deadlineMs === undefined) return view.has(key) ? NO_DEADLINE : NO_KEY;
+  return Math.round((deadlineMs - view.nowMs) / unitMs);
 }

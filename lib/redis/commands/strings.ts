@@ -1,11 +1,15 @@
 import { LIMITS } from '../../base/limits.ts';
-import type { Words } from '../resp/command-parser.ts';
 import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
+import { blindSet } from './blind-writes.ts';
 import {
   type Arguments,
+  type DataCommand,
   type DataCommands,
   type TimeUnit,
-  allKeys,
+  ALL_KEYS,
+  KEYS_OF_PAIRS,
+  READ,
+  WRITE,
   deadlineOf,
   invalidExpireTime,
   parseInteger,
@@ -41,40 +45,62 @@ const SET_OPTIONS: OptionGroups = {
 };
 
 export const STRING_COMMANDS: DataCommands = {
-  get: { arity: 2, run: (view, [key]) => valueOf(view, key) },
-  mget: { arity: -2, keys: allKeys, run: (view, keys) => keys.map((key) => valueOf(view, key)) },
-  strlen: { arity: 2, run: (view, [key]) => valueOf(view, key)?.length ?? 0 },
-  set: { arity: -3, run: set },
-  setex: { arity: 4, run: (view, [key, time, value], name) => set(view, [key, value, 'EX', time], name) },
-  psetex: { arity: 4, run: (view, [key, time, value], name) => set(view, [key, value, 'PX', time], name) },
-  getset: { arity: 3, run: (view, [key, value], name) => set(view, [key, value, 'GET'], name) },
-  setnx: { arity: 3, run: setAllIfNew },
-  mset: { arity: -3, keys: keysOfPairs, run: setAll },
-  msetnx: { arity: -3, keys: keysOfPairs, run: setAllIfNew },
-  getex: { arity: -2, run: getAndExpire },
-  getdel: { arity: 2, run: getAndDelete },
-  append: { arity: 3, run: append },
+  get: { arity: 2, flags: READ, run: (view, [key]) => valueOf(view, key) },
+  mget: {
+    arity: -2,
+    flags: ['readonly', 'divisible'],
+    keys: ALL_KEYS,
+    run: (view, keys) => keys.map((key) => valueOf(view, key)),
+  },
+  strlen: { arity: 2, flags: READ, run: (view, [key]) => valueOf(view, key)?.length ?? 0 },
+  set: {
+    arity: -3,
+    flags: WRITE,
+    run: set,
+    blind: ([key, value, ...options]) => blindSet(key, value, options),
+  },
+  setex: setFor('EX'),
+  psetex: setFor('PX'),
+  getset: { arity: 3, flags: WRITE, run: (view, [key, value], name) => set(view, [key, value, 'GET'], name) },
+  setnx: { arity: 3, flags: WRITE, run: setAllIfNew },
+  mset: { arity: -3, flags: WRITE, keys: KEYS_OF_PAIRS, run: setAll },
+  msetnx: { arity: -3, flags: WRITE, keys: KEYS_OF_PAIRS, run: setAllIfNew },
+  getex: { arity: -2, flags: WRITE, run: getAndExpire },
+  getdel: { arity: 2, flags: WRITE, run: getAndDelete },
+  append: { arity: 3, flags: WRITE, run: append },
 };
 
 function valueOf(view: View, key: Bytes): Bytes | null {
   return view.get(key)?.value ?? null;
 }
 
-/** A plain SET does not read its key, so that it conflicts with no other write. */
+function setFor(unit: TimeUnit): DataCommand {
+  return {
+    arity: 4,
+    flags: WRITE,
+    run: (view, [key, time, value], name) => set(view, [key, value, unit, time], name),
+    blind: ([key, time, value]) => blindSet(key, value, [unit, time]),
+  };
+}
+
+/**
+ * SET key value [NX | XX | IFEQ value] [GET] [EX seconds | PX ms | EXAT seconds | PXAT ms | KEEPTTL]
+ *
+ * A plain SET does not read its key, so that it conflicts with no other write.
+ */
 function set(view: View, [key, value, ...rest]: Arguments, name: string): Reply {
   const { condition, lifetime, get } = parseOptions(rest, SET_OPTIONS);
-  const deadlineMs =
-    lifetime?.name === 'KEEPTTL' ? view.get(key)?.deadlineMs : deadlineIn(view, lifetime, name);
-  const before = (condition ?? get) === undefined ? null : valueOf(view, key);
-  const isAllowed = condition === undefined || holds(condition, before);
+  const deadlineMs = lifetime?.name === 'KEEPTTL' ? view.deadlineMsOf(key) : deadlineIn(view, lifetime, name);
+  const before = get === undefined ? null : valueOf(view, key);
+  const isAllowed = condition === undefined || holds(view, key, condition);
   if (isAllowed) view.set(key, { value, deadlineMs });
   if (get !== undefined) return before;
   return isAllowed ? OK : null;
 }
 
-function holds({ name, value }: Option, present: Bytes | null): boolean {
-  if (name === 'IFEQ') return present === value;
-  return name === 'NX' ? present === null : present !== null;
+function holds(view: View, key: Bytes, { name, value }: Option): boolean {
+  if (name === 'IFEQ') return valueOf(view, key) === value;
+  return name === 'NX' ? !view.has(key) : view.has(key);
 }
 
 function parseOptions(words: Bytes[], groups: OptionGroups): SetOptions {
@@ -100,10 +126,6 @@ function deadlineIn(view: View, lifetime: Option | undefined, name: string): num
   return deadlineOf(view, amount, lifetime.name as TimeUnit, name);
 }
 
-function keysOfPairs(args: Words): Words {
-  return args.filter((_, index) => index % 2 === 0);
-}
-
 function setAll(view: View, args: Arguments, name: string): Reply {
   if (args.length % 2 !== 0) throw wrongArity(name);
   for (let index = 0; index < args.length; index += 2) view.set(args[index]!, { value: args[index + 1]! });
@@ -112,18 +134,19 @@ function setAll(view: View, args: Arguments, name: string): Reply {
 
 function setAllIfNew(view: View, args: Arguments, name: string): Reply {
   if (args.length % 2 !== 0) throw wrongArity(name);
-  if (keysOfPairs(args).some((key) => view.get(key) !== undefined)) return 0;
+  if (args.some((key, index) => index % 2 === 0 && view.has(key))) return 0;
   setAll(view, args, name);
   return 1;
 }
 
+/** GETEX key [EX seconds | PX ms | EXAT seconds | PXAT ms | PERSIST] */
 function getAndExpire(view: View, [key, ...rest]: Arguments, name: string): Reply {
   const { lifetime } = parseOptions(rest, GETEX_OPTIONS);
   const deadlineMs = deadlineIn(view, lifetime, name);
   const entry = view.get(key);
   if (entry === undefined) return null;
   if (lifetime !== undefined && (deadlineMs ?? entry.deadlineMs) !== undefined) {
-    view.set(key, { value: entry.value, deadlineMs });
+    view.replaceDeadline(key, deadlineMs);
   }
   return entry.value;
 }

@@ -1,3 +1,4 @@
+import type { Words } from '../resp/command-parser.ts';
 import type { Bytes } from '../resp/reply.ts';
 
 const NAME_LENGTH_MAX = 64;
@@ -10,6 +11,17 @@ const FAMILIES: Readonly<Record<string, RegExp>> = {
   streams: /^x/,
   'pub/sub': /^(s?publish|pubsub|[ps]?(un)?subscribe)$/,
 };
+
+const FEATURE_PROBES = [
+  /^client (maint_notifications|capa|list)$/i,
+  /^(cluster|sentinel|module|slowlog|latency) /i,
+  /^subscribe __Booksleeve_MasterChanged$/i,
+];
+
+/** Returns true for a command that clients and monitors try by themselves, and can do without. */
+export function isFeatureProbe([name, first = '']: Words): boolean {
+  return FEATURE_PROBES.some((probe) => probe.test(`${name} ${first}`));
+}
 
 /** Returns the error for a command that the gateway lacks. Libraries recognize it by its first words. */
 export function unknownCommand(name: string): Bytes {

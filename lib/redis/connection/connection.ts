@@ -1,148 +1,278 @@
 /** Serves one client: reads its commands, runs them in their order, and writes the replies. */
 import type { Socket } from 'node:net';
+import { Broadcast } from '../../base/async/broadcast.ts';
 import { messageOf } from '../../base/errors.ts';
-import { OutcomeUnknown } from '../../client/index.ts';
-import { MIB } from '../../base/limits.ts';
+import { KIB, MIB } from '../../base/limits.ts';
+import type { Timer } from '../../env/time/clock.ts';
+import { Caller } from '../caller.ts';
+import { nameOf } from '../commands/command.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { type Words, CommandParser, sizeOfWords } from '../resp/command-parser.ts';
-import { type Bytes, type Reply, ReplyError, encodeReply } from '../resp/reply.ts';
-import type { Session } from './session.ts';
-import { executeCommand, executePipeline, joinsPipeline } from './dispatch.ts';
+import { type Words, sizeOfWords } from '../resp/command-parser.ts';
+import { type Reply, encodeReply, isErrorReply } from '../resp/reply.ts';
+import { executeCommand, executePipeline, joinsPipeline } from '../session/dispatch.ts';
+import { Session, type Shared } from '../session/session.ts';
+import { CommandInbox } from './command-inbox.ts';
+import type { MemoryBudget, MemoryHolder } from './memory-budget.ts';
+import type { PartingWrites } from './parting-writes.ts';
+import { ReplyOutbox } from './reply-outbox.ts';
 
-/** While a command runs, the connection reads at most this far ahead. */
-const READ_AHEAD_BYTES = MIB;
+export interface ConnectionParts extends Shared {
+  readonly timeoutMs: number;
+  readonly budget: MemoryBudget;
+  readonly partingWrites: PartingWrites;
+}
+
 const PIPELINE_COMMANDS_MAX = 512;
 const PIPELINE_BYTES_MAX = MIB;
+/** A connection that holds less than this goes on reading while the gateway's memory is full. */
+const SMALL_BYTES = 16 * KIB;
+/** A client that closes its side after waiting this long for a reply has given up. */
+const GIVE_UP_MS_MIN = 400;
 /** A client gets this long to read the last replies of a connection that the gateway ends. */
 const LINGER_MS = 5_000;
+/** A client is least likely to send just after a burst of commands, or when it has long been idle. */
+const AFTER_BURST_MS = 5;
+const LONG_IDLE_MS = 1_000;
 
-export class Connection {
+export class Connection implements MemoryHolder {
   readonly #socket: Socket;
+  readonly #parts: ConnectionParts;
   readonly #session: Session;
-  readonly #parser = new CommandParser();
-  /** What the parser has given beyond the end of the last pipeline. */
-  #lookahead: Words | ReplyError | undefined;
+  readonly #inbox = new CommandInbox();
+  readonly #outbox: ReplyOutbox;
+  readonly #relieved = new Broadcast();
+  readonly #ended = Promise.withResolvers<void>();
   #isServing = false;
-  /** The replies that wait for a full socket. The socket would keep a costly record for each small write. */
-  readonly #backlog: Bytes[] = [];
-  #backlogBytes = 0;
+  #running: readonly Words[] = [];
+  #runningBytes = 0;
+  /** The rows that the running commands have read. */
+  #rowBytes = 0;
+  /** When the running commands started, or the connection became idle. */
+  #startedMs: number;
+  #hasInputEnded = false;
+  /** This is set once the gateway drains. */
+  #drainTimer: Timer | undefined;
 
-  constructor(socket: Socket, session: Session) {
+  constructor(socket: Socket, id: number, parts: ConnectionParts) {
     this.#socket = socket;
-    this.#session = session;
+    this.#parts = parts;
+    this.#outbox = new ReplyOutbox(socket);
+    this.#startedMs = parts.clock.monotonicMs();
+    const caller = new Caller(parts.clock, parts.timeoutMs, (bytes) => {
+      this.#rowBytes = bytes;
+      this.#account();
+    });
+    this.#session = new Session(parts, id, caller);
+    parts.budget.add(this);
     socket.on('data', (chunk: Buffer) => this.#receive(chunk));
-    socket.on('drain', () => this.#flush());
-    socket.on('end', () => void this.#serve());
+    socket.on('drain', () => this.resume());
+    socket.on('end', () => this.#onInputEnd());
+    socket.on('close', () => this.#onClose());
     // A client may vanish at any time. Its socket then closes by itself.
     socket.on('error', () => {});
   }
 
-  /** Ends the connection after the command that is running. */
+  /** Resolves when the socket is closed, and no command runs any more. */
+  get ended(): Promise<void> {
+    return this.#ended.promise;
+  }
+
+  /** Ends the connection at a quiet moment, so that a pool sees the end before it uses the connection again. */
+  drain(): void {
+    this.#endIfQuietIn(this.#startedMs + LONG_IDLE_MS - this.#parts.clock.monotonicMs());
+  }
+
+  /** Ends the connection after the commands that are running. */
   end(): void {
     this.#session.isEnding = true;
     this.#socket.once('finish', () => this.#socket.destroy());
     void this.#serve();
   }
 
+  resume(): void {
+    this.#account();
+    this.#relieved.fire();
+  }
+
+  evict(reason: string): void {
+    this.#parts.stats.counts.evictedConnections += 1;
+    this.#parts.warn(`closed a connection: ${reason}`);
+    this.#hangUp();
+    this.#socket.destroy();
+  }
+
   #receive(chunk: Buffer): void {
     if (this.#session.isEnding) return;
-    this.#parser.push(chunk.toString('latin1'));
-    if (this.#isServing && this.#parser.unreadBytes > READ_AHEAD_BYTES) this.#socket.pause();
+    this.#parts.stats.counts.receivedBytes += chunk.length;
+    this.#inbox.push(chunk.toString('latin1'), this.#parts.clock.monotonicMs());
     void this.#serve();
+    this.#account();
+  }
+
+  #onInputEnd(): void {
+    if (this.#hasInputEnded) return;
+    this.#hasInputEnded = true;
+    if (!this.#isServing) return void this.#serve();
+    if (this.#isStalled()) return this.#hangUp();
+    const waiting = this.#session.isEnding ? [] : this.#inbox.peekAll(GATEWAY_LIMITS.commandBytesMax);
+    this.#parts.partingWrites.add(this, [
+      ...this.#running,
+      ...(this.#session.multi?.commands ?? []),
+      ...waiting,
+    ]);
+  }
+
+  /** A client that has sent and left gets its commands run, as in Redis, but only until one has to wait. */
+  #onClose(): void {
+    this.#onInputEnd();
+    this.resume();
+    if (!this.#isServing) this.#finish();
+    else if (this.#isStalled()) this.#hangUp();
+    else this.#parts.clock.setTimer(GIVE_UP_MS_MIN, () => this.#onClose());
+  }
+
+  #isStalled(): boolean {
+    return this.#parts.clock.monotonicMs() - this.#startedMs >= GIVE_UP_MS_MIN;
+  }
+
+  #hangUp(): void {
+    this.#session.isEnding = true;
+    this.#session.caller.hangUp();
   }
 
   async #serve(): Promise<void> {
     if (this.#isServing) return;
     this.#isServing = true;
-    const session = this.#session;
     try {
       for (let commands = this.#take(); commands.length > 0; commands = this.#take()) {
+        if (!this.#parts.partingWrites.isEmpty) await this.#waitForPartingWrites();
         await this.#execute(commands);
       }
+      if (this.#inbox.error !== undefined && !this.#session.isEnding) this.#fail(this.#inbox.error.message);
     } catch (error) {
-      // An error reply would say that a write has not happened. A closed connection leaves that open.
-      if (error instanceof ReplyError) this.#send({ error: error.message });
-      this.#giveUp(error instanceof OutcomeUnknown ? 'the outcome of a write is unknown' : messageOf(error));
+      this.#fail(`ERR outcome-unknown: the gateway has failed: ${messageOf(error)}`);
     }
     this.#isServing = false;
-    this.#socket.resume();
-    if (!session.isEnding && !this.#socket.readableEnded) return;
-    this.#flush();
-    const linger = session.shared.clock.setTimer(LINGER_MS, () => this.#socket.destroy());
-    this.#socket.end().once('close', () => linger.cancel());
+    this.#account();
+    if (this.#session.isEnding || this.#hasInputEnded) this.#finish();
+    else if (this.#drainTimer !== undefined) this.#endIfQuietIn(AFTER_BURST_MS);
   }
 
   /** Returns the next command with those that can run together with it, or nothing if there is none. */
   #take(): readonly Words[] {
-    if (this.#session.isEnding) return [];
-    const first = this.#lookahead ?? this.#parse();
-    this.#lookahead = undefined;
-    if (first instanceof ReplyError) throw first;
-    if (first === undefined) return [];
-    const commands = [first];
-    if (!joinsPipeline(this.#session, first)) return commands;
-    for (
-      let bytes = sizeOfWords(first);
-      bytes < PIPELINE_BYTES_MAX && commands.length < PIPELINE_COMMANDS_MAX;
+    const session = this.#session;
+    const { commandBytesMax, commandBytesBeforeAuthMax } = GATEWAY_LIMITS;
+    const bytesMax = session.isAuthenticated ? commandBytesMax : commandBytesBeforeAuthMax;
+    const commands: Words[] = [];
+    this.#runningBytes = 0;
+    while (
+      !session.isEnding &&
+      commands.length < PIPELINE_COMMANDS_MAX &&
+      this.#runningBytes < PIPELINE_BYTES_MAX
     ) {
-      const next = this.#parse();
-      if (next === undefined || next instanceof ReplyError || !joinsPipeline(this.#session, next)) {
-        this.#lookahead = next;
-        break;
-      }
-      commands.push(next);
-      bytes += sizeOfWords(next);
+      const next = this.#inbox.peek(bytesMax);
+      if (next === undefined) break;
+      const joins = joinsPipeline(session, next.words);
+      if (!joins && commands.length > 0) break;
+      if (commands.length === 0) session.caller.noteArrival(next.arrivalMs);
+      commands.push(this.#inbox.take());
+      this.#runningBytes += sizeOfWords(next.words);
+      if (!joins) break;
+    }
+    this.#startedMs = this.#parts.clock.monotonicMs();
+    this.#running = commands;
+    if (session.multi !== undefined && commands.some((words) => nameOf(words) === 'exec')) {
+      this.#running = session.multi.commands;
+      this.#runningBytes = session.multi.bytes;
     }
     return commands;
   }
 
-  /** Returns the parser's error instead of throwing it, because the commands before it still have to run. */
-  #parse(): Words | ReplyError | undefined {
-    const { commandBytesMax, commandBytesBeforeAuthMax } = GATEWAY_LIMITS;
-    try {
-      const words = this.#parser.next(
-        this.#session.isAuthenticated ? commandBytesMax : commandBytesBeforeAuthMax,
-      );
-      // A web page can post to a local port, and the lines of its body would pass for commands.
-      const isHttp = words !== undefined && /^(post|host:)$/i.test(words[0]!);
-      return isHttp ? new ReplyError("ERR this port speaks Redis' protocol, not HTTP") : words;
-    } catch (error) {
-      if (error instanceof ReplyError) return error;
-      throw error;
-    }
+  async #waitForPartingWrites(): Promise<void> {
+    const ends = this.#parts.partingWrites.aheadOf(this, this.#running);
+    if (ends.length > 0) await this.#session.caller.delay(Promise.all(ends));
   }
 
+  /** A pipeline that is refused as a whole is halved. */
   async #execute(commands: readonly Words[]): Promise<void> {
     const session = this.#session;
-    const replies = commands.length > 1 ? await executePipeline(session, commands) : undefined;
-    if (replies !== undefined) return this.#send(...replies);
-    for (const words of commands) {
-      if (!session.isEnding) this.#send(await executeCommand(session, words));
-    }
-  }
-
-  /** Many clients send a whole pipeline before they read, so a full socket must not stop the commands. */
-  #send(...replies: readonly Reply[]): void {
-    const socket = this.#socket;
-    if (!socket.writable) return;
-    if (this.#backlogBytes > GATEWAY_LIMITS.outputBytesMax) {
-      this.#giveUp(`its client has not read ${GATEWAY_LIMITS.outputBytesMax} bytes of replies`);
-      socket.destroy();
+    const { budget, clock } = this.#parts;
+    // Many clients send a whole pipeline before they read, so a full socket alone must not stop the commands.
+    while (budget.isFull && this.#socket.writableNeedDrain) await this.#relieved.next();
+    const startMs = clock.monotonicMs();
+    const replies =
+      commands.length === 1
+        ? [await executeCommand(session, commands[0]!)]
+        : await executePipeline(session, commands);
+    if (replies === undefined) {
+      await this.#execute(commands.slice(0, commands.length >> 1));
+      await this.#execute(commands.slice(commands.length >> 1));
       return;
     }
-    const encoded = replies.map((reply) => encodeReply(reply, this.#session.version));
-    this.#backlog.push(...encoded);
-    this.#backlogBytes += sizeOfWords(encoded);
-    if (!socket.writableNeedDrain) this.#flush();
+    this.#rowBytes = 0;
+    session.replyBytes = 0;
+    this.#send(replies);
+    this.#count(commands, replies, clock.monotonicMs() - startMs);
   }
 
-  #flush(): void {
-    this.#backlogBytes = 0;
-    if (this.#backlog.length > 0) this.#socket.write(this.#backlog.splice(0).join(''), 'latin1');
+  #send(replies: readonly Reply[]): void {
+    if (!this.#socket.writable) return;
+    if (this.#outbox.backlogBytes > GATEWAY_LIMITS.outputBytesMax) {
+      return this.evict(`its client has not read ${GATEWAY_LIMITS.outputBytesMax} bytes of replies`);
+    }
+    const encoded = replies.map((reply) => encodeReply(reply, this.#session.version)).join('');
+    this.#parts.stats.counts.sentBytes += encoded.length;
+    this.#outbox.send(encoded);
+    this.#account();
   }
 
-  #giveUp(reason: string): void {
+  #count(commands: readonly Words[], replies: readonly Reply[], durationMs: number): void {
+    const { stats, commands: known } = this.#parts;
+    for (const [index, words] of commands.entries()) {
+      const name = nameOf(words);
+      const hasFailed = isErrorReply(replies[index]!);
+      if (hasFailed) stats.counts.errorReplies += 1;
+      if (known.has(name)) stats.noteCall(name, durationMs / commands.length, hasFailed);
+    }
+  }
+
+  /** Tells the budget what this connection holds, and stops or resumes reading. */
+  #account(): void {
+    const { budget } = this.#parts;
+    const inputBytes = this.#inbox.heldBytes;
+    const workBytes = this.#runningBytes + this.#rowBytes + this.#session.heldBytes;
+    const bytes = inputBytes + workBytes + this.#outbox.heldBytes;
+    budget.note(this, bytes);
+    const isFarAhead = this.#isServing && inputBytes > GATEWAY_LIMITS.readAheadBytes;
+    if (isFarAhead || (budget.isFull && bytes > SMALL_BYTES)) this.#socket.pause();
+    else if (this.#socket.isPaused()) this.#socket.resume();
+  }
+
+  #endIfQuietIn(delayMs: number): void {
+    this.#drainTimer?.cancel();
+    this.#drainTimer = this.#parts.clock.setTimer(delayMs, () =>
+      // Input that is already there gets its turn first.
+      this.#parts.clock.defer(() => {
+        if (!this.#isServing && this.#inbox.heldBytes === 0 && !this.#session.isInTransaction) this.end();
+      }),
+    );
+  }
+
+  #fail(error: string): void {
+    this.#send([{ error }]);
     this.#session.isEnding = true;
-    this.#session.shared.warnOnce(`closed a connection: ${reason}`);
+    this.#parts.warn(`closed a connection: ${error}`);
+  }
+
+  #finish(): void {
+    this.#parts.partingWrites.remove(this);
+    if (this.#socket.destroyed) {
+      this.#parts.budget.remove(this);
+      this.#ended.resolve();
+    }
+    if (!this.#socket.writable) return;
+    this.#outbox.flush();
+    const linger = this.#parts.clock.setTimer(LINGER_MS, () => this.#socket.destroy());
+    this.#socket.end().once('close', () => linger.cancel());
   }
 }

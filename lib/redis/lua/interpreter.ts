@@ -1,18 +1,11 @@
 /** Runs Lua 5.1 on a view. No other module knows the library that does so. */
 import { LuaWasmEngine, type ReplyValue } from 'lua-redis-wasm';
-import { LIMITS } from '../../base/limits.ts';
-import { nameOf, fitsArity } from '../commands/command.ts';
-import { DATA_COMMANDS, runCommand } from '../commands/data-commands.ts';
-import { unknownCommand } from '../commands/unsupported.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../resp/command-parser.ts';
 import { type Bytes, type Reply, isErrorReply } from '../resp/reply.ts';
-import { sizeOfReply } from '../transactions/evaluate.ts';
 import type { Interpreter, View } from '../transactions/view.ts';
 import { onlyCompiled } from './script-cache.ts';
+import { runFromScript } from './script-calls.ts';
 
-const NOT_IN_SCRIPTS =
-  /^(eval|evalsha|script|multi|exec|discard|(un)?watch|select|keys|scan|dbsize|flush(db|all))$/;
 const REDIS_PROPERTIES = {
   REDIS_VERSION: { value: '7.2.4' },
   REDIS_VERSION_NUM: { value: 0x070204 },
@@ -41,24 +34,6 @@ export async function loadInterpreter(): Promise<Interpreter> {
       ? reply
       : { error: `ERR Error compiling script (new function): ${bytesOf(compiled.err)}` };
   };
-}
-
-function runFromScript(view: View, words: Words): Reply {
-  if (words.length === 0) return { error: 'ERR Please specify at least one argument for this call' };
-  const name = nameOf(words);
-  const command = DATA_COMMANDS.get(name);
-  if (command === undefined || NOT_IN_SCRIPTS.test(name)) {
-    const error = NOT_IN_SCRIPTS.test(name)
-      ? `ERR '${name}' is not allowed from script`
-      : unknownCommand(name);
-    view.refusals.add(error);
-    return { error };
-  }
-  if (!fitsArity(command, words)) return { error: 'ERR Wrong number of args calling command from script' };
-  const reply = runCommand(view, words);
-  return sizeOfReply(reply) > LIMITS.valueBytesMax
-    ? { error: 'ERR the reply is too large for a script' }
-    : reply;
 }
 
 /** Commands on a view give only the replies of RESP2. */

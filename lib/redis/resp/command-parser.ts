@@ -23,9 +23,11 @@ export class CommandParser {
   /** The length of the word whose header has been read. */
   #wordLength: number | undefined;
 
-  /** The number of bytes that wait for `next`. */
-  get unreadBytes(): number {
-    return this.#input.length;
+  /** The size of the unread input, and of the words that wait for the rest of their command. */
+  get heldBytes(): number {
+    if (this.#missingCount <= 0) return this.#input.length;
+    const announcedBytes = this.#missingCount * WORD_BYTES + (this.#wordLength ?? 0);
+    return this.#input.length + this.#commandBytes - announcedBytes;
   }
 
   push(chunk: Bytes): void {

@@ -14,6 +14,7 @@ export type Reply =
   | { readonly error: Bytes }
   | { readonly double: number }
   | { readonly map: readonly (readonly [Reply, Reply])[] }
+  | { readonly set: Reply[] }
   | { readonly isNullArray: true };
 
 export type RespVersion = 2 | 3;
@@ -31,6 +32,19 @@ export function isErrorReply(reply: Reply): reply is { readonly error: Bytes } {
   return typeof reply === 'object' && reply !== null && 'error' in reply;
 }
 
+/** Returns about how many bytes a reply holds. */
+export function sizeOfReply(reply: Reply): number {
+  if (typeof reply === 'string') return reply.length;
+  if (typeof reply !== 'object' || reply === null) return 1;
+  if (Array.isArray(reply)) return reply.reduce<number>((bytes, item) => bytes + sizeOfReply(item), 0);
+  if ('map' in reply) return sizeOfReply(reply.map.flat());
+  return 'set' in reply ? sizeOfReply(reply.set) : 1;
+}
+
+export function formatDouble(number: number): Bytes {
+  return String(number).replace('Infinity', 'inf').toLowerCase();
+}
+
 export function encodeReply(reply: Reply, version: RespVersion): Bytes {
   const isResp3 = version === 3;
   if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`;
@@ -42,9 +56,10 @@ export function encodeReply(reply: Reply, version: RespVersion): Bytes {
   if ('error' in reply) return `-${oneLine(reply.error)}\r\n`;
   if ('isNullArray' in reply) return isResp3 ? '_\r\n' : '*-1\r\n';
   if ('double' in reply) {
-    const text = String(reply.double).replace('Infinity', 'inf').toLowerCase();
+    const text = formatDouble(reply.double);
     return isResp3 ? `,${text}\r\n` : encodeReply(text, version);
   }
+  if ('set' in reply) return `${isResp3 ? '~' : '*'}${reply.set.length}\r\n${encodeAll(reply.set, version)}`;
   const items = reply.map.flat();
   return isResp3 ? `%${reply.map.length}\r\n${encodeAll(items, version)}` : encodeReply(items, version);
 }

@@ -1,122 +1,165 @@
-/** Reads and writes the rows of one numbered database through the client. */
+/** Reads and writes the rows of one numbered database. */
+import { LIMITS } from '../../base/limits.ts';
 import {
-  type Client,
-  OutcomeUnknown,
-  PositionLost,
+  type BatchWritten,
+  type CallOptions,
+  type KeysDocument,
+  type KeysOptions,
   PreconditionFailed,
+  type ReadValue,
   isShiplogError,
 } from '../../client/index.ts';
-import { LIMITS } from '../../base/limits.ts';
+import type { BlindWrite } from '../commands/blind-writes.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/command-parser.ts';
 import { type Bytes, bytesOfText } from '../resp/reply.ts';
 import { type Evaluation, Overtaxed } from '../transactions/evaluate.ts';
-import type { Item, Rows, StoredItem } from '../transactions/view.ts';
+import type { Rows, StoredItem } from '../transactions/view.ts';
+import { blindOperation, conditionalOperations } from './batch-operations.ts';
+import type { Cluster, Operation } from './cluster.ts';
 import { KeyLayout } from './key-layout.ts';
 
-const REPEATS_MAX = 2;
+export interface ReadRequest {
+  readonly keys: Words;
+  readonly needsValues: boolean;
+  /** If false, keys that one request can't read are refused. */
+  readonly allowsParts: boolean;
+  /** Hears how many bytes have been read so far. */
+  readonly hold?: (bytes: number) => void;
+}
+
+export interface FetchedRows extends Rows {
+  /** True if one request has read all rows, so that they are of one position. */
+  readonly isSnapshot: boolean;
+}
+
+type Entry = Omit<ReadValue, 'value'> & { readonly value?: Uint8Array };
 
 export class Database {
-  readonly client: Client;
+  readonly cluster: Cluster;
   readonly layout: KeyLayout;
 
-  constructor(client: Client, prefix: string) {
-    this.client = client;
+  constructor(cluster: Cluster, prefix: string) {
+    this.cluster = cluster;
     this.layout = new KeyLayout(prefix);
   }
 
+  /** The calls of one turn of the event loop share a request. */
+  async get(key: Bytes): Promise<Bytes | undefined> {
+    const entry = await this.cluster.read((client) => client.entryBytes(this.layout.storedKey(key)));
+    return entry && this.layout.valueIn(key, entry.value);
+  }
+
   /** @throws Overtaxed if the keys or their values are too many. */
-  async read(keys: Words): Promise<Rows> {
-    checkKeyCount(keys.length);
+  async read(request: ReadRequest, options: CallOptions): Promise<FetchedRows> {
+    const { keys, needsValues, allowsParts, hold } = request;
+    checkKeyCount(keys.length, allowsParts ? LIMITS.batchOperationsMax : LIMITS.readKeysMax);
     const items = new Map<Bytes, StoredItem | undefined>();
+    let partSize: number = LIMITS.readKeysMax;
+    let bytes = 0;
     let earliestDeadlineMs = Infinity;
-    for (let start = 0; start < keys.length; start += LIMITS.readKeysMax) {
-      const part = keys.slice(start, start + LIMITS.readKeysMax);
-      const storedKeys = part.map((key) => this.layout.storedKey(key));
-      const entries = await despite(PositionLost, () => this.client.entriesBytes(storedKeys)).catch(rethrow);
-      for (const [index, key] of part.entries()) {
-        const entry = entries[index];
-        const deadlineMs = entry?.expires === undefined ? undefined : Date.parse(entry.expires);
-        items.set(
-          key,
-          entry && { value: this.layout.valueIn(key, entry.value), position: entry.position, deadlineMs },
-        );
-        earliestDeadlineMs = Math.min(earliestDeadlineMs, deadlineMs ?? Infinity);
+    for (let start = 0; start < keys.length;) {
+      const part = keys.slice(start, start + partSize);
+      const entries = await this.#entries(part, needsValues, options).catch((error: unknown) =>
+        allowsParts && part.length > 1 && isTooLarge(error) ? undefined : rethrow(error),
+      );
+      if (entries === undefined) {
+        partSize = Math.ceil(part.length / 2);
+        continue;
       }
+      for (const [index, key] of part.entries()) {
+        const item = this.#itemOf(key, entries[index]);
+        items.set(key, item);
+        bytes += item?.value.length ?? 0;
+        earliestDeadlineMs = Math.min(earliestDeadlineMs, item?.deadlineMs ?? Infinity);
+      }
+      checkReadBytes(bytes);
+      hold?.(bytes);
+      start += part.length;
     }
     // Each of these keys was alive when it was read, so the transaction takes place before its deadline.
-    return { items, nowMs: Math.min(await this.client.now(), earliestDeadlineMs - 1) };
+    const nowMs = Math.min(await this.cluster.nowMs(), earliestDeadlineMs - 1);
+    return { items, nowMs, isSnapshot: keys.length <= partSize };
   }
 
   /**
    * Writes what was worked out on `rows`. Returns false, with nothing written, if a row that was read has changed.
    * @throws Overtaxed if that exceeds a batch.
    */
-  async commit(rows: Rows, { reads, writes }: Evaluation): Promise<boolean> {
-    // One request has read all rows at one position, so a transaction that only reads needs no check.
-    const isOneRead = rows.items.size <= LIMITS.readKeysMax || reads.size === 0;
-    if (writes.size === 0 && isOneRead) return true;
-    const operations = [...new Set([...reads, ...writes.keys()])].map((key) => {
-      const before = reads.has(key) ? rows.items.get(key) : undefined;
-      const condition = before === undefined ? { ifAbsent: true as const } : { ifMatch: before.position };
-      const storedKey = this.layout.storedKey(key);
-      if (!writes.has(key)) return { check: storedKey, ...condition };
-      const item = writes.get(key);
-      const write =
-        item === undefined
-          ? { del: storedKey }
-          : {
-              set: storedKey,
-              value: this.layout.storedValue(key, item.value),
-              ttl: ttlOf(item, before, rows),
-            };
-      return reads.has(key) ? { ...write, ...condition } : write;
-    });
-    checkKeyCount(operations.length);
+  async commit(rows: FetchedRows, evaluation: Evaluation, options: CallOptions): Promise<boolean> {
+    if (evaluation.writes.size === 0 && (rows.isSnapshot || evaluation.reads.size === 0)) return true;
     try {
-      await this.client.batch(operations);
+      await this.#write(conditionalOperations(this.layout, rows, evaluation), options);
       return true;
     } catch (error) {
-      return error instanceof PreconditionFailed ? false : rethrow(error);
+      if (error instanceof PreconditionFailed) return false;
+      throw error;
     }
   }
 
-  count(): Promise<number> {
-    return despite(PositionLost, () => this.client.count({ prefix: this.layout.prefix }));
+  /** @throws Overtaxed if the writes exceed a batch. */
+  async writeBlindly(writes: readonly BlindWrite[], options: CallOptions): Promise<BatchWritten['results']> {
+    const operations = writes.map((write) => blindOperation(this.layout, write));
+    return (await this.#write(operations, options)).results;
   }
 
-  async clear(): Promise<void> {
-    await despite(OutcomeUnknown, () => this.client.clear({ prefix: this.layout.prefix }));
+  /** Resolves when no earlier write of these keys can land any more. */
+  settle(keys: Words, options: CallOptions): Promise<void> {
+    const storedKeys = keys.map((key) => this.layout.storedKey(key));
+    return this.cluster.settle(storedKeys, options);
+  }
+
+  /** Lists stored keys, by default all of this database. */
+  page(options: KeysOptions & CallOptions): Promise<KeysDocument> {
+    return this.cluster.read((client) => client.page({ prefix: this.layout.prefix, ...options }));
+  }
+
+  count(options: CallOptions): Promise<number> {
+    return this.cluster.read((client) => client.count({ prefix: this.layout.prefix, ...options }));
+  }
+
+  #entries(keys: Words, needsValues: boolean, options: CallOptions): Promise<readonly (Entry | undefined)[]> {
+    const storedKeys = keys.map((key) => this.layout.storedKey(key));
+    return this.cluster.read(async (client) => {
+      if (!needsValues) return client.versions(storedKeys, options);
+      if (keys.length > 1) return client.entriesBytes(storedKeys, options);
+      // Without a timeout of its own, the read shares its request with those of other transactions.
+      return [await client.entryBytes(storedKeys[0]!, { signal: options.signal })];
+    });
+  }
+
+  #itemOf(key: Bytes, entry: Entry | undefined): StoredItem | undefined {
+    if (entry === undefined) return undefined;
+    return {
+      value: entry.value === undefined ? '' : this.layout.valueIn(key, entry.value),
+      position: entry.position,
+      deadlineMs: entry.expires === undefined ? undefined : Date.parse(entry.expires),
+    };
+  }
+
+  #write(operations: readonly Operation[], options: CallOptions): Promise<BatchWritten> {
+    checkKeyCount(operations.length, LIMITS.batchOperationsMax);
+    return this.cluster.write(operations, options).catch(rethrow);
   }
 }
 
-/** Repeats a call after an error that a Redis client could do nothing about, such as the news of a restore. */
-export async function despite<Result>(
-  kind: typeof PositionLost,
-  call: () => Promise<Result>,
-): Promise<Result> {
-  for (let repeats = 0; ; repeats += 1) {
-    try {
-      return await call();
-    } catch (error) {
-      if (repeats === REPEATS_MAX || !(error instanceof kind)) throw error;
-    }
-  }
+function checkKeyCount(count: number, countMax: number): void {
+  if (count <= countMax) return;
+  throw new Overtaxed(`ERR nothing was written: got ${count} keys at once, expected at most ${countMax}`);
 }
 
-/** A deadline goes as a lifetime, so that a key never gets less time than its client has asked for. */
-function ttlOf({ deadlineMs }: Item, before: Item | undefined, { nowMs }: Rows): string | undefined {
-  if (deadlineMs === undefined) return undefined;
-  return deadlineMs === before?.deadlineMs ? 'keep' : `${deadlineMs - nowMs}ms`;
-}
-
-function checkKeyCount(count: number): void {
-  if (count <= LIMITS.batchOperationsMax) return;
+function checkReadBytes(bytes: number): void {
+  if (bytes <= GATEWAY_LIMITS.readBytesMax) return;
   throw new Overtaxed(
-    `ERR nothing was written: got ${count} keys at once, expected at most ${LIMITS.batchOperationsMax}`,
+    `ERR nothing was written: the values have more than ${GATEWAY_LIMITS.readBytesMax} bytes`,
   );
 }
 
+function isTooLarge(error: unknown): error is Error {
+  return isShiplogError(error) && error.code.endsWith('too-large');
+}
+
 function rethrow(error: unknown): never {
-  if (!isShiplogError(error) || !error.code.endsWith('too-large')) throw error;
+  if (!isTooLarge(error)) throw error;
   throw new Overtaxed(bytesOfText(`ERR nothing was written: ${error.message}`), { cause: error });
 }

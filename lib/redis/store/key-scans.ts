@@ -1,19 +1,17 @@
-/**
- * SCAN and KEYS. A listing goes through the ordinary keys in their order, and then through the hashed ones.
- * Clients take a cursor for a number, which can't hold a key. So the gateway remembers what each cursor stands for.
- */
-import { PositionLost } from '../../client/index.ts';
+/** Lists keys for SCAN and KEYS: first the ordinary keys in their order, and then the hashed ones. */
+import type { CallOptions } from '../../client/index.ts';
+import { Glob } from '../commands/glob.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { type Words, sizeOfWords } from '../resp/command-parser.ts';
-import { type Bytes, type Reply, ReplyError, bytesOfText } from '../resp/reply.ts';
-import { type Arguments, parseInteger, syntaxError } from '../commands/command.ts';
-import type { Random } from '../../env/random.ts';
-import { type Database, despite } from './database.ts';
-import { Glob } from './glob.ts';
+import { sizeOfWords } from '../resp/command-parser.ts';
+import { type Bytes, ReplyError, bytesOfText } from '../resp/reply.ts';
+import type { Listing, ListingRequest } from '../transactions/view.ts';
+import type { Database } from './database.ts';
+import { type Place, START, type ScanCursors } from './scan-cursors.ts';
 
-interface Place {
-  readonly isHashed: boolean;
-  readonly after?: string;
+/** Says how a listing waits for each page, and hears how many bytes it has gathered. */
+export interface ListingReader {
+  read<Result>(start: (options: CallOptions) => Promise<Result>): Promise<Result>;
+  hold(bytes: number): void;
 }
 
 interface Page {
@@ -21,77 +19,58 @@ interface Page {
   readonly next: Place | undefined;
 }
 
-const START: Place = { isHashed: false };
 /** COUNT is only a hint, and a small page would cost as much as this one. */
 const PAGE_KEYS = 1_000;
 
 export class KeyScans {
-  readonly #places = new Map<string, Place>();
-  #lastCursor: number;
+  readonly #database: Database;
+  readonly #cursors: ScanCursors;
 
-  constructor(random: Random) {
-    // With a random start, the cursor of another gateway or of an earlier process is not mistaken for an own one.
-    this.#lastCursor = Math.floor(random.uniform() * 2 ** 48);
+  constructor(database: Database, cursors: ScanCursors) {
+    this.#database = database;
+    this.#cursors = cursors;
   }
 
-  async scan(database: Database, [cursor, ...options]: Arguments): Promise<Reply> {
-    const place = cursor === '0' ? START : this.#places.get(cursor);
-    if (place === undefined) throw new ReplyError('ERR invalid cursor');
-    const { pattern, type } = parseOptions(options);
-    if (type !== 'string') return ['0', []];
-    const { keys, next } = await pageAt(database, new Glob(pattern), place);
-    return [next === undefined ? '0' : this.#cursorOf(next), keys];
+  async list({ cursor, pattern, type = 'string' }: ListingRequest, reader: ListingReader): Promise<Listing> {
+    const glob = new Glob(pattern);
+    if (cursor === undefined) return { cursor: '0', keys: await this.#allKeys(glob, reader) };
+    const { keys, next } = await reader.read(async (options) =>
+      this.#pageAt(await this.#cursors.placeOf(cursor, options), glob, options),
+    );
+    if (type !== 'string') return { cursor: '0', keys: [] };
+    return { cursor: next === undefined ? '0' : await this.#cursors.cursorOf(next), keys };
   }
 
-  #cursorOf(place: Place): string {
-    this.#lastCursor += 1;
-    this.#places.set(String(this.#lastCursor), place);
-    this.#places.delete(String(this.#lastCursor - GATEWAY_LIMITS.cursorsMax));
-    return String(this.#lastCursor);
+  async #allKeys(glob: Glob, reader: ListingReader): Promise<Bytes[]> {
+    const keys: Bytes[] = [];
+    let bytes = 0;
+    for (let place: Place | undefined = START; place !== undefined;) {
+      const page: Page = await reader.read((options) => this.#pageAt(place!, glob, options));
+      bytes += sizeOfWords(page.keys);
+      if (bytes > GATEWAY_LIMITS.outputBytesMax) throw new ReplyError('ERR too many keys match: use SCAN');
+      reader.hold(bytes);
+      keys.push(...page.keys);
+      place = page.next;
+    }
+    return keys;
   }
-}
 
-export async function matchingKeys(database: Database, pattern: Bytes): Promise<Reply> {
-  const glob = new Glob(pattern);
-  const keys: Bytes[] = [];
-  let bytes = 0;
-  for (let place: Place | undefined = START; place !== undefined;) {
-    const page: Page = await pageAt(database, glob, place);
-    bytes += sizeOfWords(page.keys);
-    if (bytes > GATEWAY_LIMITS.outputBytesMax) throw new ReplyError('ERR too many keys match: use SCAN');
-    keys.push(...page.keys);
-    place = page.next;
+  async #pageAt({ isHashed, after }: Place, glob: Glob, options: CallOptions): Promise<Page> {
+    const { layout } = this.#database;
+    const range = isHashed
+      ? ({ prefix: layout.hashedPrefix, values: true, bytes: 'base64' } as const)
+      : { prefix: layout.prefix + glob.prefix };
+    const page = await this.#database.page({ ...range, after, limit: PAGE_KEYS, ...options });
+    const keys = page.keys
+      .filter(({ key }) => key.startsWith(layout.hashedPrefix) === isHashed)
+      .map(({ key, value, base64 }) => {
+        if (!isHashed) return bytesOfText(key.slice(layout.prefix.length));
+        return layout.keyIn(base64 === undefined ? Buffer.from(value!) : Buffer.from(base64, 'base64'));
+      })
+      .filter((key) => glob.matches(key));
+    if (page.next !== undefined) return { keys, next: { isHashed, after: page.next } };
+    if (isHashed) return { keys, next: undefined };
+    const hashed = await this.#pageAt({ isHashed: true }, glob, options);
+    return { keys: [...keys, ...hashed.keys], next: hashed.next };
   }
-  return keys;
-}
-
-function parseOptions(words: Words): { pattern: Bytes; type: string } {
-  const options = { pattern: '*', type: 'string' };
-  for (let index = 0; index < words.length; index += 2) {
-    const [name, value] = [words[index]!.toUpperCase(), words[index + 1]];
-    if (value === undefined) throw syntaxError();
-    if (name === 'MATCH') options.pattern = value;
-    else if (name === 'TYPE') options.type = value.toLowerCase();
-    else if (name !== 'COUNT' || parseInteger(value) < 1) throw syntaxError();
-  }
-  return options;
-}
-
-async function pageAt(database: Database, glob: Glob, { isHashed, after }: Place): Promise<Page> {
-  const { client, layout } = database;
-  const range = isHashed
-    ? ({ prefix: layout.hashedPrefix, values: true, bytes: 'base64' } as const)
-    : { prefix: layout.prefix + glob.prefix };
-  const page = await despite(PositionLost, () => client.page({ ...range, after, limit: PAGE_KEYS }));
-  const keys = page.keys
-    .filter(({ key }) => key.startsWith(layout.hashedPrefix) === isHashed)
-    .map(({ key, value, base64 }) => {
-      if (!isHashed) return bytesOfText(key.slice(layout.prefix.length));
-      return layout.keyIn(base64 === undefined ? Buffer.from(value!) : Buffer.from(base64, 'base64'));
-    })
-    .filter((key) => glob.matches(key));
-  if (page.next !== undefined) return { keys, next: { isHashed, after: page.next } };
-  if (isHashed) return { keys, next: undefined };
-  const hashed = await pageAt(database, glob, { isHashed: true });
-  return { keys: [...keys, ...hashed.keys], next: hashed.next };
 }

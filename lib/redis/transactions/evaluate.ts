@@ -1,7 +1,7 @@
 /** Works out what transactions reply and write. This module is pure, so it can run in any thread, and again. */
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/command-parser.ts';
-import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import { type Bytes, type Reply, ReplyError, sizeOfReply } from '../resp/reply.ts';
 import { runCommand } from '../commands/data-commands.ts';
 import { type Interpreter, type Rows, View } from './view.ts';
 
@@ -9,12 +9,19 @@ export interface Transaction {
   readonly commands: readonly Words[];
   /** The position of each watched key at the time of its WATCH. */
   readonly watched?: ReadonlyMap<Bytes, string | undefined>;
+  /** True if the commands need not be atomic, so that their caller splits them after `Overtaxed`. */
+  readonly isDivisible?: boolean;
+  /** The queue draws this number, from which the scripts get their seeds. */
+  readonly seed?: number;
 }
 
 /** One reply for each command, or undefined if a watched key has changed. */
 export type TransactionResult = Reply[] | undefined;
 
-export interface Evaluation extends Pick<View, 'reads' | 'writes' | 'refusals'> {
+export interface Evaluation extends Pick<
+  View,
+  'reads' | 'writes' | 'needsValues' | 'missingListings' | 'warnings' | 'counts'
+> {
   readonly results: readonly TransactionResult[];
 }
 
@@ -38,13 +45,10 @@ export function evaluate(
     if (replyBytes <= GATEWAY_LIMITS.outputBytesMax) return reply;
     throw new Overtaxed(`ERR the replies have more than ${GATEWAY_LIMITS.outputBytesMax} bytes`);
   };
-  const results = transactions.map(({ commands, watched = [] }) =>
-    [...watched].every(([key, position]) => view.isAt(key, position)) ? commands.map(run) : undefined,
-  );
-  return { results, reads: view.reads, writes: view.writes, refusals: view.refusals };
-}
-
-export function sizeOfReply(reply: Reply): number {
-  if (Array.isArray(reply)) return reply.reduce<number>((bytes, item) => bytes + sizeOfReply(item), 0);
-  return typeof reply === 'string' ? reply.length : 1;
+  const results = transactions.map(({ commands, watched = [], seed = 0 }) => {
+    view.seed = seed;
+    return [...watched].every(([key, position]) => view.isAt(key, position)) ? commands.map(run) : undefined;
+  });
+  const { reads, writes, needsValues, missingListings, warnings, counts } = view;
+  return { results, reads, writes, needsValues, missingListings, warnings, counts };
 }

@@ -1,138 +1,100 @@
 /**
- * Runs the transactions of one database: it reads their keys, evaluates them, and writes one batch on the
- * condition that the keys are unchanged. If one has changed, it starts over.
+ * Decides when the transactions of one database run, and with which others.
  *
- * Transactions on the same key would spoil each other's attempts. So they wait in line, and then form a group that
- * shares one read and one batch.
+ * Transactions that write wait in line for their keys. So none overtakes an earlier one or spoils its attempts,
+ * and those that have waited together share one read and one batch. Blind writes also share a batch across keys.
+ * Transactions that only read wait for nothing.
  */
-import { isShiplogError } from '../../base/coded-error.ts';
-import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../resp/command-parser.ts';
-import type { Bytes } from '../resp/reply.ts';
-import { nameOf } from '../commands/command.ts';
-import type { Environment } from '../../env/environment.ts';
-import { sleep } from '../../env/time/clock.ts';
-import { keysOfCommand } from '../commands/data-commands.ts';
-import type { ScriptThread } from '../lua/script-thread.ts';
-import type { Database } from '../store/database.ts';
-import {
-  type Evaluation,
-  Overtaxed,
-  type Transaction,
-  type TransactionResult,
-  evaluate,
-} from './evaluate.ts';
+import { MIB } from '../../base/limits.ts';
+import type { Caller } from '../caller.ts';
+import { sizeOfWords } from '../resp/command-parser.ts';
+import type { Transaction, TransactionResult } from './evaluate.ts';
+import { type GroupParts, JobGroup } from './job-group.ts';
+import { Job } from './job.ts';
+import { KeyLines } from './key-lines.ts';
+import { SEED_COUNT } from './view.ts';
 
-export interface TransactionQueueParts extends Pick<Environment, 'clock' | 'random'> {
-  readonly scriptThread: ScriptThread;
-  /** Logs a message, unless it was logged before. */
-  readonly warnOnce: (message: string) => void;
-}
-
-interface Job extends PromiseWithResolvers<TransactionResult> {
-  readonly transaction: Transaction;
-  readonly keys: Words;
-  readonly attemptsMax: number;
-}
-
-const GROUP_JOBS_MAX = 256;
-const PAUSE_MS_MAX = 10;
+/** A batch of blind writes takes no further jobs beyond this size. */
+const SHARED_BATCH_BYTES = MIB / 4;
 
 export class TransactionQueue {
-  readonly #database: Database;
-  readonly #parts: TransactionQueueParts;
-  /** The jobs that run or wait, for each of their keys, in the order of their arrival. */
-  readonly #lines = new Map<Bytes, Job[]>();
+  readonly #parts: GroupParts;
+  readonly #lines = new KeyLines<Job>();
+  readonly #running = new Map<Job, JobGroup>();
+  /** The jobs that may be able to start at the end of this turn of the event loop. */
+  readonly #candidates = new Set<Job>();
 
-  constructor(database: Database, parts: TransactionQueueParts) {
-    this.#database = database;
+  constructor(parts: GroupParts) {
     this.#parts = parts;
   }
 
-  isBusy(key: Bytes): boolean {
-    return this.#lines.has(key);
+  /** @throws Overtaxed; the errors of `Caller.wait` and of the client. */
+  execute(transaction: Transaction, caller: Caller): Promise<TransactionResult> {
+    const { random, database } = this.#parts;
+    const seed = Math.floor(random.uniform() * SEED_COUNT);
+    const job = new Job({ ...transaction, seed }, caller, database.layout);
+    return caller.wait(
+      () => this.#add(job),
+      () => this.#abandon(job),
+    );
   }
 
-  /** @throws Overtaxed; the errors of the client. */
-  execute(
-    transaction: Transaction,
-    attemptsMax: number = GATEWAY_LIMITS.attemptsMax,
-  ): Promise<TransactionResult> {
-    const { commands, watched } = transaction;
-    const keys = [...new Set([...commands.flatMap(keysOfCommand), ...(watched?.keys() ?? [])])];
-    const job = { transaction, keys, attemptsMax, ...Promise.withResolvers<TransactionResult>() };
-    for (const key of keys) {
-      if (!this.#lines.has(key)) this.#lines.set(key, []);
-      this.#lines.get(key)!.push(job);
-    }
-    this.#startIfFirst(job);
-    return job.promise;
+  #add(job: Job): Promise<TransactionResult> {
+    if (job.mayWrite) this.#lines.add(job);
+    this.#consider(job);
+    return job.result.promise;
   }
 
-  /** Starts a job that is first in all its lines, together with the jobs that wait only for it or for each other. */
-  #startIfFirst(first: Job): void {
-    const group = new Set<Job>();
-    const takenCounts = new Map<Bytes, number>();
-    const nextFor = (key: Bytes): Job | undefined => this.#lines.get(key)![takenCounts.get(key) ?? 0];
-    const candidates = [first];
-    for (const job of candidates) {
-      if (group.size === GROUP_JOBS_MAX || !job.keys.every((key) => nextFor(key) === job)) continue;
-      group.add(job);
-      for (const key of job.keys) takenCounts.set(key, (takenCounts.get(key) ?? 0) + 1);
-      candidates.push(...new Set(job.keys.flatMap((key) => nextFor(key) ?? [])));
-    }
-    if (group.size > 0) void this.#settle([...group]).then(() => this.#release(takenCounts));
+  #consider(job: Job): void {
+    if (this.#candidates.size === 0) this.#parts.clock.defer(() => this.#startCandidates());
+    this.#candidates.add(job);
   }
 
-  /** Takes a finished group out of its lines. */
-  #release(takenCounts: ReadonlyMap<Bytes, number>): void {
-    const heads = new Set<Job>();
-    for (const [key, count] of takenCounts) {
-      const line = this.#lines.get(key)!;
-      line.splice(0, count);
-      if (line.length === 0) this.#lines.delete(key);
-      else heads.add(line[0]!);
-    }
-    for (const job of heads) this.#startIfFirst(job);
-  }
-
-  /** Never rejects. A group that is too much is halved, so that only the job at fault fails. */
-  async #settle(jobs: readonly Job[]): Promise<void> {
-    try {
-      const { results, refusals } = await this.#commit(jobs);
-      for (const refusal of refusals) this.#parts.warnOnce(refusal);
-      for (const [index, job] of jobs.entries()) job.resolve(results[index]);
-    } catch (error) {
-      if (jobs.length > 1 && (error instanceof Overtaxed || isShiplogError(error, 'quota-exceeded'))) {
-        await this.#settle(jobs.slice(0, jobs.length >> 1));
-        await this.#settle(jobs.slice(jobs.length >> 1));
-      } else {
-        for (const job of jobs) job.reject(error);
+  #startCandidates(): void {
+    let blind: Job[] = [];
+    let blindBytes = 0;
+    for (const candidate of this.#candidates) {
+      this.#candidates.delete(candidate);
+      const jobs = candidate.mayWrite ? this.#lines.groupFrom(candidate) : [candidate];
+      for (const job of jobs) this.#candidates.delete(job);
+      if (jobs.some((job) => job.blindWrites === undefined)) {
+        void this.#run(jobs);
+        continue;
       }
+      blind.push(...jobs);
+      for (const { transaction } of jobs) {
+        for (const words of transaction.commands) blindBytes += sizeOfWords(words);
+      }
+      if (blindBytes < SHARED_BATCH_BYTES) continue;
+      void this.#run(blind);
+      blind = [];
+      blindBytes = 0;
     }
+    if (blind.length > 0) void this.#run(blind);
   }
 
-  async #commit(jobs: readonly Job[]): Promise<Evaluation> {
-    const { clock, random, scriptThread } = this.#parts;
-    const transactions = jobs.map(({ transaction }) => transaction);
-    const hasScript = transactions.some(({ commands }) => commands.some((words) => nameOf(words) === 'eval'));
-    const attemptsMax = Math.max(...jobs.map((job) => job.attemptsMax));
-    // Without a script, a first run on no rows is cheap. It shows which keys are read, and not only written.
-    const wanted = new Set(
-      jobs.flatMap(({ keys, transaction }) => (hasScript || transaction.watched?.size ? keys : [])),
-    );
-    for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
-      const rows = await this.#database.read([...wanted]);
-      const evaluation = hasScript
-        ? await scriptThread.evaluate(transactions, rows)
-        : evaluate(transactions, rows);
-      for (const key of evaluation.reads) wanted.add(key);
-      if (wanted.size > rows.items.size) continue;
-      if (await this.#database.commit(rows, evaluation)) return evaluation;
-      await sleep(clock, random.uniform() * Math.min(attempt, PAUSE_MS_MAX));
+  async #run(jobs: readonly Job[]): Promise<void> {
+    const group = new JobGroup(jobs, this.#parts);
+    for (const job of jobs) this.#running.set(job, group);
+    await group.run();
+    for (const job of jobs) this.#remove(job);
+  }
+
+  /** Returns whether the job may have written. A running job keeps its place in line until its group has ended. */
+  #abandon(job: Job): boolean {
+    job.isAbandoned = true;
+    const group = this.#running.get(job);
+    if (group === undefined) this.#remove(job);
+    else group.stopIfAbandoned();
+    return job.mayHaveWritten;
+  }
+
+  #remove(job: Job): void {
+    this.#running.delete(job);
+    this.#candidates.delete(job);
+    if (!job.mayWrite) return;
+    for (const next of this.#lines.remove(job)) {
+      if (!this.#running.has(next)) this.#consider(next);
     }
-    throw new Overtaxed(
-      `TRYAGAIN nothing was written: the keys changed during each of ${attemptsMax} attempts`,
-    );
   }
 }

@@ -1,10 +1,11 @@
 /**
  * The keys as the commands of one transaction see them: the rows that were read, under the writes so far.
  *
- * A key whose row has not been fetched looks missing. The caller finds it in `reads`, fetches it, and starts over.
+ * A row that has not been fetched looks missing, and a value or a listing looks empty. The view notes what the
+ * commands have asked for, so that the caller can fetch it and start over.
  */
 import type { Words } from '../resp/command-parser.ts';
-import type { Bytes, Reply } from '../resp/reply.ts';
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 
 export interface Item {
   readonly value: Bytes;
@@ -15,72 +16,146 @@ export interface StoredItem extends Item {
   readonly position: string;
 }
 
+export interface WrittenItem extends Item {
+  /** True if only the deadline changes. */
+  readonly keepsValue: boolean;
+}
+
+/** What has to stay as it was read until the commit: that the key exists or not, or its whole row. */
+export type Dependency = 'existence' | 'row';
+
+export interface ListingRequest {
+  readonly pattern: Bytes;
+  /** Without a cursor, the listing has all keys that match. */
+  readonly cursor?: Bytes;
+  readonly type?: string | undefined;
+}
+
+export interface Listing {
+  readonly cursor: Bytes;
+  readonly keys: Bytes[];
+}
+
 /** The rows at one moment. A key that does not exist maps to undefined. */
 export interface Rows {
   readonly items: ReadonlyMap<Bytes, StoredItem | undefined>;
   /** The cluster's time. It is before the deadline of each item. */
   readonly nowMs: number;
+  /** The listings by their names in `View.missingListings`. They are no part of a transaction's conditions. */
+  readonly listings?: ReadonlyMap<string, Listing | { readonly error: Bytes }>;
 }
 
 export interface ScriptCall {
   readonly source: Bytes;
   readonly keys: Words;
   readonly args: Words;
+  /** Seeds `math.random` with 31 bits. It is the same in each attempt, so that a script asks for the same keys. */
+  readonly seed: number;
 }
 
 export type Interpreter = (view: View, call: ScriptCall) => Reply;
 
+export const SEED_COUNT = 2 ** 31;
+/** This odd step keeps the seeds of a transaction's scripts far apart. */
+const SEED_STEP = 0x4f1bbcdd;
+
 export class View {
-  /** The keys on whose rows the replies or the writes depend. */
-  readonly reads = new Set<Bytes>();
+  /** The keys on which the replies or the writes depend. */
+  readonly reads = new Map<Bytes, Dependency>();
   /** A deleted key maps to undefined. */
-  readonly writes = new Map<Bytes, Item | undefined>();
-  /** The errors for commands that scripts have called, and that the gateway lacks. */
-  readonly refusals = new Set<Bytes>();
+  readonly writes = new Map<Bytes, WrittenItem | undefined>();
+  readonly missingListings = new Map<string, ListingRequest>();
+  /** What the gateway should log, such as a script's call of a command that it lacks. */
+  readonly warnings = new Set<Bytes>();
+  readonly counts = { hits: 0, misses: 0 };
   readonly nowMs: number;
-  readonly #items: Rows['items'];
+  /** True if a command has looked at a stored value. */
+  needsValues = false;
+  seed = 0;
+  readonly #rows: Rows;
   readonly #interpreter: Interpreter | undefined;
 
-  constructor({ items, nowMs }: Rows, interpreter: Interpreter | undefined) {
-    this.#items = items;
-    this.nowMs = nowMs;
+  constructor(rows: Rows, interpreter: Interpreter | undefined) {
+    this.#rows = rows;
+    this.nowMs = rows.nowMs;
     this.#interpreter = interpreter;
   }
 
   get(key: Bytes): Item | undefined {
-    return this.writes.has(key) ? this.writes.get(key) : this.#read(key);
+    if (this.#showsStoredValue(key)) {
+      this.reads.set(key, 'row');
+      this.needsValues = true;
+    }
+    return this.#peek(key);
+  }
+
+  has(key: Bytes): boolean {
+    if (!this.writes.has(key) && !this.reads.has(key)) this.reads.set(key, 'existence');
+    return this.#peek(key) !== undefined;
+  }
+
+  /** Returns undefined if the key is missing, or has no deadline. */
+  deadlineMsOf(key: Bytes): number | undefined {
+    if (!this.writes.has(key)) this.reads.set(key, 'row');
+    return this.#peek(key)?.deadlineMs;
   }
 
   /** A deadline that has passed deletes the key. */
-  set(key: Bytes, item: Item): void {
-    if ((item.deadlineMs ?? Infinity) > this.nowMs) this.writes.set(key, item);
-    else this.delete(key);
+  set(key: Bytes, { value, deadlineMs }: Item): void {
+    this.#write(key, { value, deadlineMs, keepsValue: false });
   }
 
   /** Sets the value, and keeps the deadline. */
   replaceValue(key: Bytes, value: Bytes): void {
-    this.set(key, { value, deadlineMs: this.get(key)?.deadlineMs });
+    this.set(key, { value, deadlineMs: this.deadlineMsOf(key) });
+  }
+
+  /** Sets the deadline, and keeps the value. Returns whether the key existed. */
+  replaceDeadline(key: Bytes, deadlineMs: number | undefined): boolean {
+    if (!this.has(key)) return false;
+    this.#write(key, { value: this.#peek(key)!.value, deadlineMs, keepsValue: this.#showsStoredValue(key) });
+    return true;
   }
 
   /** Returns whether the key existed. */
   delete(key: Bytes): boolean {
-    if (this.get(key) === undefined) return false;
+    if (!this.has(key)) return false;
     this.writes.set(key, undefined);
     return true;
   }
 
   /** Returns whether the key's last write has this position. Undefined stands for a missing key. */
   isAt(key: Bytes, position: string | undefined): boolean {
-    return !this.writes.has(key) && this.#read(key)?.position === position;
+    if (this.writes.has(key)) return false;
+    this.reads.set(key, 'row');
+    return this.#rows.items.get(key)?.position === position;
+  }
+
+  /** Returns the stored keys, without the writes of this view. */
+  list(request: ListingRequest): Listing {
+    const name = JSON.stringify(request);
+    const listing = this.#rows.listings?.get(name);
+    if (listing === undefined) this.missingListings.set(name, request);
+    else if ('error' in listing) throw new ReplyError(listing.error);
+    return listing ?? { cursor: '0', keys: [] };
   }
 
   /** Only a view in the thread for scripts has an interpreter. */
-  runScript(call: ScriptCall): Reply {
-    return this.#interpreter!(this, call);
+  runScript(call: Omit<ScriptCall, 'seed'>): Reply {
+    this.seed = (this.seed + SEED_STEP) % SEED_COUNT;
+    return this.#interpreter!(this, { ...call, seed: this.seed });
   }
 
-  #read(key: Bytes): StoredItem | undefined {
-    this.reads.add(key);
-    return this.#items.get(key);
+  #peek(key: Bytes): Item | undefined {
+    return this.writes.has(key) ? this.writes.get(key) : this.#rows.items.get(key);
+  }
+
+  #showsStoredValue(key: Bytes): boolean {
+    return !this.writes.has(key) || this.writes.get(key)?.keepsValue === true;
+  }
+
+  #write(key: Bytes, item: WrittenItem): void {
+    if ((item.deadlineMs ?? Infinity) > this.nowMs) this.writes.set(key, item);
+    else this.delete(key);
   }
 }

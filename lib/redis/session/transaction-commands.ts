@@ -1,15 +1,17 @@
 import { LIMITS } from '../../base/limits.ts';
+import { ALL_KEYS } from '../commands/command.ts';
+import { UNWATCH } from '../commands/data-commands.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Words, sizeOfWords } from '../resp/command-parser.ts';
 import { OK, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Session, SessionCommands } from './session.ts';
+import { type Commands, type Session, sessionCommand } from './session.ts';
 
-export const TRANSACTION_COMMANDS: SessionCommands = {
-  multi: { arity: 1, run: begin },
-  exec: { arity: 1, run: execute },
-  discard: { arity: 1, run: discard },
-  watch: { arity: -2, run: watch },
-  unwatch: { arity: 1, run: reset },
+export const TRANSACTION_COMMANDS: Commands = {
+  multi: sessionCommand(1, begin),
+  exec: sessionCommand(1, execute, 'ends_multi'),
+  discard: sessionCommand(1, discard, 'ends_multi'),
+  watch: { ...sessionCommand(-2, watch), keys: ALL_KEYS },
+  unwatch: { ...UNWATCH, serve: reset },
 };
 
 function begin(session: Session): Reply {
@@ -18,10 +20,11 @@ function begin(session: Session): Reply {
 }
 
 export function addToMulti(multi: NonNullable<Session['multi']>, words: Words): Reply {
-  multi.bytes += sizeOfWords(words);
-  if (multi.bytes > GATEWAY_LIMITS.commandBytesMax) {
+  const bytes = multi.bytes + sizeOfWords(words);
+  if (bytes > GATEWAY_LIMITS.commandBytesMax) {
     throw new ReplyError(`ERR the transaction has more than ${GATEWAY_LIMITS.commandBytesMax} bytes`);
   }
+  multi.bytes = bytes;
   multi.commands.push(words);
   return { status: 'QUEUED' };
 }
@@ -31,7 +34,7 @@ async function execute(session: Session): Promise<Reply> {
   if (multi === undefined) throw new ReplyError('ERR EXEC without MULTI');
   reset(session);
   if (multi.isSpoiled) throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
-  return (await session.queue.execute({ commands: multi.commands, watched })) ?? { isNullArray: true };
+  return (await session.execute({ commands: multi.commands, watched })) ?? { isNullArray: true };
 }
 
 function discard(session: Session): Reply {
@@ -39,13 +42,16 @@ function discard(session: Session): Reply {
   return reset(session);
 }
 
-async function watch({ database, watched }: Session, keys: Words): Promise<Reply> {
+async function watch(session: Session, keys: Words): Promise<Reply> {
+  const { caller, database, watched } = session;
   const added = keys.filter((key) => !watched.has(key));
   const all = [...watched.keys(), ...added];
   if (all.length > LIMITS.batchOperationsMax || sizeOfWords(all) > GATEWAY_LIMITS.commandBytesMax) {
     throw new ReplyError('ERR the connection watches more keys than a transaction can have');
   }
-  const { items } = await database.read(added);
+  const request = { keys: added, needsValues: false, allowsParts: true };
+  const { items } = await caller.call('read', (options) => database.read(request, options));
+  session.watchedBytes = sizeOfWords(all);
   for (const [key, item] of items) watched.set(key, item?.position);
   return OK;
 }
@@ -53,5 +59,6 @@ async function watch({ database, watched }: Session, keys: Words): Promise<Reply
 function reset(session: Session): Reply {
   session.multi = undefined;
   session.watched = new Map();
+  session.watchedBytes = 0;
   return OK;
 }

@@ -1,40 +1,26 @@
-/** The commands with which clients set up a connection, and ask what they are talking to. */
+/** The commands with which clients set up a connection, test it and end it. */
 import { hash, timingSafeEqual } from 'node:crypto';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/command-parser.ts';
 import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
 import { type Arguments, parseInteger, syntaxError, wrongArity } from '../commands/command.ts';
-import type { Session, SessionCommands } from './session.ts';
-import { ping } from '../commands/data-commands.ts';
-import { Glob } from '../store/glob.ts';
+import { PING, ping } from '../commands/data-commands.ts';
+import { REDIS_VERSION } from './info.ts';
+import { type Commands, type Session, sessionCommand } from './session.ts';
 
-/** Libraries choose their commands by this version. Valkey states the same one. */
-const REDIS_VERSION = '7.2.4';
-const SETTINGS = {
-  save: '',
-  appendonly: 'yes',
-  databases: String(GATEWAY_LIMITS.databaseCount),
-  maxmemory: '0',
-  'maxmemory-policy': 'noeviction',
+export const HANDSHAKE_COMMANDS: Commands = {
+  hello: sessionCommand(-1, hello, 'no_auth'),
+  auth: sessionCommand(-2, authenticate, 'no_auth'),
+  select: sessionCommand(2, select),
+  client: sessionCommand(-2, client),
+  // These two choose between a replica and the primary, which the gateway does by itself.
+  readonly: sessionCommand(1, () => OK),
+  readwrite: sessionCommand(1, () => OK),
+  ping: { ...PING, serve: ({ shared }, args) => shared.cluster.reads.check().then(() => ping(args)) },
+  quit: sessionCommand(-1, quit, 'no_auth', 'ends_multi'),
 };
 
-export const HANDSHAKE_COMMANDS: SessionCommands = {
-  hello: { arity: -1, run: hello },
-  auth: { arity: -2, run: authenticate },
-  select: { arity: 2, run: select },
-  client: { arity: -2, run: client },
-  ping: { arity: -1, run: (_session, args) => ping(args) },
-  info: { arity: -1, run: info },
-  config: { arity: -2, run: config },
-  // With an empty list of commands, tools fall back on their own.
-  command: {
-    arity: -1,
-    run: (_session, [what]: Words) =>
-      what?.toUpperCase() === 'DOCS' ? { error: 'ERR the gateway has no docs of its commands' } : [],
-  },
-  quit: { arity: -1, run: quit },
-};
-
+/** HELLO [2 | 3 [AUTH user password] [SETNAME name]] */
 function hello(session: Session, [version = String(session.version), ...options]: Words): Reply {
   if (version !== '2' && version !== '3') throw new ReplyError('NOPROTO unsupported protocol version');
   while (options.length > 0) {
@@ -52,7 +38,7 @@ function hello(session: Session, [version = String(session.version), ...options]
 }
 
 function authenticate(session: Session, args: Words): Reply {
-  const { password } = session.shared;
+  const password = session.shared.password();
   if (args.length > 2) throw syntaxError();
   if (password === undefined && args.length === 1) {
     throw new ReplyError('ERR AUTH <password> called without any password configured for the default user.');
@@ -98,30 +84,6 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply {
     default:
       throw session.unknownSubcommand('CLIENT', subcommand);
   }
-}
-
-function info({ shared }: Session, wanted: Words): Reply {
-  const sections = {
-    Server: [`redis_version:${REDIS_VERSION}`, 'redis_mode:standalone', `shiplog_version:${shared.version}`],
-    Memory: ['maxmemory:0', 'maxmemory_policy:noeviction'],
-    Persistence: ['loading:0'],
-    Replication: ['role:master'],
-    Cluster: ['cluster_enabled:0'],
-  };
-  const names = wanted.map((name) => name.toLowerCase());
-  const wantsAll =
-    names.length === 0 || names.some((name) => ['all', 'default', 'everything'].includes(name));
-  return Object.entries(sections)
-    .filter(([name]) => wantsAll || names.includes(name.toLowerCase()))
-    .map(([name, lines]) => [`# ${name}`, ...lines, ''].join('\r\n'))
-    .join('\r\n');
-}
-
-function config(session: Session, [subcommand, ...patterns]: Arguments): Reply {
-  if (subcommand.toUpperCase() !== 'GET') throw session.unknownSubcommand('CONFIG', subcommand);
-  const isWanted = (name: string): boolean =>
-    patterns.some((pattern) => new Glob(pattern.toLowerCase()).matches(name));
-  return { map: Object.entries(SETTINGS).filter(([name]) => isWanted(name)) };
 }
 
 function quit(session: Session): Reply {

@@ -1,24 +1,41 @@
 /** The commands on whole databases, and on the gateway's scripts. */
 import { type Arguments, syntaxError, wrongArity } from '../commands/command.ts';
+import { LISTING_COMMANDS, parseScan, scanReply } from '../commands/listings.ts';
 import { onlyCompiled } from '../lua/script-cache.ts';
 import type { Words } from '../resp/command-parser.ts';
 import { OK, type Reply } from '../resp/reply.ts';
-import type { Database } from '../store/database.ts';
-import { matchingKeys } from '../store/key-scans.ts';
-import type { Session, SessionCommands } from './session.ts';
+import { flush } from './bulk-commands.ts';
+import { type Commands, type Session, sessionCommand } from './session.ts';
 
-export const DATABASE_COMMANDS: SessionCommands = {
-  scan: { arity: -2, run: ({ shared, database }, args) => shared.scans.scan(database, args) },
-  keys: { arity: 2, run: ({ database }, [pattern]) => matchingKeys(database, pattern) },
-  dbsize: { arity: 1, run: ({ database }) => database.count() },
-  flushdb: { arity: -1, run: (session, args) => flush([session], args) },
-  flushall: { arity: -1, run: ({ shared }, args) => flush(shared.databases, args) },
-  script: { arity: -2, run: script },
+export const DATABASE_COMMANDS: Commands = {
+  scan: { ...LISTING_COMMANDS.scan, serve: (session, args) => session.list(parseScan(args)).then(scanReply) },
+  keys: {
+    ...LISTING_COMMANDS.keys,
+    serve: (session, [pattern]) => session.list({ pattern }).then(({ keys }) => keys),
+  },
+  dbsize: sessionCommand(1, count, 'readonly'),
+  flushdb: sessionCommand(-1, (session, args) => flushEach(session, [session], args), 'write'),
+  flushall: sessionCommand(
+    -1,
+    (session, args) => flushEach(session, session.shared.databases, args),
+    'write',
+  ),
+  script: sessionCommand(-2, script),
 };
 
-async function flush(targets: readonly { readonly database: Database }[], args: Words): Promise<Reply> {
+function count({ caller, database }: Session): Promise<Reply> {
+  return caller.call('read', (options) => database.count(options));
+}
+
+/** FLUSHDB [SYNC | ASYNC] */
+async function flushEach(
+  session: Session,
+  targets: readonly Pick<Session, 'database'>[],
+  args: Words,
+): Promise<Reply> {
   if (args.length > 1 || !/^a?sync$/i.test(args[0] ?? 'sync')) throw syntaxError();
-  for (const { database } of targets) await database.clear();
+  const databases = targets.map(({ database }) => database);
+  await flush(session, databases);
   return OK;
 }
 

@@ -1,0 +1,112 @@
+/** The client of one connection, as the work for its commands sees it: it waits for a limited time, and may leave. */
+import type { CallOptions } from '../client/index.ts';
+import type { Clock } from '../env/time/clock.ts';
+import { ReplyError } from './resp/reply.ts';
+
+/** A call of the cluster gets this long after the deadline to fail with its own error, which names the cause. */
+const GRACE_MS = 100;
+
+/** Says that a command may have written. Clients repeat some other codes by themselves, but none repeats `ERR`. */
+export class UnknownOutcome extends ReplyError {
+  constructor(reason: string) {
+    super(`ERR outcome-unknown: ${reason}`);
+  }
+}
+
+/** Is called when the caller stops waiting. Returns true if the work may have written. */
+type Abandon = () => boolean;
+
+export class Caller {
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  /** Counts the bytes that the running command has gathered against the gateway's memory. */
+  readonly hold: (bytes: number) => void;
+  /** The later of the command's arrival and the last success, so that a long pipeline does not time itself out. */
+  #sinceMs = -Infinity;
+  #hasHungUp = false;
+  #giveUp: (() => void) | undefined;
+
+  constructor(clock: Clock, timeoutMs: number, hold: (bytes: number) => void) {
+    this.#clock = clock;
+    this.#timeoutMs = timeoutMs;
+    this.hold = hold;
+  }
+
+  get deadlineMs(): number {
+    return this.#sinceMs + this.#timeoutMs;
+  }
+
+  noteArrival(arrivalMs: number): void {
+    this.#sinceMs = Math.max(this.#sinceMs, arrivalMs);
+  }
+
+  hangUp(): void {
+    this.#hasHungUp = true;
+    this.#giveUp?.();
+  }
+
+  /**
+   * Starts work, unless the caller has given up, and waits for it until the deadline or a hang-up.
+   * @throws the errors of the work; UnknownOutcome; ReplyError `ERR timeout`.
+   */
+  wait<Result>(start: () => Promise<Result>, abandon?: Abandon): Promise<Result> {
+    const leftMs = this.deadlineMs - this.#clock.monotonicMs();
+    if (this.#hasHungUp || leftMs <= 0) return Promise.reject(this.#errorOf(false));
+    return new Promise((resolve, reject) => {
+      const work = start();
+      const fail = (error: Error): void => {
+        timer.cancel();
+        if (this.#giveUp === giveUp) this.#giveUp = undefined;
+        reject(error);
+      };
+      const giveUp = (): void => fail(this.#errorOf(abandon?.() === true));
+      const timer = this.#clock.setTimer(leftMs + GRACE_MS, giveUp);
+      this.#giveUp = giveUp;
+      work.then((result) => {
+        if (this.#giveUp !== giveUp) return;
+        timer.cancel();
+        this.#giveUp = undefined;
+        this.#sinceMs = this.#clock.monotonicMs();
+        resolve(result);
+      }, fail);
+    });
+  }
+
+  /** Waits for an event on the command's own time. If the caller gives up meanwhile, the next `wait` says so. */
+  async delay(event: Promise<unknown>): Promise<void> {
+    const sinceMs = this.#sinceMs;
+    await this.wait(() => event).catch(() => {});
+    this.#sinceMs = sinceMs;
+  }
+
+  /** Works like `wait`, and gives the work the options that end its calls when the caller gives up. */
+  call<Result>(kind: 'read' | 'write', start: (options: CallOptions) => Promise<Result>): Promise<Result> {
+    const abandoned = new AbortController();
+    return this.wait(
+      () => start(optionsUntil(this.#clock, this.deadlineMs, abandoned.signal)),
+      () => {
+        abandoned.abort();
+        return kind === 'write';
+      },
+    );
+  }
+
+  #errorOf(mayHaveWritten: boolean): ReplyError {
+    const reason = this.#hasHungUp
+      ? 'the client has hung up'
+      : `the command has not finished within ${this.#timeoutMs} ms`;
+    return mayHaveWritten
+      ? new UnknownOutcome(`the write may have happened: ${reason}`)
+      : new ReplyError(`ERR timeout: ${reason}`);
+  }
+}
+
+/** Returns options for a series of calls. Each call gets the time that is left. */
+export function optionsUntil(clock: Clock, deadlineMs: number, signal: AbortSignal): CallOptions {
+  return {
+    signal,
+    get timeout() {
+      return `${Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))}ms`;
+    },
+  };
+}

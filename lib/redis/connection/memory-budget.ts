@@ -1,0 +1,76 @@
+/**
+ * Bounds the commands and replies that all connections hold together. At the limit, connections that hold much stop
+ * reading. If that does not help soon, or the sum grows by half, the connection that holds most is closed.
+ */
+import type { Clock, Timer } from '../../env/time/clock.ts';
+
+export interface MemoryHolder {
+  /** Is called when the sum has fallen below the limit. */
+  resume(): void;
+  /** Has to close the connection. */
+  evict(reason: string): void;
+}
+
+const PATIENCE_MS = 1_000;
+const OVERDRAFT_FACTOR = 1.5;
+
+export class MemoryBudget {
+  readonly bytesMax: number;
+  readonly #clock: Clock;
+  readonly #held = new Map<MemoryHolder, number>();
+  #totalBytes = 0;
+  #eviction: Timer | undefined;
+
+  constructor(clock: Clock, bytesMax: number) {
+    this.#clock = clock;
+    this.bytesMax = bytesMax;
+  }
+
+  get totalBytes(): number {
+    return this.#totalBytes;
+  }
+
+  get isFull(): boolean {
+    return this.#totalBytes > this.bytesMax;
+  }
+
+  add(holder: MemoryHolder): void {
+    this.#held.set(holder, 0);
+  }
+
+  remove(holder: MemoryHolder): void {
+    this.#forget(holder);
+    this.#enforce(OVERDRAFT_FACTOR * this.bytesMax);
+  }
+
+  /** Notes how many bytes a holder has now. That may evict it, or another. */
+  note(holder: MemoryHolder, bytes: number): void {
+    const before = this.#held.get(holder);
+    if (before === undefined) return;
+    this.#held.set(holder, bytes);
+    this.#totalBytes += bytes - before;
+    this.#enforce(OVERDRAFT_FACTOR * this.bytesMax);
+  }
+
+  #enforce(toleratedBytes: number): void {
+    while (this.#totalBytes > toleratedBytes) this.#evictLargest();
+    if (this.isFull) {
+      this.#eviction ??= this.#clock.setTimer(PATIENCE_MS, () => this.#enforce(this.bytesMax));
+    } else if (this.#eviction !== undefined) {
+      this.#eviction.cancel();
+      this.#eviction = undefined;
+      this.#clock.defer(() => this.#held.forEach((_bytes, holder) => holder.resume()));
+    }
+  }
+
+  #evictLargest(): void {
+    const [holder] = [...this.#held].reduce((largest, each) => (each[1] > largest[1] ? each : largest));
+    this.#forget(holder);
+    holder.evict(`it held most of the ${this.bytesMax} bytes that --memory allows for commands and replies`);
+  }
+
+  #forget(holder: MemoryHolder): void {
+    this.#totalBytes -= this.#held.get(holder) ?? 0;
+    this.#held.delete(holder);
+  }
+}

@@ -1,0 +1,37 @@
+import type { Socket } from 'node:net';
+import { sizeOfWords } from '../resp/command-parser.ts';
+import type { Bytes } from '../resp/reply.ts';
+
+/** Holds the replies that wait for a full socket. The socket would keep a costly record for each small write. */
+export class ReplyOutbox {
+  readonly #socket: Socket;
+  readonly #backlog: Bytes[] = [];
+  #backlogBytes = 0;
+
+  constructor(socket: Socket) {
+    this.#socket = socket;
+    socket.on('drain', () => this.flush());
+    socket.on('close', () => this.flush());
+  }
+
+  get backlogBytes(): number {
+    return this.#backlogBytes;
+  }
+
+  get heldBytes(): number {
+    return this.#backlogBytes + this.#socket.writableLength;
+  }
+
+  send(encoded: Bytes): void {
+    this.#backlog.push(encoded);
+    this.#backlogBytes += sizeOfWords([encoded]);
+    if (!this.#socket.writableNeedDrain) this.flush();
+  }
+
+  /** Hands the backlog to the socket, or drops it if the client has gone. */
+  flush(): void {
+    const backlog = this.#backlog.splice(0);
+    this.#backlogBytes = 0;
+    if (backlog.length > 0 && this.#socket.writable) this.#socket.write(backlog.join(''), 'latin1');
+  }
+}

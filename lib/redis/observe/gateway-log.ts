@@ -1,0 +1,21 @@
+import type { Clock } from '../../env/time/clock.ts';
+
+export interface GatewayLog {
+  warn(message: string): void;
+  info(message: string): void;
+}
+
+const PERIOD_MS = 3_600_000;
+/** Clients can invent any number of commands, so the gateway logs only this many different warnings a period. */
+const WARNINGS_MAX = 1_000;
+
+/** Returns a function that logs each different warning once an hour. */
+export function throttledWarnings(clock: Clock, log: GatewayLog): (message: string) => void {
+  const logged = new Set<string>();
+  return (message) => {
+    if (logged.has(message) || logged.size === WARNINGS_MAX) return;
+    if (logged.size === 0) clock.setTimer(PERIOD_MS, () => logged.clear());
+    logged.add(message);
+    log.warn(message);
+  };
+}

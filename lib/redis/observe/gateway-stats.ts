@@ -1,0 +1,61 @@
+/** The counters behind INFO and the metrics. They count from the start of this gateway. */
+
+export interface CommandStats {
+  calls: number;
+  failures: number;
+  /** Commands that run together share their time. */
+  durationMs: number;
+}
+
+export interface GatewayCounts {
+  acceptedConnections: number;
+  rejectedConnections: number;
+  /** The connections that were closed because they held too much memory. */
+  evictedConnections: number;
+  receivedBytes: number;
+  sentBytes: number;
+  /** The keys that reading commands have found. */
+  hits: number;
+  misses: number;
+  errorReplies: number;
+  unknownOutcomes: number;
+  outages: number;
+}
+
+export interface GatewayFigures extends Readonly<GatewayCounts> {
+  readonly uptimeMs: number;
+  readonly connections: number;
+  readonly bufferedBytes: number;
+  readonly bufferedBytesMax: number;
+  readonly canRead: boolean;
+  readonly canWrite: boolean;
+  readonly commands: ReadonlyMap<string, Readonly<CommandStats>>;
+}
+
+export class GatewayStats {
+  readonly counts: GatewayCounts = {
+    acceptedConnections: 0,
+    rejectedConnections: 0,
+    evictedConnections: 0,
+    receivedBytes: 0,
+    sentBytes: 0,
+    hits: 0,
+    misses: 0,
+    errorReplies: 0,
+    unknownOutcomes: 0,
+    outages: 0,
+  };
+  readonly commands = new Map<string, CommandStats>();
+
+  /** `name` has to be that of a known command, which bounds the series. */
+  noteCall(name: string, durationMs: number, hasFailed: boolean): void {
+    let stats = this.commands.get(name);
+    if (stats === undefined) {
+      stats = { calls: 0, failures: 0, durationMs: 0 };
+      this.commands.set(name, stats);
+    }
+    stats.calls += 1;
+    stats.durationMs += durationMs;
+    if (hasFailed) stats.failures += 1;
+  }
+}

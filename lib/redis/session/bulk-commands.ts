@@ -1,0 +1,74 @@
+/** Runs the commands that take any number of keys, in as many parts as they need. */
+import { messageOf } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { UnknownOutcome } from '../caller.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
+import type { Words } from '../resp/command-parser.ts';
+import { type Reply, ReplyError, bytesOfText, sizeOfReply } from '../resp/reply.ts';
+import type { Database } from '../store/database.ts';
+import { Overtaxed } from '../transactions/evaluate.ts';
+import type { Command, Session } from './session.ts';
+
+/** A batch of any release takes this many deletes, even of the longest keys. */
+const FLUSH_PAGE_KEYS = 4_000;
+
+/** Runs a command with the flag `divisible`, and joins the lists or adds up the numbers that its parts reply. */
+export async function executeInParts(
+  session: Session,
+  command: Command,
+  [name, ...keys]: Words,
+): Promise<Reply> {
+  const isWrite = command.flags.includes('write');
+  const replies: Reply[] = [];
+  let partSize: number = isWrite ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
+  for (let start = 0; start < keys.length;) {
+    const part = keys.slice(start, start + partSize);
+    const isDivisible = part.length > 1;
+    try {
+      const result = await session.execute({ commands: [[name!, ...part]], isDivisible });
+      replies.push(result![0]!);
+      start += part.length;
+    } catch (error) {
+      if (!(error instanceof Overtaxed && isDivisible)) throw isWrite && start > 0 ? brokenOff(error) : error;
+      partSize = Math.ceil(part.length / 2);
+    }
+    session.replyBytes = sizeOfReply(replies);
+    if (session.replyBytes > GATEWAY_LIMITS.outputBytesMax) {
+      throw new ReplyError(`ERR the replies have more than ${GATEWAY_LIMITS.outputBytesMax} bytes`);
+    }
+  }
+  return replies.every((reply) => typeof reply === 'number')
+    ? replies.reduce((sum, count) => sum + count)
+    : replies.flat();
+}
+
+/**
+ * Deletes all keys, one batch for each page. A node's own deletion of a range can't be called off, so one that a
+ * client had given up could delete that client's later writes.
+ */
+export async function flush({ caller }: Session, databases: readonly Database[]): Promise<void> {
+  let hasDeleted = false;
+  try {
+    for (const database of databases) {
+      const { cluster, layout } = database;
+      await caller.call('read', (options) => cluster.settle({ prefix: layout.prefix }, options));
+      let after: string | undefined;
+      do {
+        const range = { after, limit: FLUSH_PAGE_KEYS };
+        const { keys, next } = await caller.call('read', (options) =>
+          database.page({ ...range, ...options }),
+        );
+        const deletes = keys.map(({ key }) => ({ del: key }));
+        if (deletes.length > 0) await caller.call('write', (options) => cluster.write(deletes, options));
+        hasDeleted ||= deletes.length > 0;
+        after = next;
+      } while (after !== undefined);
+    }
+  } catch (error) {
+    throw hasDeleted ? brokenOff(error) : error;
+  }
+}
+
+function brokenOff(cause: unknown): UnknownOutcome {
+  return new UnknownOutcome(bytesOfText(`the deletion broke off, so run it again: ${messageOf(cause)}`));
+}

@@ -1,0 +1,89 @@
+/** Decides how a command runs: on the session, as a transaction, with its neighbours, or later with EXEC. */
+import { OutcomeUnknown, isShiplogError } from '../../client/index.ts';
+import { UnknownOutcome } from '../caller.ts';
+import { argumentsOf, fitsArity, nameOf, wrongArity } from '../commands/command.ts';
+import { isFeatureProbe, unknownCommand } from '../commands/unsupported.ts';
+import type { Words } from '../resp/command-parser.ts';
+import { type Reply, ReplyError, bytesOfText } from '../resp/reply.ts';
+import { executeInParts } from './bulk-commands.ts';
+import type { Session } from './session.ts';
+import { addToMulti } from './transaction-commands.ts';
+
+/** Every error but a programming error becomes a reply. After a closed connection, clients would send again. */
+export async function executeCommand(session: Session, words: Words): Promise<Reply> {
+  try {
+    return await dispatch(session, words);
+  } catch (error) {
+    if (session.multi !== undefined) session.multi.isSpoiled = true;
+    return errorReply(session, error);
+  }
+}
+
+/** Returns whether a command may run in one transaction with its neighbours in a pipeline. */
+export function joinsPipeline(session: Session, words: Words): boolean {
+  if (!session.isAuthenticated || session.multi !== undefined) return false;
+  const command = session.shared.commands.get(nameOf(words));
+  return command !== undefined && command.serve === undefined && fitsArity(command, words);
+}
+
+/**
+ * Runs commands as one transaction, which keeps their order and costs one sync.
+ * @returns undefined if nothing was written, and the commands have to run in smaller groups.
+ */
+export async function executePipeline(
+  session: Session,
+  pipeline: readonly Words[],
+): Promise<Reply[] | undefined> {
+  try {
+    const commands = pipeline.map((words) => session.shared.scripts.resolve(words));
+    return await session.execute({ commands, isDivisible: true });
+  } catch (error) {
+    // A limit, a token for reads or an outage of writes refuses only some of the commands.
+    return isUnknownOutcome(error) ? pipeline.map(() => errorReply(session, error)) : undefined;
+  }
+}
+
+function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
+  const { multi, shared } = session;
+  const name = nameOf(words);
+  const command = shared.commands.get(name);
+  if (!session.isAuthenticated && command?.flags.includes('no_auth') !== true) {
+    throw new ReplyError('NOAUTH Authentication required.');
+  }
+  if (command === undefined) {
+    throw isFeatureProbe(words)
+      ? new ReplyError(unknownCommand(name))
+      : session.refusal(unknownCommand(name));
+  }
+  if (!fitsArity(command, words)) throw wrongArity(name);
+  if (multi !== undefined && !command.flags.includes('ends_multi')) {
+    if (command.flags.includes('no_multi')) {
+      throw session.refusal(`ERR Command '${name}' not allowed inside a transaction`);
+    }
+    return addToMulti(multi, shared.scripts.resolve(words));
+  }
+  if (command.serve !== undefined) return command.serve(session, argumentsOf(words));
+  if (name === 'get') return get(session, words[1]!);
+  if (command.flags.includes('divisible')) return executeInParts(session, command, words);
+  return session.execute({ commands: [shared.scripts.resolve(words)] }).then((replies) => replies![0]!);
+}
+
+/** A lone GET is the most common command, so it skips the queue and the view. */
+async function get({ shared, caller, database }: Session, key: string): Promise<Reply> {
+  await shared.untilTurnEnds();
+  const value = await caller.wait(() => database.get(key));
+  shared.stats.counts[value === undefined ? 'misses' : 'hits'] += 1;
+  return value ?? null;
+}
+
+function isUnknownOutcome(error: unknown): boolean {
+  return error instanceof OutcomeUnknown || error instanceof UnknownOutcome;
+}
+
+function errorReply({ shared }: Session, error: unknown): Reply {
+  if (isUnknownOutcome(error)) shared.stats.counts.unknownOutcomes += 1;
+  if (error instanceof ReplyError) return { error: error.message };
+  if (!isShiplogError(error)) throw error;
+  shared.warn(`a command has failed with the error ${error.code}`);
+  return { error: bytesOfText(`ERR ${error.code}: ${error.message}`) };
+}

@@ -1,0 +1,93 @@
+/** INFO. A field that Redis has keeps its name, so that exporters and GUIs find it. */
+import { MIB } from '../../base/limits.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
+import type { GatewayFigures } from '../observe/gateway-stats.ts';
+import type { Words } from '../resp/command-parser.ts';
+import type { Reply } from '../resp/reply.ts';
+import type { Session, Shared } from './session.ts';
+
+/** Libraries choose their commands by this version. Valkey states the same one. */
+export const REDIS_VERSION = '7.2.4';
+
+type Fields = Readonly<Record<string, string | number>>;
+type Section = (figures: GatewayFigures, shared: Shared) => Fields | Promise<Fields>;
+
+const SECTIONS: Readonly<Record<string, Section>> = {
+  Server: ({ uptimeMs }, { version }) => ({
+    redis_version: REDIS_VERSION,
+    redis_mode: 'standalone',
+    shiplog_version: version,
+    uptime_in_seconds: Math.floor(uptimeMs / 1_000),
+    uptime_in_days: Math.floor(uptimeMs / 86_400_000),
+  }),
+  Clients: ({ connections }) => ({
+    connected_clients: connections,
+    maxclients: GATEWAY_LIMITS.connectionsMax,
+  }),
+  Memory: memory,
+  Persistence: () => ({ loading: 0 }),
+  Stats: (figures) => ({
+    total_connections_received: figures.acceptedConnections,
+    total_commands_processed: [...figures.commands.values()].reduce((sum, { calls }) => sum + calls, 0),
+    total_net_input_bytes: figures.receivedBytes,
+    total_net_output_bytes: figures.sentBytes,
+    total_error_replies: figures.errorReplies,
+    rejected_connections: figures.rejectedConnections,
+    evicted_clients: figures.evictedConnections,
+    keyspace_hits: figures.hits,
+    keyspace_misses: figures.misses,
+  }),
+  Replication: () => ({ role: 'master' }),
+  Commandstats: commandStats,
+  Cluster: () => ({ cluster_enabled: 0 }),
+  Shiplog: (figures) => ({
+    shiplog_reads_available: Number(figures.canRead),
+    shiplog_writes_available: Number(figures.canWrite),
+    shiplog_outages: figures.outages,
+    shiplog_unknown_outcomes: figures.unknownOutcomes,
+  }),
+  Keyspace: keyspace,
+};
+
+/** INFO [section ...] */
+export async function info({ shared }: Session, args: Words): Promise<Reply> {
+  const wanted = new Set(args.length === 0 ? ['default'] : args.map((name) => name.toLowerCase()));
+  const figures = shared.figures();
+  const texts = [];
+  for (const [name, section] of Object.entries(SECTIONS)) {
+    const groups = name === 'Commandstats' ? ['all', 'everything'] : ['all', 'everything', 'default'];
+    if (![name.toLowerCase(), ...groups].some((each) => wanted.has(each))) continue;
+    const fields = Object.entries(await section(figures, shared));
+    texts.push([`# ${name}`, ...fields.map(([field, value]) => `${field}:${value}`), ''].join('\r\n'));
+  }
+  return texts.join('\r\n');
+}
+
+function memory({ bufferedBytes }: GatewayFigures): Fields {
+  const residentBytes = process.memoryUsage.rss();
+  return {
+    used_memory: residentBytes,
+    used_memory_human: `${(residentBytes / MIB).toFixed(2)}M`,
+    mem_clients_normal: bufferedBytes,
+    maxmemory: 0,
+    maxmemory_policy: 'noeviction',
+  };
+}
+
+function commandStats({ commands }: GatewayFigures): Fields {
+  const lines = [...commands].map(([name, { calls, failures, durationMs }]) => {
+    const totalUs = Math.round(durationMs * 1_000);
+    const time = `usec=${totalUs},usec_per_call=${(totalUs / calls).toFixed(2)}`;
+    // Exporters take the fields by their place. The gateway counts a rejected call as a failed one.
+    return [`cmdstat_${name}`, `calls=${calls},${time},rejected_calls=0,failed_calls=${failures}`] as const;
+  });
+  return Object.fromEntries(lines);
+}
+
+async function keyspace(_figures: GatewayFigures, { census }: Shared): Promise<Fields> {
+  const fields: Record<string, string> = {};
+  for (const [index, { keyCount, expiringCount, meanTtlMs }] of (await census.counts()).entries()) {
+    if (keyCount > 0) fields[`db${index}`] = `keys=${keyCount},expires=${expiringCount},avg_ttl=${meanTtlMs}`;
+  }
+  return fields;
+}

@@ -1,0 +1,107 @@
+import type { Clock } from '../../env/time/clock.ts';
+import type { Caller } from '../caller.ts';
+import { type Arguments, type CommandFlag, type CommandSpec, NO_KEYS } from '../commands/command.ts';
+import { isFeatureProbe } from '../commands/unsupported.ts';
+import type { ScriptCache } from '../lua/script-cache.ts';
+import type { ScriptThread } from '../lua/script-thread.ts';
+import type { GatewayFigures, GatewayStats } from '../observe/gateway-stats.ts';
+import type { KeyspaceCensus } from '../observe/keyspace-census.ts';
+import type { Words } from '../resp/command-parser.ts';
+import { type Bytes, type Reply, ReplyError, type RespVersion } from '../resp/reply.ts';
+import type { Cluster } from '../store/cluster.ts';
+import type { Database } from '../store/database.ts';
+import type { Transaction, TransactionResult } from '../transactions/evaluate.ts';
+import type { RowSources } from '../transactions/read-set.ts';
+import type { TransactionQueue } from '../transactions/transaction-queue.ts';
+import type { Listing, ListingRequest } from '../transactions/view.ts';
+
+/** What all sessions of a gateway share. */
+export interface Shared {
+  readonly clock: Clock;
+  readonly version: string;
+  readonly commands: ReadonlyMap<string, Command>;
+  readonly cluster: Cluster;
+  readonly databases: readonly (RowSources & { readonly queue: TransactionQueue })[];
+  readonly scripts: ScriptCache;
+  readonly scriptThread: ScriptThread;
+  readonly stats: GatewayStats;
+  readonly census: KeyspaceCensus;
+  readonly figures: () => GatewayFigures;
+  readonly password: () => Bytes | undefined;
+  /** Logs a warning, unless it was logged lately. */
+  readonly warn: (message: string) => void;
+  /** Resolves for all connections at once, after each has got its input. The client then gathers their calls. */
+  readonly untilTurnEnds: () => Promise<void>;
+}
+
+type Serve = (session: Session, args: Arguments) => Reply | Promise<Reply>;
+
+export interface Command extends CommandSpec {
+  /** Runs the command outside MULTI and Lua. A command without it always runs on a view. */
+  readonly serve?: Serve;
+}
+
+export type Commands = Readonly<Record<string, Command>>;
+
+/** Defines a command that needs the connection or a whole database, and so can't be part of a transaction. */
+export function sessionCommand(arity: number, serve: Serve, ...flags: readonly CommandFlag[]): Command {
+  return { arity, flags: ['noscript', 'no_multi', ...flags], keys: NO_KEYS, serve };
+}
+
+/** The state of one connection. */
+export class Session {
+  readonly shared: Shared;
+  readonly id: number;
+  readonly caller: Caller;
+  version: RespVersion = 2;
+  databaseIndex = 0;
+  name: Bytes = '';
+  isAuthenticated: boolean;
+  /** If true, the connection ends after the replies so far. */
+  isEnding = false;
+  watched = new Map<Bytes, string | undefined>();
+  watchedBytes = 0;
+  /** The size of the reply that the running command has put together so far. */
+  replyBytes = 0;
+  /** The commands since MULTI. A refused command spoils them all. */
+  multi: { readonly commands: Words[]; bytes: number; isSpoiled: boolean } | undefined;
+
+  constructor(shared: Shared, id: number, caller: Caller) {
+    this.shared = shared;
+    this.id = id;
+    this.caller = caller;
+    this.isAuthenticated = shared.password() === undefined;
+  }
+
+  get database(): Database {
+    return this.shared.databases[this.databaseIndex]!.database;
+  }
+
+  get isInTransaction(): boolean {
+    return this.multi !== undefined || this.watched.size > 0;
+  }
+
+  get heldBytes(): number {
+    return (this.multi?.bytes ?? 0) + this.watchedBytes + this.replyBytes + this.name.length;
+  }
+
+  execute(transaction: Transaction): Promise<TransactionResult> {
+    return this.shared.databases[this.databaseIndex]!.queue.execute(transaction, this.caller);
+  }
+
+  list(request: ListingRequest): Promise<Listing> {
+    const { scans } = this.shared.databases[this.databaseIndex]!;
+    return scans.list(request, { read: (start) => this.caller.call('read', start), hold: this.caller.hold });
+  }
+
+  /** Logs that a client wants something that is not there. Returns the error to throw. */
+  refusal(message: Bytes): ReplyError {
+    this.shared.warn(message);
+    return new ReplyError(message);
+  }
+
+  unknownSubcommand(name: string, subcommand: Bytes): ReplyError {
+    const message = `ERR unknown subcommand '${subcommand.slice(0, 64)}': Shiplog's gateway lacks it for ${name}`;
+    return isFeatureProbe([name, subcommand]) ? new ReplyError(message) : this.refusal(message);
+  }
+}

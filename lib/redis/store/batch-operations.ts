@@ -1,0 +1,59 @@
+/** Translates the gateway's writes into the operations of a batch. These functions are pure. */
+import type { BlindWrite } from '../commands/blind-writes.ts';
+import type { Bytes } from '../resp/reply.ts';
+import type { Evaluation } from '../transactions/evaluate.ts';
+import type { Dependency, Item, Rows, StoredItem, WrittenItem } from '../transactions/view.ts';
+import type { Operation } from './cluster.ts';
+import type { KeyLayout } from './key-layout.ts';
+
+export function blindOperation(layout: KeyLayout, write: BlindWrite): Operation {
+  const storedKey = layout.storedKey(write.key);
+  switch (write.kind) {
+    case 'set':
+      return { set: storedKey, value: layout.storedValue(write.key, write.value), ttl: write.ttl };
+    case 'del':
+      return { del: storedKey };
+    case 'touch':
+      return { touch: storedKey, ttl: write.ttl };
+    case 'incr':
+      return { incr: storedKey, by: write.by };
+  }
+}
+
+/** Returns a batch that makes the writes if all that they depend on is still as in `rows`. */
+export function conditionalOperations(
+  layout: KeyLayout,
+  { items, nowMs }: Rows,
+  { reads, writes }: Evaluation,
+): Operation[] {
+  return [...new Set([...reads.keys(), ...writes.keys()])].map((key) => {
+    const condition = conditionOf(reads.get(key), items.get(key));
+    if (!writes.has(key)) return { check: layout.storedKey(key), ...condition };
+    const before = reads.get(key) === 'row' ? items.get(key) : undefined;
+    return { ...blindOperation(layout, writeOf(key, writes.get(key), before, nowMs)), ...condition };
+  });
+}
+
+function conditionOf(
+  dependency: Dependency | undefined,
+  item: StoredItem | undefined,
+): Pick<Operation, 'ifMatch' | 'ifAbsent'> {
+  if (dependency === undefined) return {};
+  if (item === undefined) return { ifAbsent: true };
+  return { ifMatch: dependency === 'row' ? item.position : '*' };
+}
+
+/** A deadline goes as a lifetime, so that a key never gets less time than its client has asked for. */
+function writeOf(
+  key: Bytes,
+  item: WrittenItem | undefined,
+  before: Item | undefined,
+  nowMs: number,
+): BlindWrite {
+  if (item === undefined) return { kind: 'del', key };
+  const { value, deadlineMs, keepsValue } = item;
+  const ttl = deadlineMs === undefined ? undefined : `${deadlineMs - nowMs}ms`;
+  if (keepsValue) return { kind: 'touch', key, ttl: ttl ?? 'never' };
+  const keepsDeadline = deadlineMs !== undefined && deadlineMs === before?.deadlineMs;
+  return { kind: 'set', key, value, ttl: keepsDeadline ? 'keep' : ttl };
+}

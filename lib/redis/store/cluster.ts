@@ -1,0 +1,111 @@
+/** The gateway's only way to the nodes. It fails at once in an outage, and keeps the writes of a key in order. */
+import {
+  type BatchCheck,
+  type BatchOperation,
+  type BatchWritten,
+  type CallOptions,
+  type Client,
+  PositionLost,
+} from '../../client/index.ts';
+import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
+
+export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
+
+/** This is long enough for the client to leave a silent node. */
+const PROBE_TIMEOUT = '3s';
+/** A gateway without traffic reads a key this often, so that PING and the metrics know of an outage. */
+const IDLE_PROBE_MS = 4_000;
+const REPEATS_MAX = 2;
+
+export class Cluster {
+  readonly reads: CircuitBreaker;
+  readonly writes: CircuitBreaker;
+  readonly #client: Client;
+  readonly #parts: BreakerParts;
+  /** The end of the latest batch that is under way, for each key that it writes. These promises never reject. */
+  readonly #writing = new Map<string, Promise<void>>();
+
+  /** @param probeKey a key that the token may use. Probes never change it. */
+  constructor(client: Client, probeKey: string, parts: BreakerParts) {
+    this.#client = client;
+    this.#parts = parts;
+    const options = { timeout: PROBE_TIMEOUT, signal: parts.closed };
+    const check = { check: probeKey, ifAbsent: true } as const;
+    this.reads = new CircuitBreaker('reads', () => client.getBytes(probeKey, options), parts);
+    this.writes = new CircuitBreaker('writes', () => client.batch([check], options), parts);
+    this.#probeWhileIdle();
+  }
+
+  /** Repeats the call after the news of a restore, which a Redis client could do nothing about. */
+  async read<Result>(call: (client: Client) => Promise<Result>): Promise<Result> {
+    for (let repeats = 0; ; repeats += 1) {
+      try {
+        return await this.reads.run(() => call(this.#client));
+      } catch (error) {
+        if (repeats === REPEATS_MAX || !(error instanceof PositionLost)) throw error;
+      }
+    }
+  }
+
+  /** The client mostly knows the time without a request, so its answer is no sign that the cluster is there. */
+  async nowMs(): Promise<number> {
+    if (!this.reads.isAvailable) await this.reads.check();
+    return this.#client.now();
+  }
+
+  /**
+   * Sends a batch after those that are under way on its keys. If one of them ends without an answer, the client
+   * settles its fate first.
+   */
+  async write(operations: readonly Operation[], options: CallOptions): Promise<BatchWritten> {
+    const keys = operations.flatMap(writtenKeyOf);
+    const earlier = this.#batchesOn(keys);
+    const ended = Promise.withResolvers<void>();
+    for (const key of keys) this.#writing.set(key, ended.promise);
+    try {
+      if (earlier.size > 0) await Promise.all(earlier);
+      return await this.writes.run(() => this.#client.batch(operations, options));
+    } finally {
+      for (const key of keys) {
+        if (this.#writing.get(key) === ended.promise) this.#writing.delete(key);
+      }
+      ended.resolve();
+    }
+  }
+
+  /** Resolves when no earlier write of these keys can land any more. */
+  async settle(keys: readonly string[] | { readonly prefix: string }, options: CallOptions): Promise<void> {
+    await Promise.all(this.#batchesOn('prefix' in keys ? this.#writing.keys() : keys));
+    if (this.writes.isAvailable) return this.#client.settle(keys, options);
+    // In an outage, only keys without such a write are settled, and those take no time.
+    await this.#client.settle(keys, { timeout: '1ms' }).catch(async () => {
+      await this.writes.check();
+      await this.#client.settle(keys, options);
+    });
+  }
+
+  #batchesOn(keys: Iterable<string>): Set<Promise<void>> {
+    const batches = new Set<Promise<void>>();
+    for (const key of keys) {
+      const batch = this.#writing.get(key);
+      if (batch !== undefined) batches.add(batch);
+    }
+    return batches;
+  }
+
+  #probeWhileIdle(): void {
+    const { clock, closed } = this.#parts;
+    clock.setTimer(IDLE_PROBE_MS, () => {
+      if (closed.aborted) return;
+      this.reads.probeIfIdle(IDLE_PROBE_MS / 2);
+      this.#probeWhileIdle();
+    });
+  }
+}
+
+function writtenKeyOf(operation: Operation): string | [] {
+  if ('set' in operation) return operation.set;
+  if ('del' in operation) return operation.del;
+  if ('touch' in operation) return operation.touch;
+  return 'incr' in operation ? operation.incr : [];
+}

@@ -1,0 +1,152 @@
+/**
+ * Runs jobs as one batch. If all their writes are blind, that is all. Otherwise the group reads its keys, evaluates
+ * its commands, and writes on the condition that the keys are unchanged. If one has changed, it starts over.
+ */
+import { type CallOptions, OutcomeUnknown, isShiplogError } from '../../client/index.ts';
+import type { Environment } from '../../env/environment.ts';
+import { sleep } from '../../env/time/clock.ts';
+import { optionsUntil } from '../caller.ts';
+import { blindReply } from '../commands/blind-writes.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
+import type { ScriptThread } from '../lua/script-thread.ts';
+import type { GatewayStats } from '../observe/gateway-stats.ts';
+import { type Evaluation, Overtaxed, evaluate } from './evaluate.ts';
+import type { Job } from './job.ts';
+import { ReadSet, type RowSources } from './read-set.ts';
+
+export interface GroupParts extends Pick<Environment, 'clock' | 'random'>, RowSources {
+  readonly scriptThread: ScriptThread;
+  readonly stats: GatewayStats;
+  readonly warn: (message: string) => void;
+}
+
+/** Commands that need not be atomic are split after this many conflicts. */
+const DIVISIBLE_ATTEMPTS_MAX = 5;
+const PAUSE_MS_MAX = 10;
+
+export class JobGroup {
+  readonly #jobs: readonly Job[];
+  readonly #parts: GroupParts;
+  readonly #stopping = new AbortController();
+  readonly #options: CallOptions;
+
+  constructor(jobs: readonly Job[], parts: GroupParts) {
+    this.#jobs = jobs;
+    this.#parts = parts;
+    const deadlineMs = Math.max(...jobs.map((job) => job.deadlineMs));
+    this.#options = optionsUntil(parts.clock, deadlineMs, this.#stopping.signal);
+  }
+
+  /** Gives each job its result or its error. Never rejects. */
+  run(): Promise<void> {
+    return this.#runInHalves(this.#jobs);
+  }
+
+  /** Begins no further attempt if no caller waits any more. */
+  stopIfAbandoned(): void {
+    if (this.#jobs.every((job) => job.isAbandoned)) this.#stopping.abort();
+  }
+
+  /** Jobs that are refused together are halved, so that only the job at fault fails. */
+  async #runInHalves(given: readonly Job[]): Promise<void> {
+    const jobs = given.filter(isAwaited);
+    if (jobs.length === 0) return;
+    try {
+      const isBlind = jobs.every((job) => job.blindWrites !== undefined);
+      await (isBlind ? this.#runBlindly(jobs) : this.#runOptimistically(jobs));
+    } catch (error) {
+      if (jobs.length > 1 && mayBeOneJobsFault(error)) {
+        await this.#runInHalves(jobs.slice(0, jobs.length >> 1));
+        await this.#runInHalves(jobs.slice(jobs.length >> 1));
+      } else {
+        for (const job of jobs) job.result.reject(error);
+      }
+    }
+  }
+
+  async #runBlindly(jobs: readonly Job[]): Promise<void> {
+    const writes = jobs.flatMap((job) => job.blindWrites!.flat());
+    try {
+      const results = await sending(jobs, this.#parts.database.writeBlindly(writes, this.#options));
+      let end = 0;
+      for (const job of jobs) {
+        const replies = job.blindWrites!.map((own) => {
+          end += own.length;
+          return blindReply(own, results.slice(end - own.length, end));
+        });
+        job.result.resolve(replies);
+      }
+    } catch (error) {
+      if (jobs.length > 1 || !maySucceedOnView(jobs[0]!, error)) throw error;
+      await this.#runOptimistically(jobs);
+    }
+  }
+
+  async #runOptimistically(given: readonly Job[]): Promise<void> {
+    const { clock, random, database, scriptThread } = this.#parts;
+    const isDivisible = given.every((job) => job.transaction.isDivisible === true);
+    const attemptsMax = isDivisible ? DIVISIBLE_ATTEMPTS_MAX : GATEWAY_LIMITS.attemptsMax;
+    const readSet = new ReadSet(given, this.#parts, this.#options);
+    for (let conflictCount = 0; conflictCount < attemptsMax;) {
+      const jobs = given.filter(isAwaited);
+      if (jobs.length === 0) return;
+      const transactions = jobs.map((job) => job.transaction);
+      const rows = await readSet.read();
+      const evaluation = jobs.some((job) => job.hasScript)
+        ? await scriptThread.evaluate(transactions, rows)
+        : evaluate(transactions, rows);
+      if (readSet.growFor(evaluation) || !jobs.every(isAwaited)) continue;
+
+      const writers = evaluation.writes.size > 0 ? jobs : [];
+      const isCommitted = await sending(writers, database.commit(rows, evaluation, this.#options));
+      if (isCommitted) return this.#finish(jobs, evaluation);
+      markSent(writers, false);
+      conflictCount += 1;
+      await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
+    }
+    throw new Overtaxed(
+      `TRYAGAIN nothing was written: the keys changed during each of ${attemptsMax} attempts`,
+    );
+  }
+
+  #finish(jobs: readonly Job[], { results, warnings, counts }: Evaluation): void {
+    const { stats, warn } = this.#parts;
+    stats.counts.hits += counts.hits;
+    stats.counts.misses += counts.misses;
+    for (const warning of warnings) warn(warning);
+    for (const [index, job] of jobs.entries()) job.result.resolve(results[index]);
+  }
+}
+
+function isAwaited(job: Job): boolean {
+  return !job.isAbandoned;
+}
+
+/** Waits for a batch. A job that is abandoned meanwhile has an unknown outcome. */
+async function sending<Result>(jobs: readonly Job[], batch: Promise<Result>): Promise<Result> {
+  markSent(jobs, true);
+  try {
+    return await batch;
+  } catch (error) {
+    markSent(jobs, error instanceof OutcomeUnknown);
+    throw error;
+  }
+}
+
+function markSent(jobs: readonly Job[], mayHaveWritten: boolean): void {
+  for (const job of jobs) job.mayHaveWritten = mayHaveWritten;
+}
+
+function mayBeOneJobsFault(error: unknown): boolean {
+  if (!isShiplogError(error)) return error instanceof Overtaxed;
+  return error.code !== 'bad-config' && [400, 403, 409].includes(error.status);
+}
+
+/**
+ * A view words the error of a counter, and reaches the lowest 64-bit integer, which a node's counters lack. It also
+ * merges the writes of a key, which may make them fit a batch.
+ */
+function maySucceedOnView({ transaction }: Job, error: unknown): boolean {
+  if (error instanceof Overtaxed) return transaction.isDivisible !== true;
+  return isShiplogError(error, 'not-a-number') || isShiplogError(error, 'out-of-range');
+}

@@ -1,0 +1,50 @@
+import type { Caller } from '../caller.ts';
+import type { BlindWrite } from '../commands/blind-writes.ts';
+import { argumentsOf, keysOf } from '../commands/command.ts';
+import { dataCommandOf } from '../commands/data-commands.ts';
+import type { Words } from '../resp/command-parser.ts';
+import type { KeyLayout } from '../store/key-layout.ts';
+import type { Transaction, TransactionResult } from './evaluate.ts';
+
+/** A transaction on its way through the queue. */
+export class Job {
+  readonly transaction: Transaction;
+  readonly caller: Caller;
+  readonly deadlineMs: number;
+  readonly result = Promise.withResolvers<TransactionResult>();
+  /** The keys that the commands name, and those that are watched. A script may use others too. */
+  readonly keys: Words;
+  readonly mayWrite: boolean;
+  readonly hasScript: boolean;
+  /** The writes of each command, if no command needs a read. */
+  readonly blindWrites: readonly (readonly BlindWrite[])[] | undefined;
+  /** True from the moment a batch is sent for this job, until that batch is refused. */
+  mayHaveWritten = false;
+  /** True once the caller has stopped waiting. No further batch may hold the job's writes. */
+  isAbandoned = false;
+
+  constructor(transaction: Transaction, caller: Caller, layout: KeyLayout) {
+    const { commands, watched } = transaction;
+    const definitions = commands.map(dataCommandOf);
+    const namedKeys = commands.flatMap((words, index) => keysOf(definitions[index]!, words));
+    this.transaction = transaction;
+    this.caller = caller;
+    this.deadlineMs = caller.deadlineMs;
+    this.keys = [...new Set([...namedKeys, ...(watched?.keys() ?? [])])];
+    this.mayWrite = definitions.some(({ flags }) => flags.includes('write'));
+    this.hasScript = definitions.some(({ flags }) => flags.includes('script_runner'));
+    this.blindWrites = this.mayWrite && !watched?.size ? blindWritesOf(commands, layout) : undefined;
+  }
+}
+
+function blindWritesOf(commands: readonly Words[], layout: KeyLayout): Job['blindWrites'] {
+  const all = [];
+  for (const words of commands) {
+    const writes = dataCommandOf(words).blind?.(argumentsOf(words));
+    if (writes === undefined) return undefined;
+    // The stored value of a hashed key is no number.
+    if (writes.some(({ kind, key }) => kind === 'incr' && !layout.isOrdinary(key))) return undefined;
+    all.push(writes);
+  }
+  return all;
+}

@@ -1,0 +1,35 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { createRealEnvironment } from '../../lib/env/real-environment.ts';
+import { Gateway, type GatewayOptions } from '../../lib/redis/gateway.ts';
+
+export interface LocalGateway extends AsyncDisposable {
+  readonly gateway: Gateway;
+  readonly port: number;
+  readonly log: readonly string[];
+}
+
+/** Starts a gateway in this process. With `access.fetch`, a test stands between it and the nodes. */
+export async function startLocalGateway(
+  nodes: readonly { readonly url: string }[],
+  options: Partial<GatewayOptions> = {},
+): Promise<LocalGateway> {
+  const log: string[] = [];
+  const note = (message: string): void => void log.push(message);
+  const gateway = new Gateway({
+    environment: createRealEnvironment(),
+    urls: nodes.map(({ url }) => url),
+    prefix: 'redis/',
+    version: '0.0.0',
+    timeoutMs: 30_000,
+    log: { warn: note, info: note },
+    ...options,
+  });
+  const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => gateway.accept(socket));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const close = async (): Promise<void> => {
+    server.close();
+    await gateway.close();
+  };
+  return { gateway, port: (server.address() as AddressInfo).port, log, [Symbol.asyncDispose]: close };
+}
