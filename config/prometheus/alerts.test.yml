@@ -227,3 +227,21 @@ tests:
         exp_alerts:
           - exp_labels: { job: shiplog, token: crawler, severity: warning }
             exp_annotations: { summary: 'The token crawler uses 90% of its quota. Run shiplog du.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="redis-gateway", instance="a"}', values: 1x4 0x5 }
+      - { series: 'shiplog_gateway_available{job="redis-gateway", instance="b", kind="writes"}', values: 1x4 0x5 }
+    alert_rule_test:
+      - { alertname: ShiplogNoPrimary, eval_time: 8m }
+      - { alertname: ShiplogGatewayOutage, eval_time: 4m }
+      - alertname: ShiplogGatewayDown
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: redis-gateway, instance: a, severity: critical }
+            exp_annotations: { summary: 'The gateway a does not answer.' }
+      - alertname: ShiplogGatewayOutage
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: redis-gateway, instance: b, kind: writes, severity: critical }
+            exp_annotations: { summary: 'No node serves the writes of the gateway b. Read its log.' }

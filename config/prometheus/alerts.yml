@@ -149,3 +149,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The nodes of {{ $labels.job }} have run different releases for an hour. Finish the upgrade.'
+
+      - alert: ShiplogGatewayDown
+        expr: up{job=~"redis-gateway.*"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The gateway {{ $labels.instance }} does not answer.'
+
+      - alert: ShiplogGatewayOutage
+        expr: shiplog_gateway_available == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No node serves the {{ $labels.kind }} of the gateway {{ $labels.instance }}. Read its log.'

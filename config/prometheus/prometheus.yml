@@ -17,3 +17,8 @@ scrape_configs:
     # tls_config: { ca_file: ca.pem }
     static_configs:
       - targets: ['127.0.0.1:4455', '127.0.0.1:4466']
+
+  # For Redis gateways with --metrics-port 9121. The name of their job has to begin with "redis-gateway".
+  # - job_name: redis-gateway
+  #   static_configs:
+  #     - targets: ['127.0.0.1:9121']

@@ -4,7 +4,8 @@
 #
 #   sh install-gateway.sh [--use-package]
 #
-# A later run restarts the gateway if this folder has other files or a newer package, and goes back if it then fails.
+# A later run reloads a new token, CA or list of nodes. It restarts the gateway for a newer package or unit, and goes
+# back if the gateway then fails.
 set -eu
 CDPATH='' cd -- "$(dirname -- "$0")"
 . ./program.sh
@@ -16,8 +17,52 @@ case $* in
 esac
 unit=shiplog-redis
 target=/etc/shiplog-client
-files="ca.pem write.token redis.env $unit.service"
+files="ca.pem write.token urls redis.env $unit.service $unit.socket"
+
+has_changed() {
+  case "$changed " in *" $1 "*) ;; *) return 1 ;; esac
+}
+
+# A drop-in can give the gateway another address, for instance because Redis has port 6379.
+has_own_address() {
+  grep -qsE '^[^#;]*--(host|port|socket)[ =]' /etc/systemd/system/$unit.service.d/*.conf
+}
+
+# A drop-in can also name other files than the copies that a reload renews.
+can_reload() {
+  grep -qsF /run/shiplog-gateway/urls "/proc/$(main_pid)/cmdline"
+}
+
+# A reload can't fail, so the nodes are asked first. A cluster that is away is no obstacle.
+check_token() {
+  if as_unit "$program" get redis/0/ --url "$(cat urls)" --token-file write.token --ca-file ca.pem 2>&1 |
+    grep -q 'does not know the access token'; then
+    fail "the cluster refuses write.token, so nothing was installed: update the nodes first"
+  fi
+}
+
+copy_files() {
+  [ -e $target ] || mkdir -m 700 $target
+  # cp leaves an existing file its owner and mode, by which the application may read it, too.
+  for file in $changed; do cp "$file" $target; done
+}
+
+remove_socket() {
+  systemctl stop $unit.socket
+  systemctl disable $unit.socket
+}
+
+before_old_start() {
+  # A gateway that ran without the socket unit binds the port itself.
+  [ $had_socket = yes ] || remove_socket
+  # A client may have started the failed program again through the socket.
+  systemctl stop $unit
+}
+
 begin
+need systemd-sysusers
+had_socket=no
+if systemctl is-active --quiet $unit.socket; then had_socket=yes; fi
 
 changed=
 for file in $files; do
@@ -25,20 +70,38 @@ for file in $files; do
   cmp -s "$file" "$target/$file" || changed="$changed $file"
 done
 choose_program
+as_unit "$program" redis --help | grep -q -e --url-file ||
+  fail "this folder's unit needs a newer Shiplog than $(as_unit "$program" --version): run 'shiplog init --package FILE'"
 
 if systemctl is-active --quiet $unit; then
-  if [ -z "$changed" ] && ! runs_other_program; then
-    echo "$unit is up to date."
-    exit
+  if ! runs_other_program && ! has_changed $unit.service && ! has_changed $unit.socket; then
+    if [ -z "$changed" ]; then
+      echo "$unit is up to date."
+      exit
+    elif can_reload; then
+      check_token
+      copy_files
+      systemctl reload $unit
+      echo "$unit has reloaded its files."
+      exit
+    fi
   fi
   begin_trial $target/*
 fi
 install_program
-[ -e $target ] || mkdir -m 700 $target
-# cp leaves an existing file its owner and mode, by which the application may read it, too.
-for file in $changed; do cp "$file" $target; done
+copy_files
+systemd-sysusers --inline 'u shiplog-gateway - "Shiplog gateway"'
 systemctl enable $target/$unit.service
 systemctl daemon-reload
+if has_own_address; then
+  [ $had_socket = no ] || remove_socket
+elif [ $had_socket = no ] || has_changed $unit.socket; then
+  systemctl enable $target/$unit.socket
+  # systemd can bind the port only after the gateway has released it.
+  systemctl stop $unit.socket
+  systemctl stop $unit
+  systemctl start $unit.socket || fail "the gateway's port is taken, perhaps by Redis: see 'journalctl -u $unit.socket'"
+fi
 systemctl restart $unit
 
 # The gateway does not report to systemd. It ends soon after its start if its token is refused or its port is taken.

@@ -125,6 +125,11 @@ begin_trial() {
   on_trial=yes
 }
 
+# A script redefines this function if roll_back has more to undo than files.
+before_old_start() {
+  :
+}
+
 roll_back() {
   systemctl stop "$unit"
   if [ -n "$aside" ]; then
@@ -134,6 +139,7 @@ roll_back() {
   fi
   tar -xf "$stage/backup/files.tar" -C /
   systemctl daemon-reload
+  before_old_start
   if systemctl start "$unit"; then outcome='runs again'; else outcome='does not start either'; fi
   echo "install.sh: went back to Shiplog $(as_unit $home/bin/shiplog --version), which $outcome." >&2
 }

@@ -49,6 +49,20 @@ describe("the chart's templates", () => {
     ]);
   });
 
+  it('give the gateways a password, a certificate and a monitor of their own', () => {
+    const redis = { enabled: true, password: { existingSecret: 'word' }, tls: { existingSecret: 'pair' } };
+    const manifests = render({ redis, serviceMonitor: { enabled: true } });
+    const pod = find(manifests, 'Deployment')!.spec!.template!.spec;
+    expect(pod).to.nested.include({
+      'volumes[0].projected.sources[1].secret.name': 'word',
+      'volumes[0].projected.sources[2].secret.name': 'pair',
+    });
+    expect(pod.containers[0])
+      .to.have.property('args')
+      .that.includes.members(['--password-file=/etc/shiplog/password', '--key-file=/etc/shiplog/tls.key']);
+    expect(manifests.filter(({ kind }) => kind === 'ServiceMonitor')).to.have.length(2);
+  });
+
   it('render the values that the manual shows', () => {
     const manual = readFileSync(join(PROJECT, 'docs/kubernetes.md'), 'utf8');
     const manifests = render(load(/```yaml\n(image:[^`]+)```/.exec(manual)![1]!) as object);

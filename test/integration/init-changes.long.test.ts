@@ -78,6 +78,14 @@ describe('changes to a cluster that shiplog init has made', function () {
       const set = String.raw`printf "SET a 1\r\nQUIT\r\n" | curl -sS --max-time 10 telnet://127.0.0.1:6379`;
       await eventually(async () => (await on(THIRD, set)) === '+OK\r\n+OK\r\n');
       expect(await on(THIRD, 'sh client/install-gateway.sh')).to.include('is up to date');
+
+      const mainPid = 'systemctl show --property MainPID --value shiplog-redis';
+      const pid = await on(THIRD, mainPid);
+      await on(THIRD, `echo ${'x'.repeat(43)} >client/write.token`);
+      expect(await on(THIRD, 'sh client/install-gateway.sh 2>&1 || true')).to.include('refuses write.token');
+      await on(THIRD, 'cp client/read.token client/write.token && sh client/install-gateway.sh');
+      await eventually(async () => (await on(THIRD, set)).startsWith('-'));
+      expect(await on(THIRD, mainPid)).to.equal(pid);
     });
 
     it('replaces the dead founder by a machine with another address', async () => {

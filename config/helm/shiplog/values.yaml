@@ -45,15 +45,23 @@ archive:
   # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. A URL with &credentials=role needs none.
   existingSecret: ''
 
-# Gateways for Redis clients, behind the Service NAME-redis. Their token, which is also their password, is the
-# key "client-write" of the tokens' Secret.
+# Gateways for Redis clients, behind the Service NAME-redis. Their token is the key "client-write" of the tokens' Secret.
 redis:
   enabled: false
   replicas: 2
+  password:
+    # A Secret with the key "password". Without one, the token is also the password.
+    existingSecret: ''
+  tls:
+    # A Secret with tls.crt and tls.key for the name of that Service. Clients then connect with rediss://.
+    existingSecret: ''
+  # The budget for commands and replies. They can reach 1.5 times as much, and a memory limit also has to leave room
+  # for Node.js and its garbage.
+  memory: 256MiB
   resources:
     requests:
       cpu: 100m
-      memory: 256Mi
+      memory: 512Mi
 
 serviceAccount:
   # For example eks.amazonaws.com/role-arn. A change restarts the pods one at a time.

@@ -33,7 +33,7 @@ import {
   serveFlags,
   serveVariables,
 } from '../local-cluster/cluster-plan.ts';
-import { GATEWAY_DEFAULTS, type StartedGateway, startGateway } from '../redis/start-gateway.ts';
+import { GATEWAY_DEFAULTS, GatewayServer } from '../redis/gateway-server.ts';
 import { remarksOn } from '../status/status-table.ts';
 
 export interface ClusterCommandOptions {
@@ -152,7 +152,7 @@ class LocalCluster {
   readonly #plans: readonly [PlannedNode, ...PlannedNode[]];
   readonly #nodes: ClusterNode[] = [];
   readonly #failed = Promise.withResolvers<never>();
-  #redis: StartedGateway | undefined;
+  #redis: GatewayServer | undefined;
   #phase: 'starting' | 'running' | 'stopping' = 'starting';
 
   constructor(
@@ -241,9 +241,14 @@ class LocalCluster {
   }
 
   async #startGateway(port: number): Promise<void> {
-    const { host, prefix } = GATEWAY_DEFAULTS;
+    const { host, prefix, timeoutMs } = GATEWAY_DEFAULTS;
     const urls = this.#plans.map(({ url }) => url);
-    this.#redis = await startGateway(this.#context, { urls, prefix }, { host, port });
+    this.#redis = await GatewayServer.start(this.#context, {
+      settings: { urls },
+      addresses: [{ host, port }],
+      prefix,
+      timeoutMs,
+    });
   }
 
   #isStopping(): boolean {
@@ -376,7 +381,7 @@ class LocalCluster {
   async #stop(): Promise<void> {
     const { clock, transport } = this.#environment;
     this.#phase = 'stopping';
-    if (this.#redis !== undefined) await this.#redis.gateway.close();
+    if (this.#redis !== undefined) await this.#redis.close();
     const kill = clock.setTimer(KILL_AFTER_MS, () => {
       for (const node of this.#nodes.filter((each) => !each.hasExited)) {
         this.#context.terminal.fail(

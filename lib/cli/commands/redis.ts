@@ -1,31 +1,33 @@
 /** `shiplog redis` runs a gateway for programs that speak Redis' protocol. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
+import { MIB } from '../../base/limits.ts';
+import { msOf } from '../../client/time/duration.ts';
+import { GATEWAY_LIMITS } from '../../redis/limits.ts';
+import { formatDuration, formatSize, size } from '../../server/config/option-types.ts';
 import {
   CA_OPTION,
   DEFAULT_URL,
   TOKEN_OPTION,
   integerIn,
   parseText,
-  parseUrl,
-  urlsIn,
+  parseUrlList,
 } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
-import { readCredentialFile } from '../connection/credential-file.ts';
-import { GATEWAY_DEFAULTS, startGateway } from '../redis/start-gateway.ts';
+import { GATEWAY_DEFAULTS } from '../redis/gateway-server.ts';
+import { inheritedSockets } from '../redis/listen-address.ts';
+import { type GatewayFlags, runGateway } from '../redis/run-gateway.ts';
 
-interface RedisFlags {
-  readonly url?: readonly string[];
-  readonly tokenFile?: string;
-  readonly host: string;
-  readonly port: number;
-  readonly socket?: string;
-  readonly prefix: string;
-  readonly passwordFile?: string;
-  readonly timeout: string;
-}
-
-const LOOPBACK = /^(localhost|::1|127(\.\d+){3})$/;
+/** The first flag of each pair means nothing without the second. */
+const NEEDED_FLAGS = [
+  ['--socket-mode', '--socket'],
+  ['--socket-group', '--socket'],
+  ['--cert-file', '--key-file'],
+  ['--key-file', '--cert-file'],
+  ['--metrics-host', '--metrics-port'],
+] as const;
+/** Buffers can reach 1.5 times the budget, and have to fit into the heap of 1 GiB that `bin/shiplog` allows. */
+const MEMORY_SIZE = size(32 * MIB, 512 * MIB);
 const PREFIX_BYTES_MAX = 512;
 
 export function addRedisCommand(program: Command, context: CommandContext): void {
@@ -37,14 +39,24 @@ export function addRedisCommand(program: Command, context: CommandContext): void
       "Runs a gateway that speaks Redis' protocol, until it is stopped. It has strings, deadlines, counters, " +
         'transactions and Lua, and follows failovers. Run one beside each application.',
     )
-    .addOption(new Option('--url <urls>', urlHelp).env('SHIPLOG_URL').argParser(parseUrls))
+    .addOption(new Option('--url <urls>', urlHelp).env('SHIPLOG_URL').argParser(parseUrlList))
+    .option('--url-file <file>', 'file with the URLs of all nodes, instead of --url')
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
     .option('--host <address>', 'address to listen on', GATEWAY_DEFAULTS.host)
     .option('--port <port>', 'port to listen on', integerIn(0, 65_535), GATEWAY_DEFAULTS.port)
+    .option('--reuse-port', 'share the port with other gateways that have this flag')
     .addOption(
-      new Option('--socket <path>', 'listen on this Unix socket instead').conflicts(['host', 'port']),
+      new Option('--socket <path>', 'listen on this Unix socket instead').conflicts([
+        'host',
+        'port',
+        'reusePort',
+      ]),
     )
+    .option('--socket-mode <octal>', 'permissions of the socket, such as 660', parseMode)
+    .option('--socket-group <group>', 'group that may use the socket')
+    .option('--cert-file <file>', 'certificate for clients, which then have to use TLS')
+    .option('--key-file <file>', 'key of that certificate')
     .option('--password-file <file>', 'file with the password for AUTH; needed beyond loopback')
     .option(
       '--prefix <prefix>',
@@ -52,7 +64,18 @@ export function addRedisCommand(program: Command, context: CommandContext): void
       parsePrefix,
       GATEWAY_DEFAULTS.prefix,
     )
-    .option('--timeout <duration>', 'how long a command waits for the cluster', '15s')
+    .addOption(
+      new Option('--timeout <duration>', 'how long a command waits for the cluster')
+        .argParser(msOf)
+        .default(GATEWAY_DEFAULTS.timeoutMs, formatDuration(GATEWAY_DEFAULTS.timeoutMs)),
+    )
+    .addOption(
+      new Option('--memory <size>', 'budget for the commands and replies of all clients')
+        .argParser(parseMemory)
+        .default(GATEWAY_LIMITS.memoryBytes, formatSize(GATEWAY_LIMITS.memoryBytes)),
+    )
+    .option('--metrics-port <port>', 'serve /metrics and /healthz on this port', integerIn(1, 65_535))
+    .option('--metrics-host <address>', 'address of that port (default: as --host)')
     .addHelpText(
       'after',
       `
@@ -60,32 +83,28 @@ Examples:
   $ shiplog redis
   $ shiplog redis --url https://db1:4455,https://db2:4455 --token-file write.token --ca-file ca.pem`,
     )
-    .action((flags: RedisFlags) => runGateway(context, flags));
+    .action((flags: GatewayFlags, command: Command) => {
+      checkCombination(context, command);
+      return runGateway(context, flags);
+    });
 }
 
-async function runGateway(context: CommandContext, flags: RedisFlags): Promise<void> {
-  const { url: urls = [DEFAULT_URL], host, port, socket, prefix, passwordFile, timeout } = flags;
-  if (passwordFile === undefined && !LOOPBACK.test(host)) {
+function checkCombination(context: CommandContext, command: Command): void {
+  const isGiven = (flag: string): boolean =>
+    command.getOptionValueSource(new Option(flag).attributeName()) === 'cli';
+  for (const [flag, needed] of NEEDED_FLAGS) {
+    if (isGiven(flag) && !isGiven(needed)) throw new ShiplogError('bad-flag', `${flag} needs ${needed}`);
+  }
+  if (isGiven('--url') && isGiven('--url-file')) {
+    throw new ShiplogError('bad-flag', 'got --url and --url-file, expected one of them');
+  }
+  const addressFlag = ['--host', '--port', '--socket'].find(isGiven);
+  if (addressFlag !== undefined && inheritedSockets(context).length > 0) {
     throw new ShiplogError(
       'bad-flag',
-      `--host ${host} needs --password-file: anyone who reaches the gateway could use its token`,
+      `got ${addressFlag} and a socket from systemd: set ListenStream= in the socket unit instead`,
     );
   }
-  const password = passwordFile === undefined ? undefined : readPassword(passwordFile);
-  // The client gets the file, so that it follows a rotation of the token.
-  const hasToken = context.accessToken() !== undefined;
-  const tokenFile = hasToken ? (flags.tokenFile ?? context.variables['SHIPLOG_TOKEN_FILE']) : undefined;
-  const access = { tokenFile, ca: context.tls().serverCas, timeout };
-  const place = socket === undefined ? { host, port } : { path: socket };
-  const { gateway, url } = await startGateway(context, { urls, access, prefix, password }, place);
-  const signals = context.takeSignals();
-  context.terminal.prose(`the gateway listens at ${url}\n`);
-  await signals.stop;
-  await Promise.race([gateway.close(), signals.stopNow]);
-}
-
-function parseUrls(text: string): readonly string[] {
-  return urlsIn(text).map(parseUrl);
 }
 
 function parsePrefix(text: string): string {
@@ -93,11 +112,13 @@ function parsePrefix(text: string): string {
   throw new InvalidArgumentError(`Expected at most ${PREFIX_BYTES_MAX} bytes.`);
 }
 
-function readPassword(file: string): string {
-  const password = readCredentialFile(file).trim();
-  if (/^.+$/.test(password)) return password;
-  throw new ShiplogError(
-    'bad-config',
-    `${file} is empty or has several lines, expected one with the password`,
-  );
+function parseMode(text: string): number {
+  if (/^0?[0-7]{3}$/.test(text)) return Number.parseInt(text, 8);
+  throw new InvalidArgumentError('Expected three octal digits, such as 660.');
+}
+
+function parseMemory(text: string): number {
+  const bytes = MEMORY_SIZE(text);
+  if (typeof bytes === 'number') return bytes;
+  throw new InvalidArgumentError(`Expected ${bytes.expected}.`);
 }

@@ -1,5 +1,5 @@
 /**
- * Handles the signals that a node may receive. Without a handler, most would kill the process silently.
+ * Handles the signals that a node or a gateway may receive. Without a handler, most would kill the process silently.
  *
  *   SIGINT SIGTERM SIGQUIT SIGPWR   stop cleanly
  *   SIGHUP                          reload the configuration, or stop if the terminal was closed
@@ -40,7 +40,7 @@ export function takeNodeSignals(
   for (const name of IGNORED) process.on(name, () => {});
   for (const name of KILLING) {
     process.on(name, () =>
-      killed.resolve(new Error(`another process or a limit of the system ended the node with ${name}`)),
+      killed.resolve(new Error(`another process or a limit of the system ended Shiplog with ${name}`)),
     );
   }
   process.on('SIGHUP', () => {

@@ -108,6 +108,7 @@ describe('shiplog init', () => {
         'read.token',
         'redis.env',
         'shiplog-redis.service',
+        'shiplog-redis.socket',
         'urls',
         'write.token',
       ]);

@@ -4,9 +4,11 @@ Stands in for systemctl on a test's machine, where systemd is not the first proc
 
 It runs a service as the installed unit and its drop-ins say: command line, user, environment, state
 directory, readiness, reload, and restart after a failure. It applies neither the sandbox nor the watchdog.
+A socket unit only has a state: its service binds the port itself.
 `systemctl boot` is its own command, and starts the enabled units.
 """
 import os
+import re
 import select
 import shlex
 import signal
@@ -89,8 +91,11 @@ class Unit:
         return self.stop() and self.start()
 
     def reload(self):
-        command = self.value('ExecReload').replace('$MAINPID', self.read('MainPID'))
-        return self.is_active() and subprocess.call(command, shell=True) == 0
+        return self.is_active() and self.run_commands('ExecReload')
+
+    def run_commands(self, setting):
+        commands = [value.removeprefix('+').replace('$MAINPID', self.read('MainPID')) for value in self.values(setting)]
+        return all(subprocess.call(command, shell=True) == 0 for command in commands)
 
     def supervise(self):
         self.write('supervisor', os.getpid())
@@ -137,9 +142,11 @@ class Unit:
             variables.update(line.split('=', 1) for line in Path(file).read_text().splitlines())
         for name, file in (value.split(':') for value in self.values('LoadCredential')):
             self.write(name, Path(file).read_text())
+        self.run_commands('ExecStartPre')
+        command = re.sub(r'\$(\w+)', lambda match: variables.get(match[1], ''), self.value('ExecStart'))
         inherited = {name: os.environ[name] for name in ('PATH', 'NODE_COMPILE_CACHE')}
         return subprocess.Popen(
-            shlex.split(self.value('ExecStart')),
+            shlex.split(command),
             cwd=self.value('WorkingDirectory'),
             env={**inherited, **variables, 'NOTIFY_SOCKET': f'@{self.name}'},
             user=user,
@@ -158,6 +165,11 @@ def succeeds(arguments):
             return all(Unit(link.name).start() for link in ENABLED.glob('shiplog@*'))
         case ['show', '--property', 'MainPID' | 'ExecMainStatus' as field, name]:
             print(Unit(name).read(field))
+            return True
+        case ['enable' | 'disable', name] if name.endswith('.socket'):
+            return True
+        case ['start' | 'stop' as verb, name] if name.endswith('.socket'):
+            Unit(name).write('state', 'active' if verb == 'start' else 'inactive')
             return True
         case ['is-active', name]:
             return Unit(name).is_active()

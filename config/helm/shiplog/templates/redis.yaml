@@ -1,6 +1,8 @@
 {{- if (.Values.redis).enabled }}
 {{- /* These pods have another name than the nodes, so that the nodes' Services do not select them. */}}
 {{- $selector := dict "app.kubernetes.io/name" "shiplog-redis" "app.kubernetes.io/instance" .Release.Name }}
+{{- $passwordSecret := (.Values.redis.password).existingSecret }}
+{{- $tlsSecret := (.Values.redis.tls).existingSecret }}
 {{- $urls := list }}
 {{- range until (int .Values.replicas) }}
 {{- $urls = append $urls (include "shiplog.podUrl" (list $ (printf "%s-%d" (include "shiplog.name" $) .))) }}
@@ -14,6 +16,8 @@ metadata:
     {{- include "shiplog.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.redis.replicas }}
+  strategy:
+    rollingUpdate: { maxUnavailable: 0, maxSurge: 1 }
   selector:
     matchLabels:
       {{- toYaml $selector | nindent 6 }}
@@ -24,6 +28,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # After the delay, a gateway answers the commands that it has begun.
+      terminationGracePeriodSeconds: {{ add .Values.shutdownDelaySeconds 25 }}
       securityContext:
         {{- toYaml .Values.podSecurityContext | nindent 8 }}
       containers:
@@ -34,7 +40,15 @@ spec:
             - redis
             - {{ printf "--host=%s" .Values.listenAddress | quote }}
             - --token-file=/etc/shiplog/token
-            - --password-file=/etc/shiplog/token
+            - --password-file=/etc/shiplog/{{ if $passwordSecret }}password{{ else }}token{{ end }}
+            - --metrics-port=9121
+            {{- with .Values.redis.memory }}
+            - --memory={{ . }}
+            {{- end }}
+            {{- if $tlsSecret }}
+            - --cert-file=/etc/shiplog/tls.crt
+            - --key-file=/etc/shiplog/tls.key
+            {{- end }}
             {{- if .Values.tls.existingSecret }}
             - --ca-file=/etc/shiplog/ca.crt
             {{- end }}
@@ -43,8 +57,21 @@ spec:
               value: {{ join "," $urls | quote }}
           ports:
             - { name: redis, containerPort: 6379 }
+            - { name: metrics, containerPort: 9121 }
+          # Neither probe depends on the cluster: in an outage, clients get an error that names the cause.
           readinessProbe:
-            tcpSocket: { port: redis }
+            httpGet: { path: /healthz, port: metrics }
+            timeoutSeconds: 5
+          livenessProbe:
+            httpGet: { path: /healthz, port: metrics }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          {{- with .Values.shutdownDelaySeconds }}
+          # The gateway accepts connections until the Service has stopped sending them.
+          lifecycle:
+            preStop:
+              sleep: { seconds: {{ . }} }
+          {{- end }}
           resources:
             {{- toYaml .Values.redis.resources | nindent 12 }}
           securityContext:
@@ -58,6 +85,16 @@ spec:
               - secret:
                   name: {{ include "shiplog.tokensName" . | quote }}
                   items: [{ key: client-write, path: token }]
+              {{- with $passwordSecret }}
+              - secret:
+                  name: {{ quote . }}
+                  items: [{ key: password, path: password }]
+              {{- end }}
+              {{- with $tlsSecret }}
+              - secret:
+                  name: {{ quote . }}
+                  items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }]
+              {{- end }}
               {{- with .Values.tls.existingSecret }}
               - secret:
                   name: {{ quote . }}
@@ -77,11 +114,39 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "shiplog.labels" . | nindent 4 }}
+    app.kubernetes.io/component: redis
 spec:
-  # Only the gateway that has given out a cursor of SCAN knows it.
+  # A gateway keeps a write that its client gave up from overtaking the next one, if it sees both.
   sessionAffinity: ClientIP
   selector:
     {{- toYaml $selector | nindent 4 }}
   ports:
     - { name: redis, port: 6379, targetPort: redis }
+{{- if .Values.serviceMonitor.enabled }}
+    - { name: metrics, port: 9121, targetPort: metrics }
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "shiplog.name" . }}-redis
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "shiplog.labels" . | nindent 4 }}
+    {{- with .Values.serviceMonitor.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "shiplog.selectorLabels" . | nindent 6 }}
+      app.kubernetes.io/component: redis
+  endpoints:
+    - port: metrics
+      interval: {{ .Values.serviceMonitor.interval }}
+      relabelings:
+        # The alerts would expect a primary in a job whose name begins with "shiplog".
+        - action: replace
+          targetLabel: job
+          replacement: redis-gateway/{{ .Release.Namespace }}/{{ .Release.Name }}
+{{- end }}
 {{- end }}

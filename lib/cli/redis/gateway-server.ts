@@ -1,0 +1,149 @@
+/** A Redis gateway with its listeners, for `shiplog redis` and `shiplog cluster --redis`. */
+import { type Server, type Socket, createServer } from 'node:net';
+import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { TlsAcceptor } from '../../env/network/tls-acceptor.ts';
+import type { TlsIdentity } from '../../env/network/tls-credentials.ts';
+import { createMetricsServer } from '../../env/observe/metrics-server.ts';
+import { printable } from '../../env/observe/printable.ts';
+import { Gateway, type GatewayOptions, type GatewaySettings } from '../../redis/gateway.ts';
+import type { CommandContext } from '../command-context.ts';
+import type { LoadedSettings } from './gateway-files.ts';
+import { gatewayMetrics } from './gateway-metrics.ts';
+import { type ListenAddress, type TcpAddress, isLoopback, listenAt } from './listen-address.ts';
+
+export const GATEWAY_DEFAULTS = {
+  host: '127.0.0.1',
+  port: 6379,
+  prefix: 'redis/',
+  timeoutMs: 15_000,
+} as const;
+
+export interface GatewayServerOptions extends Pick<
+  GatewayOptions,
+  'prefix' | 'timeoutMs' | 'memoryBytesMax'
+> {
+  readonly settings: LoadedSettings;
+  readonly addresses: readonly ListenAddress[];
+  readonly metricsAddress?: TcpAddress | undefined;
+}
+
+const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 };
+
+export class GatewayServer {
+  readonly #context: CommandContext;
+  readonly #gateway: Gateway;
+  readonly #tls: TlsAcceptor | undefined;
+  readonly #servers: Server[] = [];
+  readonly #sockets = new Set<Socket>();
+  readonly #urls: string[] = [];
+
+  /**
+   * A cluster that is away does not stop the start, because machines boot in any order.
+   * @throws ShiplogError `port-in-use`, `bad-config`; the cluster's refusal of the token.
+   */
+  static async start(context: CommandContext, options: GatewayServerOptions): Promise<GatewayServer> {
+    const { addresses, metricsAddress, ...gatewayOptions } = options;
+    const server = new GatewayServer(context, gatewayOptions);
+    try {
+      await server.#tryCluster();
+      for (const address of addresses) await server.#serveRedis(address, options.settings);
+      // Probes use this port, so it opens last.
+      if (metricsAddress !== undefined) await server.#serveMetrics(metricsAddress);
+      return server;
+    } catch (error) {
+      await server.close();
+      throw error;
+    }
+  }
+
+  private constructor(
+    context: CommandContext,
+    { settings, ...options }: Omit<GatewayServerOptions, 'addresses'>,
+  ) {
+    const { environment, terminal, version } = context;
+    const log = {
+      warn: (message: string) => terminal.warn(message),
+      info: (message: string) => terminal.note(printable(message)),
+    };
+    this.#context = context;
+    this.#gateway = new Gateway({ ...options, ...accessOf(settings), environment, version, log });
+    this.#tls = settings.tls?.identity && this.#tlsAcceptor(settings.tls.identity);
+  }
+
+  /** Says where clients reach the gateway. */
+  get url(): string {
+    return this.#urls.join(' and ');
+  }
+
+  reconfigure(settings: LoadedSettings): void {
+    this.#gateway.reconfigure(accessOf(settings));
+    if (settings.tls?.identity !== undefined) this.#tls?.useIdentity(settings.tls.identity);
+  }
+
+  /** Stops listening, and drains the connections. */
+  async close(): Promise<void> {
+    for (const server of this.#servers) server.close();
+    await this.#gateway.close();
+    // Scrapes and unfinished handshakes are left.
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #tlsAcceptor(identity: TlsIdentity): TlsAcceptor {
+    return new TlsAcceptor({
+      clock: this.#context.environment.clock,
+      identity,
+      plainReply: '-ERR this gateway expects TLS: connect with rediss://\r\n',
+      onSecure: (socket) => this.#gateway.accept(socket),
+      onPlain: () =>
+        this.#gateway.warn('a client connected without TLS: its URL has to begin with rediss://'),
+      onFailure: (reason) => this.#gateway.warn(`a client's TLS handshake failed: ${reason}`),
+    });
+  }
+
+  async #tryCluster(): Promise<void> {
+    try {
+      await this.#gateway.tryCluster();
+    } catch (error) {
+      if (isShiplogError(error) && (error.status === 401 || error.status === 403)) throw error;
+      this.#gateway.warn(`the cluster can't be used yet: ${messageOf(error)}`);
+    }
+  }
+
+  async #serveRedis(address: ListenAddress, { password }: LoadedSettings): Promise<void> {
+    const server = createServer(SOCKET_OPTIONS, (socket) => (this.#tls ?? this.#gateway).accept(socket));
+    await this.#listen(server, address);
+    const bound = server.address();
+    if (bound === null || typeof bound === 'string') {
+      this.#urls.push(bound === null ? "systemd's Unix socket" : `unix://${bound}`);
+      return;
+    }
+    // The address of an inherited socket is known only now. No connection is accepted within this turn.
+    if ('fd' in address && password === undefined && !isLoopback(bound.address)) {
+      throw new ShiplogError(
+        'bad-config',
+        `systemd's socket at ${bound.address} needs --password-file: anyone who reaches the gateway could use its token`,
+      );
+    }
+    const host = bound.family === 'IPv6' ? `[${bound.address}]` : bound.address;
+    this.#urls.push(`${this.#tls === undefined ? 'redis' : 'rediss'}://${host}:${bound.port}`);
+  }
+
+  #serveMetrics(address: TcpAddress): Promise<void> {
+    const server = createMetricsServer(() => gatewayMetrics(this.#gateway.figures()));
+    return this.#listen(server, address);
+  }
+
+  async #listen(server: Server, address: ListenAddress): Promise<void> {
+    this.#servers.push(server);
+    server.on('connection', (socket) => {
+      this.#sockets.add(socket);
+      socket.once('close', () => this.#sockets.delete(socket));
+    });
+    await listenAt(server, address);
+    server.on('error', (error) => this.#gateway.warn(`can't accept a connection: ${error.message}`));
+  }
+}
+
+function accessOf({ urls, token, tls, password }: LoadedSettings): GatewaySettings {
+  return { urls, access: { token, ca: tls?.serverCas }, password };
+}
