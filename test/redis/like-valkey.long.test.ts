@@ -6,6 +6,7 @@ import { type GatewayProcess, spawnGateway } from './gateway-process.ts';
 import { Wire } from './wire.ts';
 import { freePort } from '../support/free-port.ts';
 import { ServerProcess } from '../support/server-process.ts';
+import { RECORDED_SCRIPTS } from './lua/recorded-scripts.ts';
 import { KEYS, STEP } from './random-commands.ts';
 
 describe('the gateway beside Valkey', () => {
@@ -35,6 +36,17 @@ describe('the gateway beside Valkey', () => {
     });
   });
   after(() => Promise.all([valkey?.kill(), gateway?.server.kill(), cluster?.dispose()]));
+
+  it('gives the recorded replies to scripts, and so does Valkey', async () => {
+    for (const port of [valkeyPort, gateway!.port]) {
+      using wire = new Wire(port);
+      await wire.call('hello', '3');
+      for (const { script, reply } of Object.values(RECORDED_SCRIPTS).flat()) {
+        await wire.call('del', 'key');
+        expect(await wire.call('eval', script, '1', 'key', 'argument'), script).to.equal(reply);
+      }
+    }
+  });
 
   for (const version of ['2', '3']) {
     it(`gives the same replies to random commands, transactions and scripts in RESP${version}`, async () => {

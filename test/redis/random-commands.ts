@@ -74,7 +74,37 @@ const dataCommand = fc.oneof(
   ),
 );
 
+// A double holds each of these exactly, and no cast of one depends on the processor.
+const largeNumber = fc
+  .oneof(
+    fc.maxSafeInteger(),
+    fc.integer({ min: -(2 ** 33), max: 2 ** 33 }),
+    fc.integer().map((eighths) => eighths / 8),
+  )
+  .map(String);
+const conversion = all(
+  some(of('-', '+', ' ', '#', '0')),
+  of('', '5', '24'),
+  of('', '.0', '.18'),
+  of('d', 'i', 'u', 'o', 'x', 'X', 'e', 'f', 's'),
+).map((parts) => `%${parts.join('')}`);
+
 const script = fc.oneof(
+  all(
+    of('eval'),
+    of(
+      'return ARGV[2]:format(math.abs(ARGV[1])), 2',
+      "return {ARGV[1] + 0, tostring(ARGV[1] + 0), ('%d'):format(ARGV[1]), tostring(tonumber(ARGV[1], 16))}",
+      "return redis.call('set', 'a', ARGV[1] + 0), 'second'",
+      "return struct.unpack('>i8', struct.pack('>i8', ARGV[1]))",
+      'return {cmsgpack.pack(ARGV[1] + 0), cjson.encode(ARGV[1] + 0), bit.tobit(ARGV[1])}',
+      'math.randomseed(ARGV[1]) return math.random(1e9), math.random()',
+      "return ARGV[1]:gsub('1', 'one')",
+    ),
+    of('0'),
+    largeNumber,
+    conversion,
+  ),
   all(
     of('eval'),
     of(

@@ -52,7 +52,7 @@ function endOfReply(input: string, start: number): number {
   const count = Number(input.slice(start + 1, lineEnd));
   let end = lineEnd + 2;
   if (input[start] === '$') return count < 0 ? end : end + count + 2;
-  const itemCount = { '*': count, '%': 2 * count }[input[start]!] ?? 0;
+  const itemCount = { '*': count, '~': count, '%': 2 * count }[input[start]!] ?? 0;
   for (let index = 0; index < itemCount; index += 1) end = endOfReply(input, end);
   return end;
 }

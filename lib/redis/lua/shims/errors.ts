@@ -1,0 +1,64 @@
+/** Lua that raises and catches errors as Valkey does. A message names a line of the script, never one of a shim. */
+export const ERRORS = `
+local type, select, unpack, rawget = type, select, unpack, rawget
+local rawPcall, rawXpcall, rawTonumber = pcall, xpcall, tonumber
+local SHIM_FRAMES_MAX = 16
+
+local function currentLine()
+  for level = 2, SHIM_FRAMES_MAX do
+    local _, position = rawPcall(error, '', level)
+    local line = position:match('^user_script:(%d+):')
+    if line then return line end
+  end
+  return callHost('lineOfTailCall')
+end
+
+local function withScriptLine(problem)
+  local message = type(problem) == 'string' and problem:match('^shim:%d+: (.*)')
+  return message and 'user_script:' .. currentLine() .. ': ' .. message or problem
+end
+
+local function badArgument(index, name, reason)
+  error('bad argument #' .. index .. " to '" .. name .. "' (" .. reason .. ')')
+end
+
+local function checkNumber(value, index, name)
+  return rawTonumber(value) or badArgument(index, name, 'number expected, got ' .. type(value))
+end
+
+-- Valkey has neither limit, so a script that caught such an error would compute another result.
+local function raiseIfLimit(problem)
+  if type(problem) ~= 'string' then return end
+  if problem == 'not enough memory' or problem:find('Script killed by fuel limit', 1, true) then
+    error(problem, 0)
+  end
+end
+
+local function resultsOfPcall(isOk, ...)
+  if isOk then return true, ... end
+  local problem = ...
+  raiseIfLimit(problem)
+  if type(problem) == 'table' and type(problem.err) == 'string' then return false, problem.err end
+  return false, withScriptLine(problem)
+end
+
+function pcall(...)
+  return resultsOfPcall(rawPcall(...))
+end
+
+function xpcall(body, handler)
+  local caught
+  local function results(...)
+    raiseIfLimit(caught)
+    return ...
+  end
+  return results(rawXpcall(body, function(problem)
+    caught = problem
+    return handler(withScriptLine(problem))
+  end))
+end
+
+getmetatable(_G).__index = function(_, name)
+  error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+end
+`;

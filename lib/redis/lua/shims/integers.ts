@@ -1,0 +1,62 @@
+/**
+ * Lua that gives string.format and tonumber integers of 64 bits.
+ * C leaves the cast of a number beyond that range to the processor. The casts here are those of x86-64.
+ */
+export const INTEGERS = `
+local format, floor, ceil = string.format, math.floor, math.ceil
+
+local function toSigned(number)
+  if not (number >= -2^63 and number < 2^63) then return -2^63 end
+  if number > -1 and number < 1 then return 0 end
+  return number < 0 and ceil(number) or floor(number)
+end
+
+-- A negative result stands for its two's complement, which a double can't hold.
+local function toUnsigned(number)
+  if number >= 2^64 then return 0 end
+  return number >= 2^63 and number or toSigned(number)
+end
+
+local function formatInteger(number, flags, width, precision, conversion)
+  local isSigned = conversion == 'd' or conversion == 'i'
+  local decimal = format('%.0f', isSigned and toSigned(number) or toUnsigned(number))
+  if isSigned and flags .. width .. precision == '' then return decimal end
+  return callHost('formatInteger', decimal, flags, width, precision, conversion)
+end
+
+function string.format(...)
+  local args, index = {...}, 1
+  local function replaceWideInteger(flags, width, precision, conversion)
+    if conversion == '%' then return end
+    index = index + 1
+    local number = conversion:find('[cdiouxX]') and rawTonumber(args[index])
+    local isMalformed = #flags > 5 or #width > 2 or #precision > 3
+    if not number or isMalformed or (number >= 0 and number < 2^31) then return end
+    if conversion == 'c' then
+      args[index] = number < 0 and number or 0
+      return
+    end
+    args[index] = formatInteger(number, flags, width, precision, conversion)
+    return '%s'
+  end
+  if type(args[1]) == 'string' then
+    args[1] = args[1]:gsub('%%([-+ #0]*)(%d*)(%.?%d*)(.)', replaceWideInteger)
+  end
+  return format(unpack(args, 1, select('#', ...)))
+end
+
+do
+  -- An error names a function by the variable through which it was called.
+  local tonumber = rawTonumber
+  function _G.tonumber(...)
+    local text, base = ...
+    local number = tonumber(...)
+    -- The library takes a prefix without digits for zero.
+    if number == 0 and string.find(text, '[xX]%s*$') then return nil end
+    if base == nil or number == nil then return number end
+    base = floor(base)
+    if base == 10 or (number < 2^31 and not string.find(text, '-', 1, true)) then return number end
+    return tonumber(callHost('parseUnsigned', text, base))
+  end
+end
+`;

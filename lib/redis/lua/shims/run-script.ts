@@ -1,0 +1,90 @@
+/** Lua that defines `__run_script`, which takes the source and the seed from the end of ARGV. `fromLua` reads its result. */
+export const RUN_SCRIPT = String.raw`
+local REPLY_DEPTH_MAX = 200
+
+-- A transaction may be evaluated several times and on any gateway, so no setting may outlive its script.
+local restorers = {}
+
+for _, name in ipairs({
+  'decode_invalid_numbers', 'decode_max_depth', 'encode_invalid_numbers', 'encode_keep_buffer',
+  'encode_max_depth', 'encode_number_precision', 'encode_sparse_array',
+}) do
+  local configure = cjson[name]
+  local defaults = {configure()}
+  cjson[name] = function(...)
+    restorers[name] = function() configure(unpack(defaults)) end
+    return configure(...)
+  end
+end
+cjson.decode_array_with_array_mt = nil
+
+local collectgarbage = collectgarbage
+function _G.collectgarbage(...)
+  restorers.collectgarbage = function()
+    collectgarbage('setpause', 200)
+    collectgarbage('setstepmul', 200)
+    collectgarbage('restart')
+  end
+  return collectgarbage(...)
+end
+
+local function fieldOf(value, name, kind)
+  local field = rawget(value, name)
+  return type(field) == kind and field
+end
+
+local function scalarReplyOf(value)
+  if fieldOf(value, 'err', 'string') then return {'error', value.err} end
+  if fieldOf(value, 'ok', 'string') then return {'status', value.ok} end
+  if fieldOf(value, 'double', 'number') then return {'double', format('%.17g', value.double)} end
+  if fieldOf(value, 'big_number', 'string') then return (value.big_number:gsub('[\r\n]', ' ')) end
+  local verbatim = fieldOf(value, 'verbatim_string', 'table')
+  return verbatim and fieldOf(verbatim, 'format', 'string') and fieldOf(verbatim, 'string', 'string')
+end
+
+-- The reply is a flat list, because the library converts tables by other rules than Valkey.
+local function appendReply(list, value, depth)
+  local kind = type(value)
+  local scalar = kind == 'table' and scalarReplyOf(value)
+  if kind == 'string' or kind == 'boolean' then
+    list[#list + 1] = value
+  elseif kind == 'number' then
+    list[#list + 1] = toSigned(value)
+  elseif kind ~= 'table' or scalar then
+    list[#list + 1] = scalar or {'null'}
+  else
+    if depth > REPLY_DEPTH_MAX then error('reached lua stack limit', 0) end
+    local map, set = fieldOf(value, 'map', 'table'), fieldOf(value, 'set', 'table')
+    local header = {map and 'map' or set and 'set' or 'array', 0}
+    list[#list + 1] = header
+    local iterate = (map or set) and pairs or ipairs
+    for key, item in iterate(map or set or value) do
+      if map or set then appendReply(list, key, depth + 1) end
+      if map or not set then appendReply(list, item, depth + 1) end
+      header[2] = header[2] + 1
+    end
+  end
+  return list
+end
+
+local function describeError(problem)
+  local message = 'ERR ' .. tostring(withScriptLine(problem))
+  if type(problem) == 'table' then message = fieldOf(problem, 'err', 'string') or 'ERR unknown error' end
+  return message:match('%Z*') .. ' script: on @user_script:' .. currentLine() .. '.'
+end
+
+function __run_script()
+  for name, restore in pairs(restorers) do
+    restore()
+    restorers[name] = nil
+  end
+  respVersion = 2
+  math.randomseed(table.remove(ARGV))
+  local script, syntaxError = loadstring(table.remove(ARGV), '@user_script')
+  if not script then return {{'error', 'ERR Error compiling script (new function): ' .. syntaxError}} end
+  local isOk, result = rawXpcall(function() return appendReply({}, script(), 1) end, describeError)
+  if isOk then return result end
+  raiseIfLimit(result)
+  return {{'error', result}}
+end
+`;

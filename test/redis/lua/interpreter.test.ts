@@ -1,0 +1,73 @@
+import { expect } from 'chai';
+import { loadEngine } from '../../../lib/redis/lua/engine.ts';
+import { bytesOf, toLua } from '../../../lib/redis/lua/values.ts';
+import { loadInterpreter } from '../../../lib/redis/lua/interpreter.ts';
+import { type Reply, type RespVersion, encodeReply } from '../../../lib/redis/resp/reply.ts';
+import { type Interpreter, View } from '../../../lib/redis/transactions/view.ts';
+import { onlyCompiled } from '../../../lib/redis/lua/script-cache.ts';
+import { RECORDED_SCRIPTS } from './recorded-scripts.ts';
+
+describe('the Lua interpreter', () => {
+  let interpreter: Interpreter;
+
+  before(async () => {
+    interpreter = await loadInterpreter();
+  });
+
+  function run(source: string, seed = 1): string {
+    const view = new View({ items: new Map(), nowMs: 0 }, interpreter);
+    const reply = interpreter(view, { source, keys: ['key'], args: ['argument'], seed });
+    return encodeReply(reply, 3).replaceAll('\r\n', ' ').trimEnd();
+  }
+
+  for (const [topic, recorded] of Object.entries(RECORDED_SCRIPTS)) {
+    it(`replies as Valkey does: ${topic}`, () => {
+      expect(recorded.map(({ script }) => ({ script, reply: run(script) }))).to.deep.equal(recorded);
+    });
+  }
+
+  it('gives a script maps, sets and doubles in the version that it has chosen', async () => {
+    const reply: Reply = [{ map: [['a', '1']] }, { set: ['b'] }, { double: 1.5 }];
+    let version: RespVersion;
+    const engine = await loadEngine({
+      runCommand: () => toLua(reply, version),
+      callHost: () => null,
+      onSetResp: (chosen) => void (version = chosen),
+    });
+    const seenIn = (chosen: RespVersion): string =>
+      bytesOf(engine.eval(`redis.setresp(${chosen}) return cjson.encode(redis.call('any'))`) as Buffer);
+    expect(seenIn(2)).to.equal('[["a","1"],["b"],"1.5"]');
+    expect(seenIn(3)).to.equal('[{"map":{"a":"1"}},{"set":{"b":true}},{"double":1.5}]');
+  });
+
+  it('draws the same random numbers only for the same seed', () => {
+    const [first, other, again] = [7, 8, 7].map((seed) => run('return math.random(1e9)', seed));
+    expect(first).to.equal(again).and.not.equal(other);
+  });
+
+  it('keeps no setting of a script for the next', () => {
+    const probe =
+      "return {cjson.encode(1/3), true, type(redis.call('get', 'a')), collectgarbage('setpause', 200)}";
+    const expected = run(probe);
+    run("cjson.encode_number_precision(3) redis.setresp(3) collectgarbage('setpause', 900) error()");
+    expect(run(probe)).to.equal(expected);
+  });
+
+  it('compiles a script with a shebang without running it', () => {
+    expect(run(onlyCompiled('#!lua flags=no-writes\nreturn 1'))).to.equal('_');
+  });
+
+  it("refuses what it can't do as Valkey does", () => {
+    expect(run("return struct.pack('i16', 1)")).to.contain('only integers of 1 to 8 bytes');
+    expect(run('return cmsgpack.pack({1e30})')).to.contain('within 64 bits');
+    expect(run("return cmsgpack.unpack('\\207' .. ('\\255'):rep(8))")).to.contain('within 64 bits');
+    expect(run('return cjson.encode({[2^40] = 1})')).to.contain('excessively sparse array');
+    expect(run('redis.set_repl(redis.REPL_NONE)')).to.contain('only REPL_ALL');
+    expect(run("redis.acl_check_cmd('get', 'a')")).to.contain('not supported');
+    expect(run('local t = {} t[1] = t return t')).to.contain('-ERR reached lua stack limit');
+  });
+
+  it('ends a script that catches the error of its step limit', () => {
+    expect(() => run('pcall(function() while true do end end) return 1')).to.throw('used up');
+  });
+});
