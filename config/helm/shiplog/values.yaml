@@ -61,7 +61,7 @@ redis:
   resources:
     requests:
       cpu: 100m
-      memory: 512Mi
+      memory: 256Mi
 
 serviceAccount:
   # For example eks.amazonaws.com/role-arn. A change restarts the pods one at a time.

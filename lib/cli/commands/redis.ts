@@ -2,7 +2,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
-import { msOf } from '../../client/time/duration.ts';
 import { GATEWAY_LIMITS } from '../../redis/limits.ts';
 import { formatDuration, formatSize, size } from '../../server/config/option-types.ts';
 import {
@@ -64,10 +63,10 @@ export function addRedisCommand(program: Command, context: CommandContext): void
       parsePrefix,
       GATEWAY_DEFAULTS.prefix,
     )
-    .addOption(
-      new Option('--timeout <duration>', 'how long a command waits for the cluster')
-        .argParser(msOf)
-        .default(GATEWAY_DEFAULTS.timeoutMs, formatDuration(GATEWAY_DEFAULTS.timeoutMs)),
+    .option(
+      '--timeout <duration>',
+      'how long a command waits for the cluster',
+      formatDuration(GATEWAY_DEFAULTS.timeoutMs),
     )
     .addOption(
       new Option('--memory <size>', 'budget for the commands and replies of all clients')

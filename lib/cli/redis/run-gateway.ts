@@ -1,5 +1,6 @@
 /** Runs the process of `shiplog redis`: it starts a gateway as the flags say, and follows files and signals. */
 import { ShiplogError } from '../../base/errors.ts';
+import { msOf } from '../../client/time/duration.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { DEFAULT_URL, urlsIn } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
@@ -22,7 +23,7 @@ export interface GatewayFlags {
   readonly certFile?: string;
   readonly keyFile?: string;
   readonly prefix: string;
-  readonly timeout: number;
+  readonly timeout: string;
   readonly memory: number;
   readonly metricsHost?: string;
   readonly metricsPort?: number;
@@ -40,7 +41,7 @@ export async function runGateway(context: CommandContext, flags: GatewayFlags): 
     metricsAddress:
       metricsPort === undefined ? undefined : { host: metricsHost, port: metricsPort, reusePort },
     prefix: flags.prefix,
-    timeoutMs: flags.timeout,
+    timeoutMs: msOf(flags.timeout),
     memoryBytesMax: flags.memory,
   });
   files.watch(environment, {
