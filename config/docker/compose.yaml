@@ -94,9 +94,9 @@ services:
     profiles: [redis]
     depends_on:
       node1: { condition: service_healthy }
-    command: [redis, --host, 0.0.0.0, --port, '6379', --password-file, /etc/shiplog/redis-password, --metrics-port, '9121']
+    command: [redis, --host, 0.0.0.0, --port, '6379', --password-file, /etc/shiplog/redis-password]
     healthcheck:
-      test: [CMD, node, -e, "fetch('http://127.0.0.1:9121/healthz')"]
+      test: [CMD, node, -e, "net.connect(6379, '127.0.0.1').end()"]
     environment:
       SHIPLOG_URL: http://node1:4455,http://node2:4455
       SHIPLOG_TOKEN_FILE: /etc/shiplog/redis-token
