@@ -45,13 +45,22 @@ export class Wire implements Disposable {
   }
 }
 
+/** Returns the items of an array or a set, or the keys and values of a map in turn. */
+export function itemsOf(reply: string): string[] {
+  const items = [];
+  for (let start = reply.indexOf('\r\n') + 2; start < reply.length; start = endOfReply(reply, start)) {
+    items.push(reply.slice(start, endOfReply(reply, start)));
+  }
+  return items;
+}
+
 /** The result is beyond the input if the reply is not complete. */
 function endOfReply(input: string, start: number): number {
   const lineEnd = input.indexOf('\r\n', start);
   if (lineEnd < 0) return Infinity;
   const count = Number(input.slice(start + 1, lineEnd));
   let end = lineEnd + 2;
-  if (input[start] === '$') return count < 0 ? end : end + count + 2;
+  if (input[start] === '$' || input[start] === '=') return count < 0 ? end : end + count + 2;
   const itemCount = { '*': count, '~': count, '%': 2 * count }[input[start]!] ?? 0;
   for (let index = 0; index < itemCount; index += 1) end = endOfReply(input, end);
   return end;

@@ -6,14 +6,12 @@
  * A holder is a node that the record in etcd lists as having every acknowledged write. No command is sent to
  * any node: the cluster has to elect a primary and take the old one back by itself.
  */
-import { EtcdServer } from '../support/etcd-server.ts';
+import { startArbitratedCluster } from './arbitrated-cluster.ts';
 import { ClientProgram } from './client-program.ts';
 import { FailoverRounds } from './failover-rounds.ts';
 import { checkLocks } from './lock-check.ts';
 import { primaryFaults } from './primary-faults.ts';
-import { type Machine, RoutedNetwork } from './routed-network.ts';
 import { runRovingCampaign } from './roving-campaign.ts';
-import { RovingCluster } from './roving-cluster.ts';
 import type { Row, RowContext, RowResult } from './row.ts';
 import { SureReads } from './sure-reads.ts';
 
@@ -35,27 +33,7 @@ export const autoFailoverTrio: Row = {
 };
 
 async function runAutoFailover(context: RowContext, nodeCount: number): Promise<RowResult> {
-  const { workbench, random, nodeEnvironment } = context;
-  const network = await RoutedNetwork.open(workbench, random);
-  const machines: Machine[] = [];
-  while (machines.length < nodeCount) machines.push(await network.addMachine());
-  const { address: arbiterAddress, launcher } = await network.addMachine();
-  const etcd = await EtcdServer.start({
-    host: arbiterAddress,
-    launcher,
-    directory: workbench.path('etcd'),
-    onSpawn: (child) => workbench.addProcess(child),
-  });
-  const cluster = await RovingCluster.start({
-    workbench,
-    nodeEnvironment: {
-      ...nodeEnvironment,
-      SHIPLOG_ACK_DEFAULT: 'step',
-      SHIPLOG_ARBITER: etcd.arbiterUrl(),
-    },
-    hasLinks: false,
-    machines,
-  });
+  const { cluster, network, arbiterAddress } = await startArbitratedCluster(context, nodeCount);
   const program = new ClientProgram(cluster.urls);
   const faults = primaryFaults({ cluster, network, arbiterAddress });
   const rounds = new FailoverRounds({ context, cluster, faults, program });
@@ -64,7 +42,7 @@ async function runAutoFailover(context: RowContext, nodeCount: number): Promise<
     mayBeSetAside: false,
     unrecordedKeys: ClientProgram.keys,
     disturb: (round) => rounds.disturb(round),
-    sureReads: new SureReads(random.fork()),
+    sureReads: new SureReads(context.random.fork()),
     judge: (round, _judged, history) => [
       ...checkLocks(history.records.filter((write) => write.round === round)),
       ...program.findings,

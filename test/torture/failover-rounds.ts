@@ -2,6 +2,7 @@
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
+import { describeSeats, untilHealed } from './arbitrated-cluster.ts';
 import type { ClientProgram } from './client-program.ts';
 import type { History } from './history.ts';
 import type { PrimaryFault } from './primary-faults.ts';
@@ -15,6 +16,7 @@ import {
 import type { RovingRound } from './roving-campaign.ts';
 import type { RovingCluster, Seat } from './roving-cluster.ts';
 import type { RowContext } from './row.ts';
+import { within } from './within.ts';
 
 /** With this pause, the writers send at most 1,600 writes a second. */
 const WRITER_PAUSE_MS_MAX = 40;
@@ -28,7 +30,6 @@ const CUT_WITHOUT_FAILOVER_MS = 3_000;
 const WRITES_BACK_TIMEOUT_MS = 10_000;
 const TIMEOUT_MS = 60_000;
 const ATTEMPTS_MAX = 3;
-const POLL_INTERVAL_MS = 25;
 
 export interface FailoverRoundsOptions {
   readonly context: RowContext;
@@ -88,7 +89,7 @@ export class FailoverRounds {
    */
   async #strikeAndMend(fault: PrimaryFault, history: History): Promise<FaultMoments | undefined> {
     await sleep(this.#options.context.random.uniform() * STRIKE_DELAY_MS_MAX);
-    const primary = await this.#healed();
+    const primary = await untilHealed(this.#options.cluster);
     const writesBefore = history.records.length;
     const strikeMs = performance.now();
     await fault.strike(primary);
@@ -114,7 +115,7 @@ export class FailoverRounds {
       fault.mend(primary);
     }
 
-    const successor = await this.#healed();
+    const successor = await untilHealed(this.#options.cluster);
     if (!areWritesBack) return undefined;
     if (fault.needsFailover !== (successor !== primary)) {
       throw new Error(`${primary.name} was ${fault.name}, and afterwards ${successor.name} is the primary`);
@@ -129,29 +130,6 @@ export class FailoverRounds {
     const hasGoneOn = (): boolean => program.turnsMs.length > turnCount || program.findings.length > 0;
     if (await within(TIMEOUT_MS, hasGoneOn)) return;
     throw new Error(`the program on the client made no progress within ${TIMEOUT_MS} ms`);
-  }
-
-  /**
-   * Resolves with the primary once it reports that a failover is possible, its record lists all nodes as
-   * holders, and the other nodes follow it.
-   * @throws Error with the nodes' statuses if that takes too long.
-   */
-  async #healed(): Promise<Seat> {
-    const { seats } = this.#options.cluster;
-    let primary: Seat | undefined;
-    const isHealed = await within(TIMEOUT_MS, async () => {
-      const statuses = await Promise.all(seats.map(({ process }) => process.status().catch(() => undefined)));
-      const index = statuses.findIndex((status) => status?.state === 'primary');
-      primary = seats[index];
-      const failover = statuses[index]?.failover;
-      return (
-        statuses.filter((status) => status?.state === 'following').length === seats.length - 1 &&
-        statuses.every((status) => status?.failover?.isPossible === true) &&
-        failover?.record?.holders.length === seats.length
-      );
-    });
-    if (isHealed) return primary!;
-    throw new Error(`not all nodes were holders within ${TIMEOUT_MS} ms: ${await describeSeats(seats)}`);
   }
 
   /** @throws Error unless the replicas know that the record names the primary alone. */
@@ -173,24 +151,4 @@ export class FailoverRounds {
     const file = this.#options.context.workbench.path('faults.log');
     appendFileSync(file, `${new Date().toISOString()} ${line}\n`);
   }
-}
-
-/** Resolves with true as soon as the condition holds, or with false after the timeout. */
-async function within(timeoutMs: number, condition: () => boolean | Promise<boolean>): Promise<boolean> {
-  const deadlineMs = performance.now() + timeoutMs;
-  while (!(await condition())) {
-    if (performance.now() > deadlineMs) return false;
-    await sleep(POLL_INTERVAL_MS);
-  }
-  return true;
-}
-
-async function describeSeats(seats: readonly Seat[]): Promise<string> {
-  const lines = seats.map(({ name, process }) =>
-    process.status().then(
-      ({ state, failover }) => `${name} is ${state}, ${JSON.stringify(failover)}`,
-      (error: Error) => `${name} does not answer: ${error.message}`,
-    ),
-  );
-  return (await Promise.all(lines)).join('; ');
 }

@@ -22,7 +22,7 @@ export interface Finding {
    * unsynced: a 200 left before the sync that covers its write. phantom: a value that nobody sent, or
    * that was refused. misplaced: a write with a wrong position. different: the nodes, or a node and its
    * log, do not hold the same. late: nothing is wrong but the time it took. held-twice: two clients had the
-   * same lock. client-error: a call of the JavaScript client threw.
+   * same lock. client-error: a call of the JavaScript client threw, or a gateway closed a connection.
    */
   readonly kind:
     | 'lost'

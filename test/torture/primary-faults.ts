@@ -1,6 +1,6 @@
 /** The faults that strike the primary of a cluster with automatic failover. */
-import type { RoutedNetwork } from './routed-network.ts';
-import type { RovingCluster, Seat } from './roving-cluster.ts';
+import type { ArbitratedCluster } from './arbitrated-cluster.ts';
+import type { Seat } from './roving-cluster.ts';
 
 export interface PrimaryFault {
   readonly name: string;
@@ -11,14 +11,8 @@ export interface PrimaryFault {
   readonly mend: (primary: Seat) => void;
 }
 
-export interface PrimaryFaultsOptions {
-  readonly cluster: RovingCluster;
-  readonly network: RoutedNetwork;
-  readonly arbiterAddress: string;
-}
-
 /** Clients still reach a primary that is cut off, so it has every chance to acknowledge a write wrongly. */
-export function primaryFaults({ cluster, network, arbiterAddress }: PrimaryFaultsOptions): PrimaryFault[] {
+export function primaryFaults({ cluster, network, arbiterAddress }: ArbitratedCluster): PrimaryFault[] {
   const replicaAddresses = (primary: Seat): string[] =>
     cluster.seats.filter((seat) => seat !== primary).map(addressOf);
   return [
@@ -49,6 +43,6 @@ export function primaryFaults({ cluster, network, arbiterAddress }: PrimaryFault
   ];
 }
 
-function addressOf(seat: Seat): string {
+export function addressOf(seat: Seat): string {
   return new URL(seat.url).hostname;
 }

@@ -1,6 +1,6 @@
 /**
  * A network in which each machine is a namespace with one wire to a router. The router can drop all packets
- * between two machines, and neither is told. The clients run in this process, and always reach every machine.
+ * between two machines, and neither is told. The clients run in this process.
  *
  *   node ══╗          ╔══ arbiter
  *   node ══╬═ router ═╣
@@ -20,6 +20,8 @@ export interface Machine {
 }
 
 export class RoutedNetwork {
+  /** The address from which this process and its children reach the machines. */
+  readonly clientAddress: string;
   readonly #workbench: Workbench;
   readonly #router: NetworkNamespace;
   readonly #net: string;
@@ -29,6 +31,7 @@ export class RoutedNetwork {
     this.#workbench = workbench;
     this.#router = router;
     this.#net = net;
+    this.clientAddress = this.#connect(NetworkNamespace.own);
   }
 
   /** Creates the router and connects this process to it. The network lasts until the workbench is closed. */
@@ -39,9 +42,7 @@ export class RoutedNetwork {
       'nft',
       'add table ip cuts; add chain ip cuts passing { type filter hook forward priority 0; }',
     );
-    const network = new RoutedNetwork(workbench, router, findFreeNet(random));
-    network.#connect(NetworkNamespace.own);
-    return network;
+    return new RoutedNetwork(workbench, router, findFreeNet(random));
   }
 
   async addMachine(): Promise<Machine> {

@@ -7,6 +7,7 @@ import { failoverAck1 } from './failover-ack-1.ts';
 import { failoverAckLocal } from './failover-ack-local.ts';
 import { failoverAckStep } from './failover-ack-step.ts';
 import { fuzz } from './fuzz.ts';
+import { gateway } from './gateway/gateway.ts';
 import { inTurn } from './in-turn.ts';
 import { ioError } from './io-error.ts';
 import { killPrimary } from './kill-primary.ts';
@@ -53,6 +54,7 @@ export const ROWS: readonly Row[] = [
   failoverAckStep,
   autoFailoverPair,
   autoFailoverTrio,
+  gateway,
   switchoverStorm,
   damage,
   fuzz,

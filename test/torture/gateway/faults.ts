@@ -1,0 +1,40 @@
+import type { ArbitratedCluster } from '../arbitrated-cluster.ts';
+import { type PrimaryFault, addressOf, primaryFaults } from '../primary-faults.ts';
+
+export const GATEWAY_TIMEOUT_MS = 4_000;
+/** A short fault is long enough for a takeover. A long one also outlasts the gateways' timeout. */
+const DURATIONS_MS = [3_000, GATEWAY_TIMEOUT_MS + 2_000];
+
+export interface TimedFault extends PrimaryFault {
+  readonly durationMs: number;
+}
+
+/** Returns each fault with each duration. The first two, which CI runs, are a failover and an outage. */
+export function gatewayFaults(rig: ArbitratedCluster): TimedFault[] {
+  const { cluster, network } = rig;
+  const outage: PrimaryFault = {
+    name: 'frozen with its replica',
+    needsFailover: false,
+    async strike() {
+      for (const seat of cluster.seats) await seat.process.freeze();
+    },
+    mend() {
+      for (const seat of cluster.seats) seat.process.thaw();
+    },
+  };
+  // After this cut, TCP delivers old requests to a node that is still the primary.
+  const cut: PrimaryFault = {
+    name: 'cut off from the gateways',
+    needsFailover: false,
+    strike: (primary) => network.cut(addressOf(primary), [network.clientAddress]),
+    mend: () => network.mend(),
+  };
+  const [killed, frozen, ...cutsFromPeers] = primaryFaults(rig);
+  const faults = [frozen!, outage, cut, killed!, ...cutsFromPeers];
+  return DURATIONS_MS.flatMap((_, lap) =>
+    faults.map((fault, index) => ({
+      ...fault,
+      durationMs: DURATIONS_MS[(lap + index) % DURATIONS_MS.length]!,
+    })),
+  );
+}

@@ -1,0 +1,16 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const POLL_INTERVAL_MS = 25;
+
+/** Resolves with true as soon as the condition holds, or with false after the timeout. */
+export async function within(
+  timeoutMs: number,
+  condition: () => boolean | Promise<boolean>,
+): Promise<boolean> {
+  const deadlineMs = performance.now() + timeoutMs;
+  while (!(await condition())) {
+    if (performance.now() > deadlineMs) return false;
+    await sleep(POLL_INTERVAL_MS);
+  }
+  return true;
+}
