@@ -12,13 +12,13 @@ export class RedisServer {
   readonly #process: ServerProcess;
   readonly #directory: string;
 
-  /** @param flags go to `redis-server`, such as `['--cluster-enabled', 'yes']`. */
-  static async start(flags: readonly string[] = []): Promise<RedisServer> {
+  /** @param flags go to the program, such as `['--cluster-enabled', 'yes']`. */
+  static async start(flags: readonly string[] = [], program = 'redis-server'): Promise<RedisServer> {
     const port = await freePort();
     const directory = await mkdtemp(join(tmpdir(), 'shiplog-redis-'));
     const process = await ServerProcess.start({
       command: [
-        'redis-server',
+        program,
         '--bind',
         '127.0.0.1',
         '--port',

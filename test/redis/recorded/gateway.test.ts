@@ -1,0 +1,33 @@
+import { expect } from 'chai';
+import { COMMANDS } from '../../../lib/redis/command-table.ts';
+import { TestCluster } from '../../support/cluster.ts';
+import { type LocalGateway, startLocalGateway } from '../local-gateway.ts';
+import { caseFileNames, commandNameOf, readCases } from './case-file.ts';
+import { differencesOf } from './differences.ts';
+import { play } from './play.ts';
+
+describe('the gateway in recorded cases', () => {
+  const cases = caseFileNames().flatMap(readCases);
+  let cluster: TestCluster | undefined;
+  let gateway: LocalGateway | undefined;
+
+  before(async () => {
+    cluster = await TestCluster.create();
+    gateway = await startLocalGateway([await cluster.start('node')]);
+  });
+  after(async () => {
+    await gateway?.[Symbol.asyncDispose]();
+    await cluster?.dispose();
+  });
+
+  it('has a case for each of its commands', () => {
+    const covered = new Set(cases.flatMap(({ steps }) => steps.map(commandNameOf)));
+    expect([...COMMANDS.keys()].filter((name) => !covered.has(name))).to.deep.equal([]);
+  });
+
+  for (const each of cases) {
+    it(each.title, async () => {
+      expect(differencesOf(await play(gateway!.port, each))).to.deep.equal([]);
+    });
+  }
+});
