@@ -15,7 +15,7 @@ export interface Caller extends Disposable {
 }
 
 /** After so many timeouts in a row a client waits longer, so that it makes progress on a slow machine. */
-const TIMEOUTS_PER_DOUBLING = 25;
+const TIMEOUTS_PER_DOUBLING = 6;
 
 export interface Impatience {
   readonly timeoutMs: number;
