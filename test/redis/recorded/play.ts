@@ -6,9 +6,12 @@ import { type CommandInfo, commandInfosOf } from './command-info.ts';
 const TRANSACTION_COMMANDS = new Set(['multi', 'exec', 'discard', 'watch', 'quit']);
 const SCRIPT = 'return redis.pcall(unpack(ARGV))';
 
-export interface PlayedStep {
+interface Call {
   readonly step: Step;
   readonly mode: Mode;
+}
+
+export interface PlayedStep extends Call {
   readonly reply: string;
 }
 
@@ -21,11 +24,13 @@ export async function play(port: number, { steps }: Case): Promise<PlayedStep[]>
   for (const wanted of controlsTransactions ? (['resp2', 'resp3'] as const) : MODES) {
     using wire = new Wire(port);
     await wire.pipeline([['HELLO', wanted === 'resp3' ? '3' : '2'], ['FLUSHDB']]);
-    for (const step of steps) {
+    const calls = steps.map((step) => {
       const info = infos.get(subcommandNameOf(step)) ?? infos.get(commandNameOf(step));
-      const mode = allows(info, wanted) ? wanted : 'resp2';
-      played.push({ step, mode, reply: textOf(await send(wire, wordsOf(step), mode), step.isUnordered) });
-    }
+      return { step, mode: allows(info, wanted) ? wanted : 'resp2' };
+    });
+    // A lone command takes another path through the gateway than a pipeline, which is much cheaper.
+    const pipelines = wanted === 'resp2' ? calls.map((call) => [call]) : [calls];
+    for (const pipeline of pipelines) played.push(...(await send(wire, pipeline)));
   }
   return played;
 }
@@ -40,14 +45,23 @@ function allows(info: CommandInfo | undefined, mode: Mode): boolean {
   return info !== undefined && !info.flags.includes(mode === 'multi' ? 'no_multi' : 'noscript');
 }
 
-async function send(wire: Wire, words: readonly string[], mode: Mode): Promise<string> {
-  if (mode === 'multi') {
-    const [, queued, executed] = await wire.pipeline([['MULTI'], words, ['EXEC']]);
-    if (queued!.startsWith('-')) return queued!;
-    return executed!.startsWith('*1\r\n') ? itemsOf(executed!)[0]! : `EXEC gave ${executed}`;
-  }
-  const [reply] = await wire.pipeline([mode === 'lua' ? ['EVAL', SCRIPT, '0', ...words] : words]);
-  return reply!;
+async function send(wire: Wire, calls: readonly Call[]): Promise<PlayedStep[]> {
+  const replies = await wire.pipeline(calls.flatMap(commandsOf));
+  return calls.map(({ step, mode }) => {
+    const reply = mode === 'multi' ? replyInMulti(replies.splice(0, 3)) : replies.shift()!;
+    return { step, mode, reply: textOf(reply, step.isUnordered) };
+  });
+}
+
+function commandsOf({ step, mode }: Call): string[][] {
+  const words = wordsOf(step);
+  if (mode === 'multi') return [['MULTI'], words, ['EXEC']];
+  return [mode === 'lua' ? ['EVAL', SCRIPT, '0', ...words] : words];
+}
+
+function replyInMulti([, queued, executed]: readonly string[]): string {
+  if (queued!.startsWith('-')) return queued!;
+  return executed!.startsWith('*1\r\n') ? itemsOf(executed!)[0]! : `EXEC gave ${executed}`;
 }
 
 /** Returns a reply as one line that keeps its types. Only the innermost lists lose their order. */
