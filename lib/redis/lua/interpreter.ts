@@ -6,7 +6,7 @@ import type { Words } from '../resp/command-parser.ts';
 import { type Bytes, type Reply, ReplyError, type RespVersion } from '../resp/reply.ts';
 import type { Interpreter, View } from '../transactions/view.ts';
 import { loadEngine } from './engine.ts';
-import { formatDouble } from './format-double.ts';
+import { formatDouble } from '../resp/format-double.ts';
 import { runFromScript } from './script-calls.ts';
 import { type Script, parseShebang } from './shebang.ts';
 import { bufferOf, fromLua, parseDouble, toLua } from './values.ts';

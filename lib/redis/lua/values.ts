@@ -1,7 +1,7 @@
 /** Converts between replies and the values that pass into and out of Lua. */
 import type { ReplyValue } from 'lua-redis-wasm';
 import type { Bytes, Reply, RespVersion } from '../resp/reply.ts';
-import { formatDouble } from './format-double.ts';
+import { formatDouble } from '../resp/format-double.ts';
 
 type Header =
   | readonly [kind: 'null']

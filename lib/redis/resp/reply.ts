@@ -1,4 +1,5 @@
 /** The replies of Redis' protocol, as plain data that can pass between threads, and their encoding. */
+import { formatDouble } from './format-double.ts';
 
 /** Any bytes, as a string with one character for each (latin1). Such strings are cheap to compare and to join. */
 export type Bytes = string;
@@ -39,10 +40,6 @@ export function sizeOfReply(reply: Reply): number {
   if (Array.isArray(reply)) return reply.reduce<number>((bytes, item) => bytes + sizeOfReply(item), 0);
   if ('map' in reply) return sizeOfReply(reply.map.flat());
   return 'set' in reply ? sizeOfReply(reply.set) : 1;
-}
-
-export function formatDouble(number: number): Bytes {
-  return String(number).replace('Infinity', 'inf').toLowerCase();
 }
 
 export function encodeReply(reply: Reply, version: RespVersion): Bytes {

@@ -16,7 +16,6 @@ for _, name in ipairs({
     return configure(...)
   end
 end
-cjson.decode_array_with_array_mt = nil
 
 local collectgarbage = collectgarbage
 function _G.collectgarbage(...)
