@@ -3,6 +3,8 @@
 {{- $selector := dict "app.kubernetes.io/name" "shiplog-redis" "app.kubernetes.io/instance" .Release.Name }}
 {{- $passwordSecret := (.Values.redis.password).existingSecret }}
 {{- $tlsSecret := (.Values.redis.tls).existingSecret }}
+{{- /* A pinned image of these releases has a gateway without metrics. */}}
+{{- $hasMetrics := not (regexMatch "^v?0[.]2[345][.]" (toString .Values.image.tag)) }}
 {{- $urls := list }}
 {{- range until (int .Values.replicas) }}
 {{- $urls = append $urls (include "shiplog.podUrl" (list $ (printf "%s-%d" (include "shiplog.name" $) .))) }}
@@ -41,7 +43,9 @@ spec:
             - {{ printf "--host=%s" .Values.listenAddress | quote }}
             - --token-file=/etc/shiplog/token
             - --password-file=/etc/shiplog/{{ if $passwordSecret }}password{{ else }}token{{ end }}
+            {{- if $hasMetrics }}
             - --metrics-port=9121
+            {{- end }}
             {{- with .Values.redis.memory }}
             - --memory={{ . }}
             {{- end }}
@@ -58,6 +62,7 @@ spec:
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: metrics, containerPort: 9121 }
+          {{- if $hasMetrics }}
           # Neither probe depends on the cluster: in an outage, clients get an error that names the cause.
           readinessProbe:
             httpGet: { path: /healthz, port: metrics }
@@ -66,6 +71,10 @@ spec:
             httpGet: { path: /healthz, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 6
+          {{- else }}
+          readinessProbe:
+            tcpSocket: { port: redis }
+          {{- end }}
           {{- with .Values.shutdownDelaySeconds }}
           # The gateway accepts connections until the Service has stopped sending them.
           lifecycle:

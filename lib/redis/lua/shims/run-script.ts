@@ -7,7 +7,7 @@ local restorers = {}
 
 for _, name in ipairs({
   'decode_invalid_numbers', 'decode_max_depth', 'encode_invalid_numbers', 'encode_keep_buffer',
-  'encode_max_depth', 'encode_number_precision', 'encode_sparse_array',
+  'encode_max_depth', 'encode_number_precision', 'encode_sparse_array', 'decode_array_with_array_mt',
 }) do
   local configure = cjson[name]
   local defaults = {configure()}
