@@ -12,7 +12,8 @@ import { Semaphore } from './queues/semaphore.ts';
 import { UnsettledWrites } from './queues/unsettled-writes.ts';
 import type { Channel } from './request/channel.ts';
 import { fetchChannel } from './request/fetch-channel.ts';
-import { privateCaChannel, nodeChannel } from './request/node-channel.ts';
+import { privateCaChannel, nodeChannel, trustedCas } from './request/node-channel.ts';
+import { socketChannel } from './request/sockets/socket-channel.ts';
 import { ClusterFacts, type StatusFacts } from './routing/cluster-facts.ts';
 import { NodeSelector } from './routing/node-selector.ts';
 import { parseNodeUrls } from './routing/node-urls.ts';
@@ -40,6 +41,11 @@ export interface NodesOptions {
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
   /** Sends by `node:http` where the runtime has it, which is faster than `fetch`. The option `fetch` overrides it. */
   readonly nodeHttp?: boolean | undefined;
+  /**
+   * Speaks HTTP directly on the sockets of Node.js, which is faster than `nodeHttp`. Tools that trace or mock HTTP
+   * do not see these requests. The option `fetch` overrides it.
+   */
+  readonly nodeSockets?: boolean | undefined;
   /** Makes reads show the writes of other clients too, in a cluster at `ackDefault: "step"`. */
   readonly fresh?: boolean | undefined;
 }
@@ -61,6 +67,7 @@ export class Nodes {
   readonly #isFresh: boolean;
   readonly #plainChannel: Channel;
   readonly #hasOwnFetch: boolean;
+  readonly #usesSockets: boolean;
   readonly #timeoutMs: number;
   readonly #lanes: Readonly<Record<RequestLane, Semaphore>>;
   #context: RequestContext;
@@ -72,6 +79,8 @@ export class Nodes {
     const { timeout, fetch: ownFetch, nodeHttp = false, fresh = false } = options;
     const fetching = fetchChannel(ownFetch);
     this.#hasOwnFetch = ownFetch !== undefined;
+    this.#usesSockets =
+      options.nodeSockets === true && typeof globalThis.process?.getBuiltinModule === 'function';
     this.#plainChannel = nodeHttp && !this.#hasOwnFetch ? nodeChannel(fetching) : fetching;
     this.#context = this.#contextOf(urls, options);
     this.#isFresh = fresh;
@@ -89,9 +98,15 @@ export class Nodes {
   }
 
   #contextOf(urls: readonly string[], { ca, token, tokenFile }: AccessOptions): RequestContext {
-    const channel = ca && !this.#hasOwnFetch ? privateCaChannel(ca, this.#plainChannel) : this.#plainChannel;
+    const channel = this.#channelOf(ca);
     const selector = new NodeSelector(parseNodeUrls(urls, this.#hasOwnFetch), channel);
     return { channel, selector, tokens: new TokenSource(token, tokenFile) };
+  }
+
+  #channelOf(ca: AccessOptions['ca']): Channel {
+    if (this.#hasOwnFetch) return this.#plainChannel;
+    if (this.#usesSockets) return socketChannel(ca ? trustedCas(ca) : undefined);
+    return ca ? privateCaChannel(ca, this.#plainChannel) : this.#plainChannel;
   }
 
   timeoutMsOf({ timeout }: CallOptions): number {

@@ -55,7 +55,7 @@ export class Gateway {
 
   constructor(options: GatewayOptions) {
     const { urls, access, password, timeoutMs, environment } = options;
-    this.#client = connect(urls, { ...access, timeout: `${timeoutMs}ms`, fresh: true, nodeHttp: true });
+    this.#client = connect(urls, { ...access, timeout: `${timeoutMs}ms`, fresh: true, nodeSockets: true });
     this.#password = password;
     this.#startedMs = environment.clock.monotonicMs();
     this.#parts = this.#assemble(options);

@@ -4,14 +4,22 @@ import type { Channel, HttpResponse } from './channel.ts';
 import { transportErrorOf } from './connection-failure.ts';
 
 /** The client closes an idle connection after this long, which is before a node would close it. */
-const IDLE_CONNECTION_MS = 60_000;
+export const IDLE_CONNECTION_MS = 60_000;
 
 /**
  * Returns a channel that trusts `ca` in addition to the runtime's default CAs.
  * @param plain the channel to use for http:// URLs.
- * @throws ShiplogError `bad-config` if `ca` holds no certificate, or if the runtime lacks `node:https`.
+ * @throws the errors of `trustedCas`.
  */
 export function privateCaChannel(ca: string | Uint8Array, plain: Channel): Channel {
+  return channelOf('https:', plain, trustedCas(ca));
+}
+
+/**
+ * Returns the runtime's default CAs and `ca`.
+ * @throws ShiplogError `bad-config` if `ca` holds no certificate, or if the runtime lacks `node:tls`.
+ */
+export function trustedCas(ca: string | Uint8Array): string[] {
   const pem = ca instanceof Uint8Array ? new TextDecoder().decode(ca) : ca;
   if (!pem.includes('CERTIFICATE-----')) {
     throw new CodedError(
@@ -23,8 +31,7 @@ export function privateCaChannel(ca: string | Uint8Array, plain: Channel): Chann
     throw new CodedError('bad-config', 'ca needs Node.js 20.16 or later: here, let the runtime trust the CA');
   }
   const tls = process.getBuiltinModule('node:tls');
-  const trusted = [...(tls.getCACertificates?.('default') ?? tls.rootCertificates), pem];
-  return channelOf('https:', plain, trusted);
+  return [...(tls.getCACertificates?.('default') ?? tls.rootCertificates), pem];
 }
 
 /** Returns a channel that uses `fallback` only if the runtime lacks `node:http`. */
