@@ -1,6 +1,6 @@
 /** The client of one connection, as the work for its commands sees it: it waits for a limited time, and may leave. */
 import type { CallOptions } from '../client/index.ts';
-import type { Clock } from '../env/time/clock.ts';
+import type { Clock, Timer } from '../env/time/clock.ts';
 import { ReplyError } from './resp/reply.ts';
 
 /** A call of the cluster gets this long after the deadline to fail with its own error, which names the cause. */
@@ -25,6 +25,8 @@ export class Caller {
   #sinceMs = -Infinity;
   #hasHungUp = false;
   #giveUp: (() => void) | undefined;
+  /** One timer serves many commands, because the deadline only moves forward. */
+  #timer: Timer | undefined;
 
   constructor(clock: Clock, timeoutMs: number, hold: (bytes: number) => void) {
     this.#clock = clock;
@@ -42,6 +44,7 @@ export class Caller {
 
   hangUp(): void {
     this.#hasHungUp = true;
+    this.#timer?.cancel();
     this.#giveUp?.();
   }
 
@@ -50,21 +53,19 @@ export class Caller {
    * @throws the errors of the work; UnknownOutcome; ReplyError `ERR timeout`.
    */
   wait<Result>(start: () => Promise<Result>, abandon?: Abandon): Promise<Result> {
-    const leftMs = this.deadlineMs - this.#clock.monotonicMs();
-    if (this.#hasHungUp || leftMs <= 0) return Promise.reject(this.#errorOf(false));
+    const isLate = this.#clock.monotonicMs() >= this.deadlineMs;
+    if (this.#hasHungUp || isLate) return Promise.reject(this.#errorOf(false));
     return new Promise((resolve, reject) => {
       const work = start();
       const fail = (error: Error): void => {
-        timer.cancel();
         if (this.#giveUp === giveUp) this.#giveUp = undefined;
         reject(error);
       };
       const giveUp = (): void => fail(this.#errorOf(abandon?.() === true));
-      const timer = this.#clock.setTimer(leftMs + GRACE_MS, giveUp);
       this.#giveUp = giveUp;
+      if (this.#timer === undefined) this.#watchDeadline();
       work.then((result) => {
         if (this.#giveUp !== giveUp) return;
-        timer.cancel();
         this.#giveUp = undefined;
         this.#sinceMs = this.#clock.monotonicMs();
         resolve(result);
@@ -89,6 +90,14 @@ export class Caller {
         return kind === 'write';
       },
     );
+  }
+
+  #watchDeadline(): void {
+    this.#timer = undefined;
+    if (this.#giveUp === undefined) return;
+    const leftMs = this.deadlineMs + GRACE_MS - this.#clock.monotonicMs();
+    if (leftMs > 0) this.#timer = this.#clock.setTimer(leftMs, () => this.#watchDeadline());
+    else this.#giveUp();
   }
 
   #errorOf(mayHaveWritten: boolean): ReplyError {

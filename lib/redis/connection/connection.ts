@@ -267,6 +267,7 @@ export class Connection implements MemoryHolder {
   #finish(): void {
     this.#parts.partingWrites.remove(this);
     if (this.#socket.destroyed) {
+      this.#hangUp();
       this.#parts.budget.remove(this);
       this.#ended.resolve();
     }

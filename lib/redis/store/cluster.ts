@@ -58,7 +58,7 @@ export class Cluster {
    * settles its fate first.
    */
   async write(operations: readonly Operation[], options: CallOptions): Promise<BatchWritten> {
-    const keys = operations.flatMap(writtenKeyOf);
+    const keys = operations.map(writtenKeyOf).filter((key) => key !== undefined);
     const earlier = this.#batchesOn(keys);
     const ended = Promise.withResolvers<void>();
     for (const key of keys) this.#writing.set(key, ended.promise);
@@ -103,9 +103,9 @@ export class Cluster {
   }
 }
 
-function writtenKeyOf(operation: Operation): string | [] {
+function writtenKeyOf(operation: Operation): string | undefined {
   if ('set' in operation) return operation.set;
   if ('del' in operation) return operation.del;
   if ('touch' in operation) return operation.touch;
-  return 'incr' in operation ? operation.incr : [];
+  return 'incr' in operation ? operation.incr : undefined;
 }

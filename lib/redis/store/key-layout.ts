@@ -50,6 +50,6 @@ export class KeyLayout {
   }
 }
 
-function latin1Of({ buffer, byteOffset, length }: Uint8Array): Bytes {
-  return Buffer.from(buffer, byteOffset, length).toString('latin1');
+function latin1Of(bytes: Uint8Array): Bytes {
+  return Buffer.from(bytes).toString('latin1');
 }

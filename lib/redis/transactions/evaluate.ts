@@ -8,9 +8,9 @@ import { type Interpreter, type Rows, View } from './view.ts';
 export interface Transaction {
   readonly commands: readonly Words[];
   /** The position of each watched key at the time of its WATCH. */
-  readonly watched?: ReadonlyMap<Bytes, string | undefined>;
+  readonly watched?: ReadonlyMap<Bytes, string | undefined> | undefined;
   /** True if the commands need not be atomic, so that their caller splits them after `Overtaxed`. */
-  readonly isDivisible?: boolean;
+  readonly isDivisible?: boolean | undefined;
   /** The queue draws this number, from which the scripts get their seeds. */
   readonly seed?: number;
 }

@@ -6,7 +6,7 @@ import { type CallOptions, OutcomeUnknown, isShiplogError } from '../../client/i
 import type { Environment } from '../../env/environment.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { optionsUntil } from '../caller.ts';
-import { blindReply } from '../commands/blind-writes.ts';
+import { type BlindWrite, blindReply } from '../commands/blind-writes.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { ScriptThread } from '../lua/script-thread.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
@@ -65,7 +65,11 @@ export class JobGroup {
   }
 
   async #runBlindly(jobs: readonly Job[]): Promise<void> {
-    const writes = jobs.flatMap((job) => job.blindWrites!.flat());
+    // These loops cost a fraction of `flat`, and every SET comes through here.
+    const writes: BlindWrite[] = [];
+    for (const job of jobs) {
+      for (const own of job.blindWrites!) own.forEach((write) => writes.push(write));
+    }
     try {
       const results = await sending(jobs, this.#parts.database.writeBlindly(writes, this.#options));
       let end = 0;

@@ -26,11 +26,14 @@ export class Job {
   constructor(transaction: Transaction, caller: Caller, layout: KeyLayout) {
     const { commands, watched } = transaction;
     const definitions = commands.map(dataCommandOf);
-    const namedKeys = commands.flatMap((words, index) => keysOf(definitions[index]!, words));
+    const keys = new Set(watched?.keys());
+    for (const [index, words] of commands.entries()) {
+      for (const key of keysOf(definitions[index]!, words)) keys.add(key);
+    }
     this.transaction = transaction;
     this.caller = caller;
     this.deadlineMs = caller.deadlineMs;
-    this.keys = [...new Set([...namedKeys, ...(watched?.keys() ?? [])])];
+    this.keys = [...keys];
     this.mayWrite = definitions.some(({ flags }) => flags.includes('write'));
     this.hasScript = definitions.some(({ flags }) => flags.includes('script_runner'));
     this.blindWrites = this.mayWrite && !watched?.size ? blindWritesOf(commands, layout) : undefined;

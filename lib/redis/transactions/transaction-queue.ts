@@ -29,10 +29,10 @@ export class TransactionQueue {
   }
 
   /** @throws Overtaxed; the errors of `Caller.wait` and of the client. */
-  execute(transaction: Transaction, caller: Caller): Promise<TransactionResult> {
+  execute({ commands, watched, isDivisible }: Transaction, caller: Caller): Promise<TransactionResult> {
     const { random, database } = this.#parts;
     const seed = Math.floor(random.uniform() * SEED_COUNT);
-    const job = new Job({ ...transaction, seed }, caller, database.layout);
+    const job = new Job({ commands, watched, isDivisible, seed }, caller, database.layout);
     return caller.wait(
       () => this.#add(job),
       () => this.#abandon(job),

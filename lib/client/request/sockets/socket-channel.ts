@@ -60,8 +60,9 @@ class ConnectionPool implements ConnectionOwner {
     let head = `${method} ${this.#basePath}${target} HTTP/1.1\r\nhost: ${this.#host}\r\n`;
     for (const name in headers) {
       const value = headers[name]!;
-      if (NOT_IN_HEAD.test(value))
+      if (NOT_IN_HEAD.test(value)) {
         throw new CodedError('bad-request', `the header ${name} is not plain ASCII`);
+      }
       head += `${name}: ${value}\r\n`;
     }
     if (method === 'GET' || method === 'HEAD') return `${head}\r\n`;
