@@ -77,6 +77,10 @@ export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionError({ message });
 }
 
+export function isFailedAssertion(error: unknown): boolean {
+  return error instanceof AssertionError;
+}
+
 /** Call this in the `default:` of a switch over a union, so that the compiler reports a missing case. */
 export function unreachable(value: never): never {
   throw new AssertionError({ message: `unexpected ${JSON.stringify(value)}` });

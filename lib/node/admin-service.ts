@@ -42,12 +42,21 @@ export class AdminService implements AdminApi {
 
   async *promote(options: PromoteOptions): AsyncGenerator<PromoteEvent> {
     const { environment, logger } = this.#parts.node;
-    const { facts, following, epochs, failover, arbitration } = this.#parts;
+    const { role, facts, following, epochs, failover, arbitration } = this.#parts;
     const progress = new EventEmitter();
     // `on` buffers the events, so the promotion runs to its end even if the caller reads slowly or stops
     // reading.
     const events = on(progress, 'event', { close: ['end'] });
-    const parts = { environment, logger, facts, following, epochs, failover, claims: arbitration?.claims };
+    const parts = {
+      environment,
+      logger,
+      role,
+      facts,
+      following,
+      epochs,
+      failover,
+      claims: arbitration?.claims,
+    };
     const promotion = new Promotion(parts, options, (event) => progress.emit('event', event));
     void promotion.run().then(() => progress.emit('end'));
     for await (const [event] of events) yield event as PromoteEvent;

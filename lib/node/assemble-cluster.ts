@@ -295,6 +295,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
       failover,
       dropMember,
       writeProbe: options.writeProbe,
+      hasArchive: node.archive !== undefined,
       isArchiveAhead: async (signal) => (await generation.current?.archiving?.isAhead(signal)) ?? false,
     });
 

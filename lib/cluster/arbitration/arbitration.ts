@@ -41,6 +41,7 @@ import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import type { StepReadsApi } from '../step/step-reads-api.ts';
+import { ruleAsserter } from '../takeover-rules.ts';
 import { ArbiterCheck } from './arbiter-check.ts';
 import { AwaitedHolders } from './awaited-holders.ts';
 import { DiskWatch, type DiskWatchParts, TICK_MS } from './disk-watch.ts';
@@ -64,7 +65,7 @@ export interface ArbitrationParts {
   readonly node: ClusterOptions;
   readonly directory: Pick<DataDirectory, 'identity' | 'isCopy' | 'path'>;
   readonly members: Pick<MemberList, 'all'>;
-  readonly role: Pick<Role, 'changes' | 'apply'>;
+  readonly role: Pick<Role, 'changes' | 'apply' | 'fail'>;
   readonly generation: CurrentGeneration;
   readonly upstream: UpstreamLink;
   readonly step: Pick<StepReadsApi, 'isSure' | 'untilSure'>;
@@ -75,6 +76,7 @@ export interface ArbitrationParts {
   readonly failover: Failover;
   readonly dropMember: (nodeId: string) => Promise<void>;
   readonly writeProbe: DiskWatchParts['writeProbe'];
+  readonly hasArchive: boolean;
   readonly isArchiveAhead: ProofParts['isArchiveAhead'];
 }
 
@@ -109,6 +111,7 @@ export class Arbitration {
       environment,
       logger,
       clock,
+      assertRule: ruleAsserter(role),
       arbiterUrl: arbiter.url,
       stopping: this.#stopping.signal,
     };
@@ -119,6 +122,7 @@ export class Arbitration {
       // A primary that can't lead, or may not, is silent, so that a holder can replace it.
       isMuted: () => this.#isGivingUp || facts.ended !== undefined || isResuming(facts.state),
       isFixed: () => register.isUnavailable,
+      assertRule: basics.assertRule,
     });
     const sources = {
       ...basics,

@@ -7,16 +7,19 @@
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import type { HolderFence } from '../step/holder-fence.ts';
+import type { AssertRule } from '../takeover-rules.ts';
 
 export interface AwaitedHoldersOptions {
   readonly isMuted: () => boolean;
   readonly isFixed: () => boolean;
+  readonly assertRule: AssertRule;
 }
 
 export class AwaitedHolders implements HolderFence {
   /** Fires when `ids` has changed. */
   readonly changes = new Broadcast();
   readonly leaseEnds = new Broadcast();
+  readonly assertRule: AssertRule;
   #ids: readonly string[] | null = null;
   /**
    * For each replica, the end of the log when the waiting began. Earlier writes were acknowledged without it.
@@ -26,6 +29,7 @@ export class AwaitedHolders implements HolderFence {
 
   constructor(options: AwaitedHoldersOptions) {
     this.#options = options;
+    this.assertRule = options.assertRule;
   }
 
   get ids(): readonly string[] | null {

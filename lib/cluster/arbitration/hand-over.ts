@@ -17,6 +17,7 @@ import type { FailoverFile } from '../record/failover-file.ts';
 import { isSuccessor } from '../record/failover-report.ts';
 import { AILMENTS, type Ailment, isClearlyFit } from '../record/fitness.ts';
 import type { StepReadsApi } from '../step/step-reads-api.ts';
+import type { AssertRule } from '../takeover-rules.ts';
 import { TICK_MS } from './disk-watch.ts';
 import { type HandoverFacts, planHandover } from './handover-plan.ts';
 import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
@@ -39,6 +40,7 @@ const COOLDOWN_MS = 180_000;
 const TAKEOVER_MS = 6_000;
 
 export interface HandOverParts extends ReplicaSurveyParts, PromotionParts {
+  readonly assertRule: AssertRule;
   readonly node: Pick<ClusterOptions, 'name' | 'failoverAfterMs'>;
   readonly facts: NodeFacts;
   readonly step: Pick<StepReadsApi, 'untilSure'>;
@@ -129,7 +131,7 @@ export class HandOver {
   }
 
   #choose(cause: HandoverFacts['cause']): Member | undefined {
-    const { facts, members, file } = this.#parts;
+    const { facts, members, file, assertRule } = this.#parts;
     if (facts.state !== 'primary') return undefined;
     const chosen = planHandover({
       cause,
@@ -140,6 +142,9 @@ export class HandOver {
         confirmedLsn: facts.confirmedLsn(replica.nodeId) ?? 0,
       })),
     });
+    if (chosen !== undefined && cause === 'sickness') {
+      assertRule('sick-primary', isClearlyFit(chosen.report?.fitness));
+    }
     return members.all.find(({ nodeId }) => nodeId === chosen?.nodeId);
   }
 

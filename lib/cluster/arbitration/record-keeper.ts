@@ -18,18 +18,21 @@ import { type FailoverRecord, isNewer } from '../record/failover-record.ts';
 import { type VersionedReading, describeReading, hasVersion } from '../record/reading.ts';
 import type { RecordRegister } from '../record/record-register.ts';
 import { commitsWrites } from '../role-machine.ts';
-import { planHolders, replicasToAwait } from './holder-plan.ts';
+import type { AssertRule } from '../takeover-rules.ts';
+import { assertHolderSwap } from './assert-swap.ts';
+import { type HolderFacts, planHolders, replicasToAwait } from './holder-plan.ts';
 import type { Proof } from './proof/proof.ts';
 import { type ReplicaSurveyParts, nameOf, surveyReplicas } from './replica-survey.ts';
 
 export interface RecordKeeperParts extends ReplicaSurveyParts {
+  readonly assertRule: AssertRule;
   readonly logger: Logger;
   readonly directory: Pick<DataDirectory, 'identity'>;
   readonly facts: NodeFacts;
   readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
   readonly file: FailoverFile;
   readonly register: RecordRegister;
-  readonly proof: Pick<Proof, 'accept'>;
+  readonly proof: Pick<Proof, 'accept' | 'isProven'>;
   readonly fencing: Pick<Fencing, 'fence'>;
   readonly failover: { readonly changeUnderWay: RoleChange | undefined; wake(): void };
   readonly dropMember: (nodeId: string) => Promise<void>;
@@ -90,7 +93,8 @@ export class RecordKeeper {
 
   /** Brings the record up to date, with at most one swap. Returns true if it has stored a record. */
   async keep(): Promise<boolean> {
-    const { register, file } = this.#parts;
+    const { register, file, proof, assertRule } = this.#parts;
+    assertRule('proof', proof.isProven || !this.#isInCharge);
     if (register.reading.kind === 'down' && this.#isUrgent) await register.read();
     if (!this.#isInCharge) return false;
     const epoch = this.#epoch!;
@@ -100,7 +104,7 @@ export class RecordKeeper {
     const { reading, known } = register;
     this.#waitReason = undefined;
     if (!hasVersion(reading)) return false;
-    const plan = planHolders({
+    const facts: HolderFacts = {
       epoch,
       reading,
       known,
@@ -109,7 +113,9 @@ export class RecordKeeper {
       isInDoubt: this.#knowledge.kind === 'doubt',
       isCopy: file.isCopiedSinceBinding(this.#parts.directory.identity),
       formerArbiter: file.formerArbiter,
-    });
+    };
+    const plan = planHolders(facts);
+    if (plan.kind === 'swap') assertHolderSwap(assertRule, facts, plan.replicas);
     if (plan.kind === 'wait') this.#waitReason = plan.reason;
     return plan.kind === 'swap' && (await this.#swap(reading, epoch, plan.replicas));
   }
@@ -178,11 +184,24 @@ export class RecordKeeper {
   }
 
   #updateAwaited(): void {
-    const { awaited, register, file } = this.#parts;
+    const { register, file } = this.#parts;
     if (this.#knowledge.kind !== 'certain') return;
     // The binding must be on disk before the record names a replica, or a restart would not wait for it.
     const mayGrow = register.reading.kind === 'current' && file.isBindingSaved;
-    awaited.set(replicasToAwait(this.#knowledge.record, surveyReplicas(this.#parts), mayGrow), this.#endLsn);
+    this.#waitFor(replicasToAwait(this.#knowledge.record, surveyReplicas(this.#parts), mayGrow));
+  }
+
+  /** Within a term, only this method changes for whom writes wait. */
+  #waitFor(ids: readonly string[]): void {
+    const { facts, awaited, assertRule } = this.#parts;
+    const knowledge = this.#knowledge;
+    const releasedIds = awaited.ids?.filter((id) => id !== facts.nodeId && !ids.includes(id)) ?? [];
+    const namedIds = knowledge.kind === 'certain' ? replicasOf(knowledge.record) : [];
+    for (const id of releasedIds) {
+      assertRule('doubt', knowledge.kind === 'certain');
+      assertRule('shrink-first', !namedIds.includes(id));
+    }
+    awaited.set(ids, this.#endLsn);
   }
 
   async #swap(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
@@ -197,10 +216,10 @@ export class RecordKeeper {
 
   /** Takes a record of this node as certain. This releases the writes that waited for a removed holder. */
   #adopt(record: FailoverRecord): void {
-    const { logger, members, file, awaited } = this.#parts;
+    const { logger, members, file } = this.#parts;
     this.#knowledge = { kind: 'certain', record };
     file.setBinding({ copiedMs: this.#copiedMs });
-    awaited.set(replicasOf(record), this.#endLsn);
+    this.#waitFor(replicasOf(record));
     logger.info("the arbiter's record has changed", {
       sequence: record.sequence,
       holders: record.holders.map((nodeId) => nameOf(nodeId, members)).join(', '),

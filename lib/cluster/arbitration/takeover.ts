@@ -24,6 +24,8 @@ import type { FailoverRecord } from '../record/failover-record.ts';
 import type { RecordRegister } from '../record/record-register.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { SUCCESSOR_WAIT_MS } from '../step/step-lease.ts';
+import type { AssertRule } from '../takeover-rules.ts';
+import { assertTakeoverSwap } from './assert-swap.ts';
 import type { MemberReports } from './member-reports.ts';
 import { PrimarySilence } from './primary-silence.ts';
 import type { Proof } from './proof/proof.ts';
@@ -35,6 +37,7 @@ const ASK_MS = 250;
 const UNPROVEN_ASK_MS = 1_500;
 
 export interface TakeoverParts {
+  readonly assertRule: AssertRule;
   readonly node: ClusterOptions;
   readonly directory: Pick<DataDirectory, 'identity'>;
   readonly facts: NodeFacts;
@@ -93,7 +96,7 @@ export class Takeover {
    * Takes over if the primary is gone and the record allows it. Returns the time until the next call is due.
    */
   async attempt(): Promise<number> {
-    const { register, facts, members, failover } = this.#parts;
+    const { register, facts, members, failover, assertRule } = this.#parts;
     const isMember = members.all.some(({ nodeId }) => nodeId === facts.nodeId);
     const untilSuspectedMs = this.#shortTimeoutMs - this.#silence.measureMs();
     if (!this.isAble || !isMember || register.known === null || untilSuspectedMs > 0) {
@@ -117,7 +120,11 @@ export class Takeover {
     const verdict = plan.kind === 'prove' ? this.#parts.proof.attempt(peers) : plan;
     this.#barrier = 'reason' in verdict ? { reason: verdict.reason, foundMs: this.#nowMs() } : undefined;
     if (verdict.kind === 'proven') return 0;
-    if (plan.kind === 'take-over') await this.#takeOver(plan, peers);
+    if (plan.kind === 'take-over') {
+      assertRule('proof', this.#parts.proof.isProven);
+      assertTakeoverSwap(assertRule, facts.nodeId, reading, plan);
+      await this.#takeOver(plan, peers);
+    }
     await this.#turnToWinner();
     const leftMs = this.#failoverAfterMs - this.#silence.measureMs();
     return leftMs > 0 ? Math.min(leftMs, ASK_MS) : ASK_MS;

@@ -5,6 +5,7 @@
  * A turn never waits. Duties run beside the loop, so that a silent peer, a silent arbiter or a hung disk holds
  * up only the duty that needs it.
  */
+import { isFailedAssertion } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -19,7 +20,7 @@ import { type Duty, type DutyFacts, planDuties } from './duty-plan.ts';
 export interface ControlLoopParts {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly role: Pick<Role, 'state'>;
+  readonly role: Pick<Role, 'state' | 'fail'>;
   readonly failover: Pick<Failover, 'poll' | 'news'>;
   /** This is undefined if the node has no arbiter. */
   readonly arbitration: Arbitration | undefined;
@@ -108,6 +109,7 @@ export class ControlLoop {
       this.#failures.delete(duty);
       return restMs;
     } catch (error) {
+      if (isFailedAssertion(error) && !isEnding(role.state)) role.fail(error);
       const failure =
         this.#failures.get(duty) ??
         new LogOnce(logger, 'a step of automatic failover did not succeed; trying again');

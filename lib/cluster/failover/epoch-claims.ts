@@ -102,7 +102,9 @@ export class EpochClaims {
     isRequested,
     swap,
   }: Claim): Promise<string | undefined> {
-    const { facts, keeper, doubtOf } = this.#parts;
+    const { facts, register, keeper, doubtOf } = this.#parts;
+    // A holder vouches for this process under a record that the process has read itself.
+    if (!isRequested && !register.hasReadRecord) await register.read();
     const doubt = isRequested ? undefined : doubtOf(peers);
     if (doubt !== undefined) throw refusal(doubt);
     if (swap !== undefined) {

@@ -11,7 +11,7 @@
  * `FailoverRequests` answers the peers' requests. `ChangeLock` lets only one change of role run at a time.
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
-import { ShiplogError, isDiskFull } from '../../base/errors.ts';
+import { ShiplogError, isDiskFull, isFailedAssertion } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
@@ -150,6 +150,7 @@ export class Failover {
       await this.#runRound();
       this.#roundFailure.end();
     } catch (error) {
+      if (isFailedAssertion(error)) throw error;
       // The node's status shows the error, and the next poll tries again.
       this.#roundFailure.note(error);
     }

@@ -73,7 +73,8 @@ export class Following {
     // Stop the replication stream again: a snapshot download may have finished during the awaits above and
     // opened a new stream.
     await upstream.stop();
-    if (isEnding(role.state)) return;
+    // The old upstream may have sent this node into a bootstrap while the stream was closing.
+    if (this.#options.role.state === 'bootstrapping' || isEnding(role.state)) return;
     role.apply('primary-found');
   }
 

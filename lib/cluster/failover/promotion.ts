@@ -15,7 +15,7 @@
  *
  * With an arbiter, the target also swaps itself into the record before it opens the epoch.
  */
-import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, isShiplogError, messageOf, isFailedAssertion } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Environment } from '../../env/environment.ts';
@@ -33,6 +33,7 @@ import type {
   PromotionStep,
 } from '../../protocol/promotion-document.ts';
 import type { Member } from '../membership/member-list.ts';
+import type { Role } from '../role.ts';
 import type { RoleChange } from './change-lock.ts';
 import type { EpochChanges } from './epoch-changes.ts';
 import type { EpochClaims } from './epoch-claims.ts';
@@ -81,6 +82,7 @@ type HandoverOutcome = 'ended' | 'late' | 'silent' | ShiplogError;
 export interface PromotionParts {
   readonly environment: Environment;
   readonly logger: Logger;
+  readonly role: Pick<Role, 'fail'>;
   readonly facts: NodeFacts;
   readonly following: Pick<Following, 'pause'>;
   readonly epochs: Pick<EpochChanges, 'untilEnded'>;
@@ -115,6 +117,7 @@ export class Promotion {
       if (refusal !== null) return this.#refuse(refusal);
       await this.#failover.exclusivelySoon(PROMOTING, () => this.#execute(judged));
     } catch (error) {
+      if (isFailedAssertion(error)) this.#parts.role.fail(error);
       this.#refuse(this.#refusalFrom(error));
       // This node may have voted for itself before the error. Wake `Failover`, which will either finish the
       // promotion or withdraw that vote.

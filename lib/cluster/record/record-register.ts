@@ -39,6 +39,7 @@ export class RecordRegister {
   #knownAtRead: FailoverRecord | null = null;
   /** The time at which the call that is under way began. */
   #calledMs: number | undefined;
+  #hasReadRecord = false;
   #isVerified = false;
   #isRefreshing = false;
   #failedSwap: { readonly version: string | null; readonly reason: string } | undefined;
@@ -57,6 +58,11 @@ export class RecordRegister {
   /** The latest record that this node knows, from any source. */
   get known(): FailoverRecord | null {
     return this.#options.file.recordOf(this.#options.facts.clusterId);
+  }
+
+  /** True once this process has found a current record in the arbiter. Until then, `known` may be of any age. */
+  get hasReadRecord(): boolean {
+    return this.#hasReadRecord;
   }
 
   /** Says why the last swap failed, as long as the record has not changed since. */
@@ -163,6 +169,7 @@ export class RecordRegister {
 
   #noteReading(reading: Reading): void {
     this.#reading = reading;
+    this.#hasReadRecord ||= reading.kind === 'current';
     this.#knownAtRead = this.known;
     this.#readMs = this.#options.environment.clock.monotonicMs();
     if ('version' in reading && reading.version !== this.#failedSwap?.version) this.#failedSwap = undefined;

@@ -1,4 +1,5 @@
 import type { Broadcast } from '../../base/async/broadcast.ts';
+import type { AssertRule } from '../takeover-rules.ts';
 
 /**
  * Tells `LeaseGranter` what automatic failover demands of the primary. A "holder" here is a replica that the
@@ -13,4 +14,5 @@ export interface HolderFence {
   readonly isFixed: boolean;
   /** `LeaseGranter` fires this when a lease or a grace has ended, or a replica has given its lease up. */
   readonly leaseEnds: Broadcast;
+  readonly assertRule: AssertRule;
 }

@@ -37,7 +37,7 @@ export interface LeaseStream {
 }
 
 export interface LeaseGranterOptions {
-  readonly wal: Pick<Wal, 'end' | 'ended'>;
+  readonly wal: Pick<Wal, 'end' | 'ended' | 'history'>;
   readonly clock: Clock;
   readonly members: Pick<MemberList, 'all'>;
   readonly membership: Pick<Membership, 'others' | 'confirmedMembers'>;
@@ -138,15 +138,15 @@ export class LeaseGranter {
 
   /**
    * The LSN through which every holder in the arbiter's record has the log, so that no automatic failover
-   * discards it. It is Infinity if no replica is a holder, and -1 if a holder's position is not known.
+   * discards it. It is Infinity if no replica is a holder, and -1 until all are known to have this epoch.
    */
   get holdersLsn(): number {
-    return this.#appliedLsnOf(this.recordedIds ?? []);
+    return this.#keptLsnOf(this.recordedIds ?? []);
   }
 
-  /** This is `holdersLsn`, but Infinity if a holder's position is not known. */
+  /** The LSN that every holder has applied, in whichever epoch, or Infinity if a holder's position is not known. */
   get replicatedLsn(): number {
-    const lsn = this.holdersLsn;
+    const lsn = this.#appliedLsnOf(this.recordedIds ?? []);
     return lsn < 0 ? Number.POSITIVE_INFINITY : lsn;
   }
 
@@ -314,6 +314,7 @@ export class LeaseGranter {
     if (pace === 'late') this.#lateIds.add(nodeId);
     else this.#lateIds.delete(nodeId);
     const leaseMs = this.#leaseMsOf(stream);
+    this.#options.fence?.()?.assertRule('reads', leaseMs <= (stream.link.leaseMsMax ?? LEASE_MS));
     const grant = { ask: request, lsn: wal.end.lsn, leaseMs: leaseMs === LEASE_MS ? undefined : leaseMs };
     this.#leases.grant(nodeId, grant);
     this.#grace.renew(nodeId, leaseMs);
@@ -407,7 +408,9 @@ export class LeaseGranter {
     const lsn = this.#leases.minAppliedLsn((nodeId) => followers.get(nodeId)?.appliedLsn ?? -1);
     const { recordedIds } = this;
     if (recordedIds !== null) {
-      this.#minAppliedLsn = Math.min(lsn, this.#heldLsn(recordedIds));
+      const acknowledgedLsn = Math.min(lsn, this.#heldLsn(recordedIds));
+      this.#options.fence!()!.assertRule('acknowledge', acknowledgedLsn <= this.holdersLsn);
+      this.#minAppliedLsn = acknowledgedLsn;
       return;
     }
     const isAlone = lsn === Number.POSITIVE_INFINITY && keepsStep() && membership.others.length > 0;
@@ -424,7 +427,16 @@ export class LeaseGranter {
    * confirmed long ago, and must wait too.
    */
   #heldLsn(recordedIds: readonly string[]): number {
-    return this.#areAllFollowing(recordedIds) ? this.#appliedLsnOf(recordedIds) : -1;
+    return this.#areAllFollowing(recordedIds) ? this.#keptLsnOf(recordedIds) : -1;
+  }
+
+  /**
+   * Returns the LSN that all these replicas keep for good, or -1 while one of them lacks this epoch. Such a
+   * replica would still obey the primary of an epoch in between, and rewind earlier writes away.
+   */
+  #keptLsnOf(nodeIds: readonly string[]): number {
+    const lsn = this.#appliedLsnOf(nodeIds);
+    return lsn >= (this.#options.wal.history.current?.firstLsn ?? 0) ? lsn : -1;
   }
 
   /** Returns the LSN that all these replicas have applied, or -1 if one of them has not reported yet. */

@@ -8,12 +8,14 @@
  * - A node marks its disk before its first long lease. If it finds the mark at its start, it assumes that the
  *   longest possible lease has just begun.
  */
+import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { DRIFT_MAX, LEASE_MS, LEASE_MS_MAX } from './step-lease.ts';
 
 /** The mark is removed after this long without a long lease. All waits for one are over by then. */
 const MARK_KEPT_MS = 5 * LEASE_MS_MAX;
+assert(MARK_KEPT_MS > 2 * LEASE_MS_MAX * (1 + DRIFT_MAX), 'the mark outlasts two long leases');
 
 /** The file that holds the mark. Its owner saves each change soon. */
 export interface LeaseMarkFile {

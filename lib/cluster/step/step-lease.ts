@@ -20,6 +20,7 @@
  * have applied. If a read finds a value with a higher LSN, the read waits until `minAppliedLsn` catches up.
  */
 import * as v from 'valibot';
+import { assert } from '../../base/errors.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { SharedTimer, type TimedWaiter } from '../../env/time/shared-timer.ts';
 
@@ -46,6 +47,10 @@ export const SUCCESSOR_WAIT_MS = 2 * LEASE_MS * (1 + DRIFT_MAX);
 export const UNREACHABLE_LSN = Number.MAX_SAFE_INTEGER;
 /** A replica gives up its lease by sending a lease request with this number. Real requests start at 1. */
 export const RELEASE_REQUEST = 0;
+
+assert(DRIFT_MAX > 0, 'a lease ends on the replica first');
+assert(LEASE_MS <= LEASE_MS_MAX, 'no lease is longer than a restarted node assumes');
+assert(SUCCESSOR_WAIT_MS >= 2 * LEASE_MS * (1 + DRIFT_MAX), 'a successor waits out two leases');
 
 /**
  * The message in which the primary grants a lease. The replica must apply the log up to and including `lsn`

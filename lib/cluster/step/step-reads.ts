@@ -6,7 +6,7 @@
  * the read waits until that node has applied the write.
  */
 import type { Broadcast } from '../../base/async/broadcast.ts';
-import { ShiplogError, expectedError } from '../../base/errors.ts';
+import { ShiplogError, expectedError, assert } from '../../base/errors.ts';
 import { deadlineAfter, sleep } from '../../env/time/clock.ts';
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
@@ -16,7 +16,7 @@ import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import { ReplicatedReads } from './replicated-reads.ts';
-import { LEASE_MS, LEASE_MS_MAX } from './step-lease.ts';
+import { DRIFT_MAX, LEASE_MS, LEASE_MS_MAX } from './step-lease.ts';
 import { FIXED_HOLDER_LAG_MS_MAX } from './step-pace.ts';
 import type { StepReadsApi } from './step-reads-api.ts';
 
@@ -30,6 +30,11 @@ import type { StepReadsApi } from './step-reads-api.ts';
 const APPLY_TIMEOUT_MS = 1.1 * LEASE_MS;
 /** With an arbiter, a replica can stay in step for two leases after a late holder's last grant. */
 const HOLDERS_TIMEOUT_MS = FIXED_HOLDER_LAG_MS_MAX + 3 * LEASE_MS_MAX;
+assert(APPLY_TIMEOUT_MS > LEASE_MS * (1 + DRIFT_MAX), 'a read waits out the lease of a silent replica');
+assert(
+  HOLDERS_TIMEOUT_MS > FIXED_HOLDER_LAG_MS_MAX + 2 * LEASE_MS_MAX * (1 + DRIFT_MAX),
+  'a read waits out the leases of a late holder',
+);
 const POLL_INTERVAL_MS = 10;
 
 export interface StepReadsOptions {

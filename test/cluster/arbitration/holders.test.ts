@@ -168,6 +168,7 @@ describe("the holders in the arbiter's record", () => {
       await cluster.clock.advance(500);
       a.kill();
       cluster.arbiter.fault = 'refusing';
+      cluster.arbiter.faults.set('a', 'swaps-delayed');
       await a.start();
       expect(await cluster.write(a, 'in doubt')).to.equal('outcome-unknown');
       cluster.heal();

@@ -54,6 +54,26 @@ describe('a primary that restarts', () => {
     await cluster.expectWritten(a, 'key', 1);
   });
 
+  it('goes on and archives without the arbiter, after a look at the archive', async () => {
+    const { cluster, a } = await ArbitratedCluster.of(2);
+    a.kill();
+    a.archive = {};
+    cluster.arbiter.fault = 'silent';
+    await a.start();
+    expect(await cluster.untilWritesAreBack(a)).to.be.below(2_000);
+    await cluster.until(() => a.node.report.status().archive?.ageMs === 0);
+  });
+
+  it('takes no writes while a member and the arbiter are both away', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(3);
+    for (const machine of [a, b]) machine.kill();
+    cluster.arbiter.fault = 'refusing';
+    await a.start();
+    await cluster.expectPrimariesToStay();
+    await b.start();
+    expect(await cluster.untilWritesAreBack(a)).to.be.below(2_000);
+  });
+
   it('keeps its epoch after a challenge if its holder has restarted too', async () => {
     const { cluster, a, b } = await ArbitratedCluster.of(2);
     for (const machine of [a, b]) machine.kill();
@@ -174,6 +194,26 @@ describe('a primary whose disk was rolled back', () => {
     await cluster.expectPrimariesToStay();
     expect(fenceOf(a)).to.include('b has more of the log');
   });
+
+  for (const fault of [undefined, 'silent'] as const) {
+    it(`is not proven by a replica that it had dropped, while the arbiter is ${fault ?? 'up'}`, async () => {
+      const { cluster, a, b } = await ArbitratedCluster.of(2);
+      a.archive = {};
+      const image = await snapshot(cluster, a);
+      cluster.isolate(b);
+      await cluster.clock.advance(15_000);
+      await cluster.expectWritten(a, 'late');
+      await cluster.until(() => a.node.report.status().archive?.ageMs === 0);
+      a.kill();
+      a.mount(image);
+      cluster.network.heal();
+      cluster.arbiter.fault = fault;
+      await a.start();
+      expect(stateOf(a)).not.to.equal('primary');
+      await cluster.expectPrimariesToStay();
+      expect(fenceOf(a)).to.include('the archive has writes');
+    });
+  }
 
   it('stays out beyond the grace if the archive has more', async () => {
     const { cluster, a, b } = await rolledBackPair({ hasArchive: true });

@@ -1,10 +1,26 @@
 import { expect } from 'chai';
 import { Broadcast } from '../../../lib/base/async/broadcast.ts';
+import { assert, messageOf } from '../../../lib/base/errors.ts';
 import { ControlLoop } from '../../../lib/cluster/control/control-loop.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('the control loop', () => {
+  it('ends the node for a failed assertion, and for no other error', async () => {
+    const clock = new FakeClock();
+    const failures: string[] = [];
+    new ControlLoop({
+      clock,
+      logger: SILENT_LOGGER,
+      role: { state: 'following', fail: (error) => failures.push(messageOf(error)) },
+      failover: { poll: () => Promise.reject(new Error('no answer')), news: new Broadcast() },
+      arbitration: undefined,
+      upkeep: () => assert(false, 'a bug'),
+    }).start();
+    await clock.advance(10);
+    expect(failures).to.deep.equal(['a bug']);
+  });
+
   it('lets time pass before it repeats a duty, however short a rest that asks for', async () => {
     const clock = new FakeClock();
     await clock.advance(20_000);
@@ -16,7 +32,7 @@ describe('the control loop', () => {
     new ControlLoop({
       clock,
       logger: SILENT_LOGGER,
-      role: { state: 'following' },
+      role: { state: 'following', fail: () => {} },
       failover: { poll, news: new Broadcast() },
       arbitration: undefined,
       upkeep: () => {},

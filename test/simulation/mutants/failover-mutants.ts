@@ -95,6 +95,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
         from: 'new Set([...members.all.map(({ nodeId }) => nodeId), ...known.holders])',
         to: 'new Set(known.holders)',
       },
+      { file: 'cluster/arbitration/proof/proof-plan.ts', from: ' && isWordEnough', to: '' },
     ],
     plan: { ...DRILLS_ONLY, arbiter: { drills: ['primary-restarts-as-it-adds-a-holder'] }, nodeCount: 3 },
     caughtAt: 8,

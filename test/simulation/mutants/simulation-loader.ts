@@ -12,6 +12,8 @@ import type { Mutant } from './mutant.ts';
 
 const ENTRY = new URL('../simulation.ts', import.meta.url).href;
 const QUERY = '?mutant=';
+/** A mutant tests the judges of the simulation, so the product's own assertions must not catch it first. */
+const WITHOUT_RULE_ASSERTIONS = { file: 'cluster/takeover-rules.ts', from: 'if (holds)', to: 'if (true)' };
 
 export class SimulationLoader {
   /** For the URL of each module of the product and the simulation, the URLs of those that import it. */
@@ -40,7 +42,7 @@ export class SimulationLoader {
   /** @throws Error if the mutant does not fit, or edits a module that the simulation does not import. */
   async load(mutant: Mutant | undefined): Promise<typeof Simulation> {
     if (mutant?.edits === undefined) return (await import(ENTRY)) as typeof Simulation;
-    const edited = editedSources(mutant);
+    const edited = editedSources({ ...mutant, edits: [...mutant.edits, WITHOUT_RULE_ASSERTIONS] });
     const copied = this.#withImporters(edited.keys());
     const suffix = QUERY + mutant.name;
     const hooks = registerHooks({

@@ -4,7 +4,7 @@
  *
  * The challenge passes while the entry stays unchanged, once the others have had two polls to see it.
  */
-import { messageOf } from '../../../base/errors.ts';
+import { messageOf, assert } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { Environment } from '../../../env/environment.ts';
 import { randomId } from '../../../env/random.ts';
@@ -17,6 +17,10 @@ import type { Finding } from './proof-plan.ts';
 
 /** This covers two polls of the other nodes, and a heartbeat that a replica awaits before it objects. */
 export const OBJECTION_WINDOW_MS = 2 * REST_INTERVAL_MS + 1.5 * LIMITS.heartbeatIntervalMs;
+assert(
+  OBJECTION_WINDOW_MS > 2 * REST_INTERVAL_MS + LIMITS.heartbeatIntervalMs,
+  'every node has the time to object',
+);
 /** On a slow arbiter, the window grows by the time of this many writes. */
 export const OBJECTOR_CALL_COUNT = 3;
 export const OBJECTION_WINDOW_MS_MAX = OBJECTION_WINDOW_MS + OBJECTOR_CALL_COUNT * CALL_TIMEOUT_MS;

@@ -13,7 +13,7 @@ import type { MemberReports } from '../member-reports.ts';
 import type { RecordKeeper } from '../record-keeper.ts';
 import type { Proof } from './proof.ts';
 
-/** At its start, a primary that misses a member waits this long for the record, which names the holders. */
+/** A primary that misses a member or has an archive waits this long for the record, which names the holders. */
 const FIRST_READ_MS = 1_500;
 const ASK_AGAIN_MS = 250;
 
@@ -27,6 +27,7 @@ export interface PrimaryRestartParts extends PrimaryStartParts {
   readonly reports: Pick<MemberReports, 'note'>;
   readonly keeper: Pick<RecordKeeper, 'resumeTerm' | 'stepDownIfReplaced'>;
   readonly proof: Proof;
+  readonly hasArchive: boolean;
 }
 
 export class PrimaryRestart {
@@ -45,7 +46,8 @@ export class PrimaryRestart {
     const isAnyAway = members.all.some(
       ({ nodeId }) => nodeId !== facts.nodeId && peers.every((peer) => peer.nodeId !== nodeId),
     );
-    if (isAnyAway) await Promise.race([register.read(), sleep(clock, FIRST_READ_MS)]);
+    if (isAnyAway || this.#parts.hasArchive)
+      await Promise.race([register.read(), sleep(clock, FIRST_READ_MS)]);
     if (facts.state !== 'starting') return;
     const isBound = keeper.resumeTerm();
     if (!isBound) proof.accept();

@@ -24,6 +24,8 @@ export interface ProofFacts {
   readonly followerIds: readonly string[];
   /** The latest record that this node knows. */
   readonly record: FailoverRecord;
+  /** True if this process has read the record from the arbiter. Otherwise it may be as old as the disk. */
+  readonly hasReadRecord: boolean;
   /** True if the files of the data directory are known to be copies. */
   readonly isCopy: boolean;
   readonly challenge: Finding;
@@ -54,7 +56,10 @@ export function planProof(facts: ProofFacts): ProofPlan {
   const engaged = holders.find(({ nodeId, isFollowing }) => isFollowing && !followerIds.includes(nodeId));
   if (engaged !== undefined) return { kind: 'wait', reason: `${engaged.name} hears another primary` };
   // A proven holder has every acknowledged write, so a node whose log reaches as far has lost none.
-  if (holders.some(({ failover }) => failover?.isProven === true)) return { kind: 'proven' };
+  const isVouchedFor = holders.some(({ failover }) => failover?.isProven === true);
+  // An old record may name a replica that was dropped since. Only the archive or another member can show that.
+  const isWordEnough = facts.hasReadRecord || (archive.kind === 'passed' && membersAway(facts).length === 0);
+  if (isVouchedFor && isWordEnough) return { kind: 'proven' };
 
   const isOwnRecord =
     record.primary === own.nodeId && (record.epoch.id === own.history.current?.id || isFurthestOfAll(facts));
@@ -65,6 +70,12 @@ export function planProof(facts: ProofFacts): ProofPlan {
     return { kind: 'wait', reason };
   }
   return planChallenge(facts, holders.length > 0);
+}
+
+function membersAway({ own, peers }: ProofFacts): PeerState['members'] {
+  return own.members.filter(
+    ({ nodeId }) => nodeId !== own.nodeId && peers.every((peer) => peer.nodeId !== nodeId),
+  );
 }
 
 function hasMore(peer: PeerState, own: PeerState): boolean {
@@ -87,9 +98,7 @@ function isFurthestOfAll({ own, peers, record }: ProofFacts): boolean {
 function planChallenge(facts: ProofFacts, hasReachedHolder: boolean): ProofPlan {
   const { own, peers, record, isCopy, challenge, archive, graceLeftMs } = facts;
   const pending = (reason: string, mayServe = false): ProofPlan => ({ kind: 'challenge', reason, mayServe });
-  const away = own.members.filter(
-    ({ nodeId }) => nodeId !== own.nodeId && peers.every((peer) => peer.nodeId !== nodeId),
-  );
+  const away = membersAway(facts);
   const graceLeft = `up to ${Math.ceil(graceLeftMs / 1_000)} s more`;
   if (isCopy && peers.length === 0 && away.length > 0) {
     return pending(`it runs on a copied data directory, and waits for ${namesOf(away)}`);

@@ -34,6 +34,7 @@ export interface ProofParts extends ChallengerParts {
   readonly file: Pick<FailoverFile, 'isCopiedSinceBinding'>;
   readonly register: RecordRegister;
   readonly reports: Pick<MemberReports, 'latest'>;
+  readonly hasArchive: boolean;
   /** Resolves with true if the archive has writes that this node's log lacks. */
   readonly isArchiveAhead: (signal: AbortSignal) => Promise<boolean>;
   readonly stopping: AbortSignal;
@@ -116,7 +117,7 @@ export class Proof {
 
   /** Tries to prove this process with the states of its peers, and begins a trial if they are not enough. */
   attempt(peers: readonly PeerState[]): ProofPlan {
-    const { node, directory, facts, file, register } = this.#parts;
+    const { node, directory, facts, file, register, hasArchive } = this.#parts;
     const record = register.known;
     if (this.#isProven || record === null) return { kind: 'proven' };
     if (this.#plan?.kind === 'refuted') return this.#plan;
@@ -126,9 +127,10 @@ export class Proof {
       peers,
       followerIds: peers.map(({ nodeId }) => nodeId).filter((nodeId) => facts.isStreamingTo(nodeId)),
       record,
+      hasReadRecord: register.hasReadRecord,
       isCopy: directory.isCopy || file.isCopiedSinceBinding(directory.identity),
       challenge: this.#trial?.challenger.finding ?? { kind: 'pending' },
-      archive: this.#trial?.archive ?? { kind: 'pending' },
+      archive: this.#trial?.archive ?? { kind: hasArchive ? 'pending' : 'passed' },
       graceLeftMs: (this.#trial?.beganMs ?? nowMs) + (node.restartGraceMs ?? LIMITS.restartGraceMs) - nowMs,
     });
     this.#plan = plan;
