@@ -1,15 +1,15 @@
 import { expect } from 'chai';
-import sinon from 'sinon';
+import { restore, stub } from 'sinon';
 import { LeaseGranter } from '../../lib/cluster/step/lease-granter.ts';
 import { ArbitratedCluster } from './arbitration/arbitrated-cluster.ts';
 import { stateOf } from './failover/three-nodes.ts';
 
 describe('a broken rule of failover', () => {
-  afterEach(() => sinon.restore());
+  afterEach(() => restore());
 
   it('ends the node, also where errors count as a broken connection', async () => {
     const { cluster, a } = await ArbitratedCluster.of(2);
-    sinon.stub(LeaseGranter.prototype, 'holdersLsn').get(() => 0);
+    stub(LeaseGranter.prototype, 'holdersLsn').get(() => 0);
     await cluster.until(() => stateOf(a) === 'failed');
     expect((await a.node.failed).message).to.include('acknowledges only what every holder has');
   });
