@@ -46,8 +46,9 @@ export class PrimaryRestart {
     const isAnyAway = members.all.some(
       ({ nodeId }) => nodeId !== facts.nodeId && peers.every((peer) => peer.nodeId !== nodeId),
     );
-    if (isAnyAway || this.#parts.hasArchive)
+    if (isAnyAway || this.#parts.hasArchive) {
       await Promise.race([register.read(), sleep(clock, FIRST_READ_MS)]);
+    }
     if (facts.state !== 'starting') return;
     const isBound = keeper.resumeTerm();
     if (!isBound) proof.accept();
