@@ -35,6 +35,8 @@ export interface ClusterOptions {
   readonly failoverPriority?: number | undefined;
   /** A restarted primary waits this long for another holder and for the archive. `LIMITS` has the default. */
   readonly restartGraceMs?: number | undefined;
+  /** If false, this node neither sends nor accepts a group that the primary is still syncing. */
+  readonly streamEarly?: boolean | undefined;
   /** If true, this node never becomes the primary by an automatic failover. Embedded replicas set it. */
   readonly neverTakesOver?: boolean | undefined;
 }

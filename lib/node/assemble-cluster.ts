@@ -21,6 +21,7 @@ import type { MemberList } from '../cluster/membership/member-list.ts';
 import { NodeIdChange } from '../cluster/node-id-change.ts';
 import { ReadGate } from '../cluster/read-gate.ts';
 import type { FailoverFile } from '../cluster/record/failover-file.ts';
+import { EarlyMark } from '../cluster/replication/early-mark.ts';
 import { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
 import { UpstreamEvents } from '../cluster/replication/upstream-events.ts';
 import { UpstreamLink } from '../cluster/replication/upstream-link.ts';
@@ -64,6 +65,7 @@ export interface ClusterParts {
   readonly fullDisk: FullDiskPolicy;
   readonly acknowledgements: Acknowledgements;
   readonly generation: GenerationSlot;
+  readonly earlyMark: EarlyMark;
   readonly upstream: UpstreamLink;
   readonly upstreamAddress: UpstreamAddress;
   readonly step: StepReads;
@@ -139,6 +141,11 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
       stallReason: () => arbitration?.stallReason,
     }),
   );
+  const earlyMark: EarlyMark = new EarlyMark({
+    directory,
+    fullDisk,
+    epochId: () => generation.engine?.history.current?.id,
+  });
   const generation: GenerationSlot = new GenerationSlot({
     node,
     directory,
@@ -154,6 +161,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     longLeases,
     isHandingOver: () => role.state === 'handing-over',
     fence: () => arbitration?.awaited,
+    earlyMark,
+    mayStreamEarly: (nodeId) => arbitration?.mayStreamEarly(nodeId) === true,
     hasRecord: () => arbitration?.status().record != null,
     mayArchive: () => arbitration === undefined || arbitration.proof.isProven,
     lastHeartbeat: () => upstream.lastHeartbeat,
@@ -242,6 +251,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     epochs,
     replacement,
     dropMember,
+    earlyMark,
     claims: () => arbitration?.claims,
     onPeerState: (peer) => arbitration?.notePeer(peer),
     // Keys expire by the cluster time, a clock that all nodes share. If this node does not know that time
@@ -294,6 +304,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
       epochs,
       failover,
       dropMember,
+      earlyMark,
       writeProbe: options.writeProbe,
       hasArchive: node.archive !== undefined,
       isArchiveAhead: async (signal) => (await generation.current?.archiving?.isAhead(signal)) ?? false,
@@ -314,6 +325,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
 
   return {
     control,
+    earlyMark,
     role,
     fullDisk,
     acknowledgements,

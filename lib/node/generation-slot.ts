@@ -6,6 +6,7 @@ import { ShiplogError, assert } from '../base/errors.ts';
 import type { CurrentGeneration } from '../cluster/current-generation.ts';
 import type { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
 import type { Downstream } from '../cluster/replication/downstream.ts';
+import type { EarlyMark } from '../cluster/replication/early-mark.ts';
 import { commitsWrites, isEnding, isResuming } from '../cluster/role-machine.ts';
 import type { Role } from '../cluster/role.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
@@ -30,6 +31,7 @@ type DerivedOption =
 export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, DerivedOption> {
   readonly role: Pick<Role, 'state' | 'failure' | 'fail'>;
   readonly fullDisk: FullDiskPolicy;
+  readonly earlyMark: Pick<EarlyMark, 'isInherited' | 'remove'>;
 }
 
 /**
@@ -187,6 +189,7 @@ export class GenerationSlot implements CurrentGeneration {
   async saveCleanStop(): Promise<void> {
     const { node, directory, role, fullDisk } = this.#options;
     if (role.state !== 'stopping' || this.#open !== undefined || directory.current === undefined) return;
+    await this.#options.earlyMark.remove();
     const closedTable = node.stores.markOf(directory.current.generation.databasePath);
     await fullDisk.trySave('note that the table is closed', () =>
       directory.changeIdentity({ kind: 'note', facts: { closedTable } }),

@@ -13,6 +13,9 @@
 import { closeInOrder } from '../base/async/close-in-order.ts';
 import { assert } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { namesOf } from '../cluster/arbitration/holder-plan.ts';
+import { unsettledMembers } from '../cluster/arbitration/proof/epoch-renewal.ts';
+import type { PeerState } from '../cluster/failover/peer-state.ts';
 import { lookForRivals } from '../cluster/failover/primary-start.ts';
 import { VoteBook } from '../cluster/failover/vote-book.ts';
 import { MemberList } from '../cluster/membership/member-list.ts';
@@ -332,7 +335,7 @@ export class Node implements NodeApi {
   }
 
   async #beginAsPrimary(): Promise<void> {
-    const { role, arbitration } = this.#cluster;
+    const { arbitration } = this.#cluster;
     const { environment, logger } = this.#options;
     const cloneWarning = new LogOnce(logger, 'this node takes no writes yet: it would be a second primary');
     for (;;) {
@@ -340,11 +343,25 @@ export class Node implements NodeApi {
       if (this.#state !== 'starting') return;
       if (peers !== undefined) {
         return arbitration === undefined
-          ? role.apply('recovered-as-primary')
+          ? this.#resumeWithoutArbiter(peers)
           : arbitration.restart.begin(peers);
       }
       await sleep(environment.clock, CLONE_RETRY_MS);
     }
+  }
+
+  /** The previous process may have had an arbiter, and streamed early. Only an operator can open an epoch now. */
+  #resumeWithoutArbiter(peers: readonly PeerState[]): void {
+    const { role, facts, fencing, earlyMark } = this.#cluster;
+    const unsettled = earlyMark.isInherited ? unsettledMembers(facts, peers) : [];
+    if (unsettled.length > 0) {
+      return fencing.fence(
+        'lost-data',
+        `this node did not stop cleanly while it had an arbiter, so ${namesOf(unsettled)} may have more of the log: promote a node`,
+      );
+    }
+    earlyMark.settle();
+    role.apply('recovered-as-primary');
   }
 
   // ——— identity and options ———

@@ -7,6 +7,7 @@
 import type { ArchiveOptions } from '../archive/archive-options.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import { Downstream } from '../cluster/replication/downstream.ts';
+import type { EarlyMark } from '../cluster/replication/early-mark.ts';
 import { neededAfterLsn } from '../cluster/replication/log-holder.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
 import type { HolderFence } from '../cluster/step/holder-fence.ts';
@@ -50,6 +51,9 @@ export interface OpenGenerationOptions {
   readonly fence: () => HolderFence | undefined;
   readonly longLeases: LongLeases | undefined;
   readonly isHandingOver: () => boolean;
+  readonly earlyMark: Pick<EarlyMark, 'isInherited'>;
+  /** Returns true if this follower may be sent a group that is not synced yet. */
+  readonly mayStreamEarly: (nodeId: string) => boolean;
   /** Returns false while this process may be a clone, or may run on a disk that was rolled back. */
   readonly mayArchive: () => boolean;
   /** Returns true once this node has seen a record in its arbiter. */
@@ -219,6 +223,8 @@ export class OpenGeneration {
       primaryNeededAfterLsn: () => this.#primaryNeededAfterLsn,
       askMembers,
       fence: this.#options.fence,
+      earlyMark: this.#options.earlyMark,
+      mayStreamEarly: this.#options.mayStreamEarly,
       longLeases: this.#options.longLeases,
       isHandingOver: this.#options.isHandingOver,
       failoverAfterMs: node.failoverAfterMs,

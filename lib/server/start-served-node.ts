@@ -79,6 +79,7 @@ export async function startServedNode({
     failoverAfterMs: config.failoverAfterMs,
     failoverPriority: config.failoverPriority,
     restartGraceMs: config.restartGraceMs,
+    streamEarly: config.streamEarly,
     neverTakesOver,
     replicaWrites: config.replicaWrites,
     segmentBytes: config.segmentBytes,

@@ -14,6 +14,7 @@ import type { Checkpointer } from './table/checkpointer.ts';
 import type { VisibleTable } from './table/visible-table.ts';
 import type { WriteThrottle } from './write-throttle.ts';
 import type { AckBoundFile } from './wal/ack-bound-file.ts';
+import type { PrimarySync } from './wal/unsynced-group.ts';
 import type { FrameSource, Wal } from './wal/wal.ts';
 
 export interface CommitterOptions {
@@ -48,13 +49,14 @@ export class Committer {
     this.#options = options;
   }
 
+  /** True during a commit, except while it waits for the primary, which says nothing about this node's disk. */
   get isCommitting(): boolean {
-    return this.#isCommitting;
+    return this.#isCommitting && !this.#options.wal.isAwaitingPrimary;
   }
 
-  /** True while a commit is writing and syncing the log. False while it only waits for SQLite to catch up. */
+  /** True while a commit is writing and syncing the log. False while it only waits for SQLite or the primary. */
   get isWriting(): boolean {
-    return this.#isWriting;
+    return this.#isWriting && !this.#options.wal.isAwaitingPrimary;
   }
 
   /** The number of log appends that have finished, successfully or not. */
@@ -81,10 +83,10 @@ export class Committer {
 
   /**
    * Appends batches of operations to the log with one sync, and then makes them visible to reads. See
-   * `Wal.append` for the errors.
+   * `Wal.append` for `primarySync` and the errors.
    * @returns the batches with their LSNs.
    */
-  async commit(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
+  async commit(sources: readonly FrameSource[], primarySync?: PrimarySync): Promise<readonly Batch[]> {
     const { table, metrics } = this.#options;
     assert(!this.#isCommitting, 'commits must not overlap');
     this.#isCommitting = true;
@@ -95,7 +97,8 @@ export class Committer {
       const isData = sources.every(({ control }) => control === undefined);
       const waiting = isData ? this.#admit(sources) : undefined;
       if (waiting !== undefined) await waiting;
-      const batches = await this.#append(sources);
+      const batches = await this.#append(sources, primarySync);
+      if (batches.length === 0) return batches;
       table.show(batches);
       for (const batch of batches) {
         metrics.operationsCommitted.increment(dataOperationCount(batch));
@@ -129,10 +132,10 @@ export class Committer {
     if (withdrawal !== undefined) await withdrawal;
   }
 
-  async #append(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
+  async #append(sources: readonly FrameSource[], primarySync?: PrimarySync): Promise<readonly Batch[]> {
     this.#isWriting = true;
     try {
-      return await this.#options.wal.append(sources);
+      return await this.#options.wal.append(sources, primarySync);
     } finally {
       this.#isWriting = false;
       this.#writtenCount += 1;

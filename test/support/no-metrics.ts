@@ -19,6 +19,7 @@ export function noMetrics(): Metrics & { gauges: () => NodeGauges } {
     streamBytesSent: ignored,
     streamBytesReceived: ignored,
     streamReconnects: ignored,
+    groupsStreamedEarly: ignored,
     snapshotsServed: ignored,
     gauges: (): NodeGauges => {
       throw new Error('no node has named its gauges');

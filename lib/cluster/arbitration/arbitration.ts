@@ -32,11 +32,12 @@ import type { NodeFacts } from '../failover/node-facts.ts';
 import type { PeerState } from '../failover/peer-state.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
-import type { FailoverReport } from '../record/failover-report.ts';
+import { type FailoverReport, isSuccessor } from '../record/failover-report.ts';
 import { AILMENTS, type Ailment } from '../record/fitness.ts';
 import { ProbeEntry } from '../record/probe-entry.ts';
 import { describeReading } from '../record/reading.ts';
 import { RecordRegister } from '../record/record-register.ts';
+import type { EarlyMark } from '../replication/early-mark.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
 import type { Role } from '../role.ts';
@@ -68,6 +69,7 @@ export interface ArbitrationParts {
   readonly role: Pick<Role, 'changes' | 'apply' | 'fail'>;
   readonly generation: CurrentGeneration;
   readonly upstream: UpstreamLink;
+  readonly earlyMark: EarlyMark;
   readonly step: Pick<StepReadsApi, 'isSure' | 'untilSure'>;
   readonly facts: NodeFacts;
   readonly fencing: Fencing;
@@ -210,7 +212,22 @@ export class Arbitration {
       priority: node.failoverPriority ?? LIMITS.failoverPriority,
       fitness: { ailment: this.ailment ?? null, slowShare, freeBytes },
       isWriteRefused: this.arbiterCheck.writeFailure !== undefined,
+      streamsFrom: this.#parts.upstream.streamsFrom,
     };
+  }
+
+  /**
+   * Returns true if the replica may get a group that this primary is still syncing. A crash can leave that
+   * replica with more log than the primary, so it must be able to take over.
+   */
+  mayStreamEarly(nodeId: string): boolean {
+    const { node, facts, file, reports, earlyMark } = this.#parts;
+    if (node.streamEarly === false || facts.state !== 'primary' || !this.proof.isProven) return false;
+    // A file system that copies on write needs new space even for a block that the log has allocated.
+    if (this.#disk.isSpaceLow) return false;
+    const couldTakeOver =
+      this.#keeper.isCertainHolder(nodeId) && isSuccessor(reports.recent(nodeId)) && !file.pause.isPaused;
+    return couldTakeOver && earlyMark.ensure();
   }
 
   /** Says why this node can't do the work of a primary, or is undefined if it is fit. */

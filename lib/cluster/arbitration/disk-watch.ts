@@ -107,7 +107,7 @@ export class DiskWatch {
       if (refusals === undefined) this.#freeBytes = null;
       this.#refusals = { firstMs: refusals?.firstMs ?? this.#nowMs, lastMs: this.#nowMs, endLsn };
     } else if (refusals !== undefined && endLsn !== refusals.endLsn) {
-      const isOver = !this.#isSpaceLow || this.#sinceMs(refusals.lastMs) > REFUSAL_WITH_LOW_SPACE_MS;
+      const isOver = !this.isSpaceLow || this.#sinceMs(refusals.lastMs) > REFUSAL_WITH_LOW_SPACE_MS;
       if (isOver) this.#refusals = undefined;
     }
     this.#refusalCount = count;
@@ -116,12 +116,12 @@ export class DiskWatch {
   get #isFull(): boolean {
     if (this.#refusals === undefined) return false;
     const { firstMs, lastMs } = this.#refusals;
-    if (this.#isSpaceLow) return this.#sinceMs(firstMs) >= FULL_AFTER_MS;
+    if (this.isSpaceLow) return this.#sinceMs(firstMs) >= FULL_AFTER_MS;
     // A quota leaves the free space high, so only a fresh refusal shows that the trouble lasts.
     return lastMs - firstMs >= FULL_AFTER_MS && this.#sinceMs(lastMs) < FULL_AFTER_MS;
   }
 
-  get #isSpaceLow(): boolean {
+  get isSpaceLow(): boolean {
     return (this.#freeBytes ?? 0) < LOW_SPACE_BYTES;
   }
 

@@ -58,6 +58,13 @@ export class RecordKeeper {
     return this.#waitReason;
   }
 
+  /** Returns true if the arbiter is in order, its record names the replica, and no swap is under way. */
+  isCertainHolder(nodeId: string): boolean {
+    const knowledge = this.#knowledge;
+    const isCurrent = this.#parts.register.reading.kind === 'current';
+    return isCurrent && knowledge.kind === 'certain' && knowledge.record.holders.includes(nodeId);
+  }
+
   /**
    * Call this at the start, before the node takes writes. The previous process may have swapped any member
    * into the record without saving that, so a bound primary waits for all of them.
@@ -117,6 +124,7 @@ export class RecordKeeper {
     const plan = planHolders(facts);
     if (plan.kind === 'swap') assertHolderSwap(assertRule, facts, plan.replicas);
     if (plan.kind === 'wait') this.#waitReason = plan.reason;
+    if (plan.kind === 'swap' && this.#dropsHolderAhead(plan.replicas)) return false;
     return plan.kind === 'swap' && (await this.#swap(reading, epoch, plan.replicas));
   }
 
@@ -173,6 +181,12 @@ export class RecordKeeper {
     );
     failover.wake();
     return true;
+  }
+
+  /** A replica that was sent a group early stays a holder until this node has synced that group too. */
+  #dropsHolderAhead(keptIds: readonly string[]): boolean {
+    const followers = this.#parts.generation.downstream?.followers.all ?? [];
+    return followers.some(({ nodeId, sentLsn }) => sentLsn > this.#endLsn && !keptIds.includes(nodeId));
   }
 
   #resolveDoubt(epoch: EpochRef): void {

@@ -17,12 +17,13 @@ import type { TransportRequest, TransportResponse } from '../../env/network/tran
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { DataReplacement } from '../bootstrap/data-replacement.ts';
+import type { EarlyMark } from '../replication/early-mark.ts';
 import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
 import { ChangeLock, type RoleChange } from './change-lock.ts';
 import type { EpochChanges } from './epoch-changes.ts';
 import type { EpochClaims } from './epoch-claims.ts';
 import { FailoverRequests } from './failover-requests.ts';
-import type { FenceKind, Fencing } from './fencing.ts';
+import type { FenceKind, FenceOptions, Fencing } from './fencing.ts';
 import { isPrimary, isClone, mayGiveWay } from './find-clone.ts';
 import type { Following } from './following.ts';
 import { judgePeer } from './judge-peer.ts';
@@ -50,6 +51,7 @@ const REPORTED_MAX = 32;
 export interface FailoverParts extends PeerQuestionsParts {
   readonly fencing: Pick<Fencing, 'fence' | 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
   readonly following: Following;
+  readonly earlyMark: Pick<EarlyMark, 'isInherited'>;
   readonly epochs: Pick<EpochChanges, 'endEpoch' | 'openEpoch'>;
   readonly replacement: Pick<DataReplacement, 'maySetAside' | 'setAside'>;
   /** Returns the part that puts a new epoch into the arbiter's record, or undefined without an arbiter. */
@@ -368,6 +370,15 @@ export class Failover {
         );
         return true;
       case 'ahead':
+        if (peer.end.lsn <= this.#facts.streamedLsn) return false;
+        if (this.#parts.earlyMark.isInherited) {
+          // One early group looks exactly like a rollback of one acknowledged group, so only the words differ.
+          const reason =
+            `${who} holds the log up to LSN ${peer.end.lsn}, this node only up to ${own.end.lsn}, ` +
+            `as after a power cut during a write or a rollback of the disk; if no node takes over, promote ${peer.url}`;
+          this.#fence('lost-data', reason, { isExpected: true });
+          return true;
+        }
         this.#fence(
           'lost-data',
           `${who} holds epoch ${own.history.current!.number} up to LSN ${peer.end.lsn}, this node, ` +
@@ -383,8 +394,8 @@ export class Failover {
     }
   }
 
-  #fence(kind: FenceKind, reason: string): void {
-    this.#parts.fencing.fence(kind, reason);
+  #fence(kind: FenceKind, reason: string, options?: FenceOptions): void {
+    this.#parts.fencing.fence(kind, reason, options);
     this.wake();
   }
 

@@ -134,6 +134,11 @@ export class NodeFacts {
     return this.#options.generation.engine?.wal.ended;
   }
 
+  /** The LSN through which a follower may have this node's log. It includes a group that was streamed early. */
+  get streamedLsn(): number {
+    return this.#options.generation.engine?.wal.streamedLsn ?? 0;
+  }
+
   /** Returns the first and last epoch of this node's latest unbroken period as the primary. */
   get term(): Term {
     return termOf(this.#options.directory.identity);

@@ -1,7 +1,7 @@
 /** Defines what a node with an arbiter tells its peers. The report is a part of its `PeerState`. */
 import * as v from 'valibot';
 import { LIMITS } from '../../base/limits.ts';
-import { WHOLE_NUMBER } from '../../base/schema.ts';
+import { ID, WHOLE_NUMBER } from '../../base/schema.ts';
 import { FAILOVER_RECORD, type FailoverRecord } from './failover-record.ts';
 import { FITNESS, type Fitness } from './fitness.ts';
 import { PAUSE, type Pause } from './pause.ts';
@@ -27,6 +27,8 @@ export interface FailoverReport {
   readonly fitness?: Fitness | undefined;
   /** True if the arbiter refuses the node's trial writes. Releases up to 0.20 make none. */
   readonly isWriteRefused?: boolean | undefined;
+  /** The id of the node whose log stream is open here. Releases that take no early groups omit it. */
+  readonly streamsFrom?: string | undefined;
 }
 
 export const FAILOVER_REPORT: v.GenericSchema<unknown, FailoverReport> = v.object({
@@ -41,6 +43,7 @@ export const FAILOVER_REPORT: v.GenericSchema<unknown, FailoverReport> = v.objec
   priority: v.optional(WHOLE_NUMBER, LIMITS.failoverPriority),
   fitness: v.optional(FITNESS),
   isWriteRefused: v.optional(v.boolean()),
+  streamsFrom: v.optional(ID),
 });
 
 /** Returns true if the node would take over by itself, provided that it is a holder. */

@@ -15,6 +15,8 @@ export interface FollowerIdentity {
   readonly writeLevel: number;
   /** True if the follower never becomes the primary by an automatic failover, and so needs no arbiter. */
   readonly neverTakesOver?: boolean | undefined;
+  /** True if the follower accepts groups that the primary is still syncing. */
+  readonly takesEarly?: boolean | undefined;
   /** The follower's release. Releases up to 0.20 do not state it. */
   readonly version?: string | undefined;
 }

@@ -16,7 +16,7 @@ import { LEASE_RENEWAL_MS } from '../step/step-lease.ts';
 import type { ControlFrame, HeartbeatFrame } from './stream-protocol.ts';
 import { SilenceTimer } from './silence-timer.ts';
 import { SinkFailure, StreamSession, type StreamSessionOptions, refuseOutOfReach } from './stream-session.ts';
-import { NEVER_TAKES_OVER_HEADERS, VERSION_HEADER } from './wal-request.ts';
+import { NEVER_TAKES_OVER_HEADERS, TAKES_EARLY_HEADERS, VERSION_HEADER } from './wal-request.ts';
 
 export interface LogReceiverOptions extends StreamSessionOptions {
   readonly random: Random;
@@ -128,6 +128,10 @@ export class LogReceiver {
    */
   confirm(): void {
     this.#session?.confirmations.confirm();
+  }
+
+  get streamsFrom(): string | undefined {
+    return this.#isConnected ? this.#upstreamNodeId : undefined;
   }
 
   get status(): ReceiverStatus {
@@ -276,6 +280,7 @@ export class LogReceiver {
           ...OWN_LEVEL_HEADERS,
           ...(this.#options.version !== undefined && { [VERSION_HEADER]: this.#options.version }),
           ...(this.#options.neverTakesOver === true && NEVER_TAKES_OVER_HEADERS),
+          ...(this.#options.sink.takesEarly === true && TAKES_EARLY_HEADERS),
         },
         signal: connection.signal,
         leavesUnread: true,
@@ -389,6 +394,8 @@ export class LogReceiver {
         this.#grantedMs = this.#options.clock.monotonicMs();
         return this.#options.onGrant?.();
       case 'ack-bound':
+      case 'early':
+      case 'synced':
       case 'salt':
         return;
     }

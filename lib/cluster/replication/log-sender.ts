@@ -1,5 +1,6 @@
 /**
- * Streams this node's log to followers and anonymous readers (`GET /wal`). Only durable frames are sent.
+ * Streams this node's log to followers and anonymous readers (`GET /wal`). Only durable frames are sent,
+ * except that a holder may get the group that is being synced: see "Both disks at once" in ../README.md.
  *
  * The HTTP layer pulls each stream as fast as the socket accepts data. A slow follower therefore costs only
  * one buffered chunk, plus the log that is retained for it.
@@ -8,15 +9,14 @@ import { ShiplogError, assert, isShiplogError, messageOf } from '../../base/erro
 import { LIMITS } from '../../base/limits.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { type TransportRequest, type TransportResponse, bodyOf } from '../../env/network/transport.ts';
-import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import { type Random, randomId } from '../../env/random.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { Notifier } from '../../env/time/notifier.ts';
 import type { AckBound } from '../../protocol/ack-bound.ts';
 import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
+import type { UnsyncedGroup } from '../../storage/wal/unsynced-group.ts';
 import { WalCursor } from '../../storage/wal/wal-cursor.ts';
-import type { Wal } from '../../storage/wal/wal.ts';
 import type { KnownWrites } from '../membership/known-writes.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
 import type { LeaseGranter } from '../step/lease-granter.ts';
@@ -25,6 +25,7 @@ import { type LogHolder, lowestLsn } from './log-holder.ts';
 import { OutgoingStream } from './outgoing-stream.ts';
 import { type HeartbeatFrame, encodeControl } from './stream-protocol.ts';
 import {
+  type ServedLog,
   type WalRequest,
   parseWalRequest,
   refuseImposter,
@@ -32,14 +33,11 @@ import {
   refuseOtherHistory,
 } from './wal-request.ts';
 
-export interface LogSenderOptions {
-  readonly wal: Wal;
+export interface LogSenderOptions extends ServedLog {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   readonly metrics: Metrics;
-  readonly clusterId: string;
   readonly nodeId: string;
   readonly nodeName: string;
   readonly members: Pick<MemberList, 'all' | 'onChange'>;
@@ -56,6 +54,8 @@ export interface LogSenderOptions {
   readonly heartbeat: () => HeartbeatFrame;
   /** Returns the ack bound that followers may rely on, if there is one. */
   readonly ackBound?: () => AckBound | undefined;
+  /** Returns true if this follower may be sent a group that is not synced yet. */
+  readonly mayStreamEarly?: (nodeId: string) => boolean;
   /** Resolves once this node has applied its log through `lsn`. */
   readonly untilVisible: (lsn: number, signal: AbortSignal) => Promise<void>;
 }
@@ -264,6 +264,7 @@ export class LogSender implements LogHolder {
     const notifier = new Notifier(clock);
     const wake = (): void => notifier.notify();
     const subscriptions = [members.onChange(wake), wal.durable.onAdvance(wake)];
+    if (stream.takesEarly) subscriptions.push(wal.unsyncedGroups.listen(wake));
     stream.wake = wake;
     gone.addEventListener('abort', wake, { once: true });
     let salt: Buffer | undefined;
@@ -271,8 +272,13 @@ export class LogSender implements LogHolder {
     try {
       yield this.#hello(stream);
       while (!gone.aborted) {
+        if (stream.earlyGroup !== undefined && stream.earlyGroup.end.lsn <= wal.end.lsn) {
+          yield this.#announceSynced(stream, stream.earlyGroup);
+        }
+        const unsynced = this.#nextEarlyGroup(stream, salt);
+        if (unsynced !== undefined) yield this.#streamEarly(stream, unsynced);
         const { openFrameBytes } = cursor;
-        const chunk = await cursor.next();
+        const chunk = stream.earlyGroup === undefined ? await cursor.next() : undefined;
         if (chunk !== undefined) {
           isBetweenFrames = chunk.endsFrame;
           if (salt === undefined || !salt.equals(chunk.salt)) {
@@ -318,6 +324,7 @@ export class LogSender implements LogHolder {
         }
         if (
           wal.durable.lsn > cursor.point.lsn ||
+          this.#nextEarlyGroup(stream, salt) !== undefined ||
           gone.aborted ||
           members.all !== stream.sentMembers ||
           stream.pendingGrant !== undefined ||
@@ -341,6 +348,38 @@ export class LogSender implements LogHolder {
       this.#remove(stream);
       await cursor.close();
     }
+  }
+
+  /**
+   * Returns the group that is being synced, if it is due on this stream.
+   * @param salt the salt that the follower knows. A new one comes with a durable group.
+   */
+  #nextEarlyGroup(stream: OutgoingStream, salt: Buffer | undefined): UnsyncedGroup | undefined {
+    const { wal, followers, mayStreamEarly } = this.#options;
+    const group = wal.unsynced;
+    if (group === undefined || !stream.takesEarly || stream.earlyGroup !== undefined) return undefined;
+    if (!stream.cursor.isBefore(group) || salt !== group.segment.header.frameSalt) return undefined;
+    // A follower that has confirmed on this stream also reports the stream to a primary that restarts.
+    const follower = followers.ofStream(stream);
+    return follower?.isReady === true && mayStreamEarly?.(follower.nodeId) === true ? group : undefined;
+  }
+
+  #streamEarly(stream: OutgoingStream, group: UnsyncedGroup): Buffer {
+    const { wal, followers, metrics } = this.#options;
+    wal.noteStreamed(group);
+    stream.earlyGroup = group;
+    followers.noteSent(stream, group.end.lsn);
+    metrics.streamBytesSent.increment(group.frames.length);
+    const early = encodeControl({ kind: 'early', lsn: group.end.lsn });
+    return Buffer.concat([early, this.#withAckBound(stream, group.frames, 0)]);
+  }
+
+  #announceSynced(stream: OutgoingStream, group: UnsyncedGroup): Buffer {
+    stream.cursor.skip(group);
+    stream.earlyGroup = undefined;
+    // The follower could not confirm the group so far, so its lag counts only from now.
+    this.#options.leases.noteSent();
+    return encodeControl({ kind: 'synced', lsn: group.end.lsn });
   }
 
   /**

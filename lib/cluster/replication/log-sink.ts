@@ -1,5 +1,6 @@
 import type { AckBound } from '../../protocol/ack-bound.ts';
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
+import type { PrimarySync } from '../../storage/wal/unsynced-group.ts';
 import type { FrameSource } from '../../storage/wal/wal.ts';
 
 /**
@@ -18,6 +19,8 @@ export interface LogSink {
   readonly readCount: number;
   /** True if a client of this node is waiting for an operation that has not arrived yet. */
   readonly isAwaited: boolean;
+  /** True if the sink asks for groups that the primary is still syncing, and obeys `primarySync`. */
+  readonly takesEarly?: boolean;
   /** @param ackBound the upstream's ack bound, which holds for these frames and all before them. */
-  commit(sources: readonly FrameSource[], ackBound?: AckBound): Promise<unknown>;
+  commit(sources: readonly FrameSource[], ackBound?: AckBound, primarySync?: PrimarySync): Promise<unknown>;
 }

@@ -1,5 +1,6 @@
 import type { AckBound } from '../../protocol/ack-bound.ts';
 import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
+import type { UnsyncedGroup } from '../../storage/wal/unsynced-group.ts';
 import type { WalCursor } from '../../storage/wal/wal-cursor.ts';
 import type { Member } from '../membership/member-list.ts';
 import type { LeaseStream } from '../step/lease-granter.ts';
@@ -18,6 +19,10 @@ export class OutgoingStream implements LeaseStream {
    */
   readonly writeLevel: number;
   readonly cursor: WalCursor;
+  /** True if the follower accepts early groups, and knows every kind of write that they may hold. */
+  readonly takesEarly: boolean;
+  /** The group that was sent early, until its sync is announced. The cursor waits before it. */
+  earlyGroup: UnsyncedGroup | undefined;
   /** Aborting this controller ends the stream gracefully: the reader gets a last message with the reason. */
   readonly ending = new AbortController();
   /** Aborting this controller cuts the connection at once. */
@@ -47,6 +52,7 @@ export class OutgoingStream implements LeaseStream {
     this.nodeId = node?.nodeId;
     this.writeLevel = node?.writeLevel ?? OWN_WRITE_LEVEL;
     this.cursor = cursor;
+    this.takesEarly = node?.takesEarly === true && this.writeLevel >= OWN_WRITE_LEVEL;
     this.pulledMs = nowMs;
   }
 }

@@ -34,6 +34,8 @@ const CONTROL_KINDS = [
   'lease',
   'everywhere',
   'ack-bound',
+  'early',
+  'synced',
 ] as const;
 type ControlKind = (typeof CONTROL_KINDS)[number];
 /**
@@ -109,6 +111,10 @@ export type ControlFrame =
   | { readonly kind: 'everywhere'; readonly lsn: number; readonly heldLsn?: HeartbeatFrame['heldLsn'] }
   /** Carries the ack bound for the log frames from here on. A stream begins without one. */
   | { readonly kind: 'ack-bound'; readonly bound: AckBound | null }
+  /** Says that the primary is still syncing the frames from here through `lsn`. */
+  | { readonly kind: 'early'; readonly lsn: number }
+  /** Says that the primary has synced the early group that ends at `lsn`. */
+  | { readonly kind: 'synced'; readonly lsn: number }
   /**
    * Carries a changed member list. `listCount` is the list's sequence number on this stream. The initial
    * list, which is part of the hello frame, is number 1.
@@ -172,6 +178,8 @@ const PAYLOADS: { readonly [Kind in ControlKind]: v.GenericSchema<unknown, Paylo
   lease: v.object({ ask: INTEGER, lsn: INTEGER, leaseMs: v.exactOptional(LEASE_LENGTH) }),
   everywhere: v.object({ lsn: INTEGER, heldLsn: v.exactOptional(INTEGER) }),
   'ack-bound': v.object({ bound: v.nullable(ACK_BOUND) }),
+  early: v.object({ lsn: INTEGER }),
+  synced: v.object({ lsn: INTEGER }),
 };
 
 export function encodeControl(control: ControlFrame): Buffer {

@@ -8,9 +8,11 @@ import { nextTurn, sleep } from '../../env/time/clock.ts';
 import type { TransportResponse } from '../../env/network/transport.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
+import type { PrimarySync } from '../../storage/wal/unsynced-group.ts';
 import type { FrameSource } from '../../storage/wal/wal.ts';
 import { type ControlFrame, type HelloFrame, StreamDecoder, type StreamRecord } from './stream-protocol.ts';
 import { ConfirmationSender, type ConfirmationSenderOptions } from './confirmation-sender.ts';
+import { EarlyGroup, type ReceivedFrame } from './early-group.ts';
 import type { LogSink } from './log-sink.ts';
 import type { SilenceTimer } from './silence-timer.ts';
 
@@ -57,6 +59,10 @@ export class StreamSession {
   /** True if writes on the primary may be waiting for replicas, according to the primary's last heartbeat. */
   #isAwaited = true;
   #hasPaused = false;
+  /** The group after the pending frames, until the primary announces that it has synced it. */
+  #early: EarlyGroup | undefined;
+  /** True while the session reads nothing, because too many frames are pending. */
+  #isDraining = false;
   #isCommitting = false;
   #committing: Promise<void> = Promise.resolve();
   #sinkError: SinkFailure | ShiplogError | undefined;
@@ -90,17 +96,25 @@ export class StreamSession {
           this.#handleRecord(record);
         }
         this.#startCommitting();
-        while (this.#pendingBytes > PENDING_BYTES_MAX && this.#isCommitting) await this.#committing;
+        if (this.#pendingBytes > PENDING_BYTES_MAX) await this.#drain();
         if (this.#sinkError !== undefined) throw this.#sinkError;
         if (bytes.length < SMALL_CHUNK_BYTES && !this.#isAwaited) await this.#pauseIfBusy();
       }
     } finally {
-      // Commit every complete frame, even if the connection broke right after the frame arrived.
+      this.#early?.primarySync.resolve(false);
+      this.#early = undefined;
+      // Commit every other complete frame, even if the connection broke right after the frame arrived.
       while (this.#isCommitting) await this.#committing;
       this.confirmations.close();
     }
     if (this.#sinkError !== undefined) throw this.#sinkError;
     throw new ShiplogError('peer-protocol', 'the stream ended without an end frame');
+  }
+
+  async #drain(): Promise<void> {
+    this.#isDraining = true;
+    while (this.#pendingBytes > PENDING_BYTES_MAX && this.#isCommitting) await this.#committing;
+    this.#isDraining = false;
   }
 
   #handleRecord(record: StreamRecord): void {
@@ -119,7 +133,14 @@ export class StreamSession {
       header.operationCount,
     );
     if (control?.kind === 'epoch-begin') refuseOutOfReach(control.epoch, this.#options.sink);
-    this.#pending.push({ type: 'frame', header, bytes, control });
+    const frame: ReceivedFrame = { type: 'frame', header, bytes, control };
+    if (this.#early === undefined) this.#addPending(frame);
+    else this.#early.add(frame);
+  }
+
+  #addPending(frame: ReceivedFrame): void {
+    const { bytes } = frame;
+    this.#pending.push(frame);
     if (bytes.buffer === this.#lastChunk) return;
     this.#lastChunk = bytes.buffer;
     this.#pendingBytes += bytes.buffer.byteLength;
@@ -131,6 +152,8 @@ export class StreamSession {
       this.confirmations.noteHeartbeat(control);
     }
     if (control.kind === 'ack-bound') this.#ackBound = control.bound ?? undefined;
+    if (control.kind === 'early') this.#beginEarly(control.lsn);
+    if (control.kind === 'synced') this.#noteSynced(control.lsn);
     if (control.kind === 'lease') this.confirmations.noteGrant(control);
     if (control.kind === 'everywhere') this.confirmations.minAppliedLsn = control.lsn;
     this.#onControl(control);
@@ -138,6 +161,21 @@ export class StreamSession {
     // marks the member list as unsaved and starts to save it. If the number were set first, this replica
     // could tell the primary that the new list is on disk when only the old list is.
     if (control.kind === 'members') this.confirmations.listCount = control.listCount;
+  }
+
+  #beginEarly(throughLsn: number): void {
+    if (this.#options.sink.takesEarly !== true || this.#early !== undefined) {
+      throw new ShiplogError('peer-protocol', 'the peer sent an early group that this node did not expect');
+    }
+    this.#early = new EarlyGroup(throughLsn);
+  }
+
+  #noteSynced(lsn: number): void {
+    const early = this.#early;
+    if (early?.throughLsn !== lsn) return;
+    this.#early = undefined;
+    early.primarySync.resolve(true);
+    for (const frame of early.takeFrames()) this.#addPending(frame);
   }
 
   /**
@@ -155,8 +193,14 @@ export class StreamSession {
     void this.confirmations.run(hello.streamId);
   }
 
+  get #hasGroupToCommit(): boolean {
+    if (this.#sinkError !== undefined) return false;
+    // The commit of an early group waits for a message, so it must not begin while the session reads nothing.
+    return this.#pending.length > 0 || (this.#early?.isReady === true && !this.#isDraining);
+  }
+
   #startCommitting(): void {
-    if (this.#isCommitting || this.#pending.length === 0 || this.#sinkError !== undefined) return;
+    if (this.#isCommitting || !this.#hasGroupToCommit) return;
     this.#isCommitting = true;
     this.#committing = this.#commitAll();
   }
@@ -166,7 +210,12 @@ export class StreamSession {
    * being synced form the next group.
    */
   async #commitAll(): Promise<void> {
-    while (this.#pending.length > 0 && this.#sinkError === undefined) {
+    while (this.#hasGroupToCommit) {
+      // An early group is committed alone, so that the frames before it never wait for the primary's disk.
+      if (this.#early !== undefined && this.#pending.length === 0) {
+        await this.#commit(this.#early.takeFrames(), this.#early.primarySync.promise);
+        continue;
+      }
       const group = this.#pending;
       this.#pending = [];
       this.#pendingBytes = 0;
@@ -198,13 +247,13 @@ export class StreamSession {
     this.#hasPaused = true;
   }
 
-  async #commit(group: readonly FrameSource[]): Promise<void> {
+  async #commit(group: readonly FrameSource[], primarySync?: PrimarySync): Promise<void> {
     const { sink, clock, logger } = this.#options;
     try {
       await retryWhileDiskFull({
         clock,
         attempt: async () => {
-          await sink.commit(group, this.#ackBound);
+          await sink.commit(group, this.#ackBound, primarySync);
           this.stallReason = undefined;
           this.#onProgress();
           this.confirmations.confirm();

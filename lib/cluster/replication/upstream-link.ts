@@ -116,6 +116,7 @@ export class UpstreamLink {
   }
 
   #sinkOf(engine: Engine): LogSink {
+    const { arbiter, streamEarly = true, neverTakesOver = false } = this.#options.node;
     return {
       get end() {
         return engine.wal.end;
@@ -127,16 +128,17 @@ export class UpstreamLink {
         return engine.table.visible.lsn;
       },
       isReady: true,
+      takesEarly: arbiter !== undefined && streamEarly && !neverTakesOver,
       get isAwaited() {
         return engine.table.visible.waiterCount > 0;
       },
       get readCount() {
         return engine.table.cachedRows.readCount;
       },
-      commit: async (sources, ackBound) => {
+      commit: async (sources, ackBound, primarySync) => {
         const { history } = engine;
         engine.ackBound.set(ackBound);
-        await engine.committer.commit(sources);
+        await engine.committer.commit(sources, primarySync);
         if (engine.history !== history) this.#options.listener().onHistoryChanged();
       },
     };
@@ -171,6 +173,11 @@ export class UpstreamLink {
 
   get status(): ReceiverStatus | undefined {
     return this.#receiver?.status;
+  }
+
+  /** The id of the node whose stream is open, or whose frames are still being stored. */
+  get streamsFrom(): string | undefined {
+    return this.#receiver?.streamsFrom;
   }
 
   /** Returns the last heartbeat from any upstream, even after its stream has ended. */

@@ -11,12 +11,20 @@ import type { WalCursor } from '../../storage/wal/wal-cursor.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import { writeLevelIn } from '../membership/known-writes.ts';
 import { MEMBER_NAME, MEMBER_URL } from '../membership/member-list.ts';
+import type { EarlyMark } from './early-mark.ts';
 import type { FollowerIdentity } from './follower.ts';
 import { type FollowerClaim, planHandshake } from './handshake.ts';
 
 export interface WalRequest extends FollowerClaim {
   /** Identifies the requesting node. Undefined for an anonymous reader, such as curl. */
   readonly node: FollowerIdentity | undefined;
+}
+
+export interface ServedLog {
+  readonly wal: Wal;
+  readonly clusterId: string;
+  readonly logger: Logger;
+  readonly earlyMark?: Pick<EarlyMark, 'isInherited'>;
 }
 
 const KNOWN_PARAMETERS = new Set(['after', 'epoch', 'chain', 'cluster', 'node', 'name', 'advertise']);
@@ -26,6 +34,10 @@ const KNOWN_PARAMETERS = new Set(['after', 'epoch', 'chain', 'cluster', 'node', 
  */
 const TAKEOVER_HEADER = 'shiplog-takeover';
 export const NEVER_TAKES_OVER_HEADERS = { [TAKEOVER_HEADER]: 'never' } as const;
+
+/** A follower that accepts groups which the primary is still syncing says so in this header. */
+const EARLY_HEADER = 'shiplog-early';
+export const TAKES_EARLY_HEADERS = { [EARLY_HEADER]: '1' } as const;
 
 /** A follower names its release in this header. */
 export const VERSION_HEADER = 'shiplog-release';
@@ -69,6 +81,7 @@ export function parseWalRequest({ target, headers }: TransportRequest): WalReque
             url: text('advertise', MEMBER_URL) ?? '',
             writeLevel: writeLevelIn(headers) ?? FIRST_WRITE_LEVEL,
             neverTakesOver: headers[TAKEOVER_HEADER] === 'never',
+            takesEarly: headers[EARLY_HEADER] === '1',
             version: headers[VERSION_HEADER]?.match(VERSION)?.[0],
           },
   };
@@ -80,7 +93,7 @@ export function parseWalRequest({ target, headers }: TransportRequest): WalReque
  */
 export function refuseOtherHistory(
   claim: FollowerClaim,
-  { wal, clusterId, logger }: { readonly wal: Wal; readonly clusterId: string; readonly logger: Logger },
+  { wal, clusterId, logger, earlyMark }: ServedLog,
 ): void {
   const history = wal.history;
   const plan = planHandshake(claim, { clusterId, history, durable: wal.end, startLsn: wal.start.lsn });
@@ -99,10 +112,16 @@ export function refuseOtherHistory(
         extra,
       });
     case 'follower-ahead':
-      logger.error(
-        'a follower holds operations that this node does not have: has this node lost durable data?',
-        { afterLsn: claim.afterLsn, durableLsn: wal.end.lsn },
-      );
+      if (claim.afterLsn <= wal.streamedLsn) {
+        throw new ShiplogError('not-ready', `this node is still syncing LSN ${claim.afterLsn}; ask again`);
+      }
+      // After a crash, a follower may well have a group that this node had streamed early.
+      if (earlyMark?.isInherited !== true) {
+        logger.error(
+          'a follower holds operations that this node does not have: has this node lost durable data?',
+          { afterLsn: claim.afterLsn, durableLsn: wal.end.lsn },
+        );
+      }
       throw new ShiplogError(
         'follower-ahead',
         `you are at LSN ${claim.afterLsn}, this node's log ends at ${wal.end.lsn}`,

@@ -39,6 +39,7 @@ export interface Metrics {
   readonly streamBytesSent: Counter;
   readonly streamBytesReceived: Counter;
   readonly streamReconnects: Counter;
+  readonly groupsStreamedEarly: Counter;
   readonly snapshotsServed: Counter;
   /** Sets the function that supplies the gauges on each scrape. */
   readGaugesFrom(read: () => NodeGauges): void;

@@ -105,6 +105,10 @@ export function createMetrics(options: PrometheusMetricsOptions): PrometheusMetr
       'shiplog_stream_received_bytes_total',
       'Bytes of log received from the upstream node.',
     ),
+    groupsStreamedEarly: counter(
+      'shiplog_groups_streamed_early_total',
+      'Groups of writes that this primary sent to a replica while it synced them.',
+    ),
     streamReconnects: counter(
       'shiplog_stream_reconnects_total',
       'Times that this node opened its stream again after it broke.',

@@ -204,6 +204,12 @@ export const OPTIONS = {
     description:
       'how long a restarted primary waits for a replica that may have more, before it goes on alone',
   }),
+  streamEarly: option({
+    type: flag(),
+    fallback: true,
+    group: 'failover',
+    description: 'with an arbiter, primary and replicas sync a write at the same time',
+  }),
   arbiterCredentialsFile: optional({
     type: filePath,
     group: 'failover',

@@ -25,7 +25,15 @@ import type { Logger } from '../../env/observe/logger.ts';
 import { CLOCK_CORRECTIONS } from '../../protocol/clock-correction.ts';
 import { EpochHistory, type Epoch, type LogPoint } from '../../protocol/epoch-history.ts';
 import type { NodeRole } from '../../protocol/status-document.ts';
-import { BLANK, type Fence, type Identity, type IdentityChange, changedFields } from './identity.ts';
+import {
+  BLANK,
+  type Fence,
+  type Identity,
+  type IdentityChange,
+  changedFields,
+  fromStored,
+  toStored,
+} from './identity.ts';
 
 const NODE_FILE = 'node.json';
 const CURRENT_FILE = 'CURRENT';
@@ -212,10 +220,14 @@ export class DataDirectory {
     this.#identity = { ...this.#identity, ...change };
     // Calls can overlap: for example, the node may be taken out of service while a role change is being
     // saved. That is safe, because `#nodeFile` runs its writes one at a time.
+    let written = this.#identity;
     await this.#nodeFile.write(
-      () => this.#identity,
-      (identity) => {
-        this.#savedIdentity = identity;
+      () => {
+        written = this.#identity;
+        return toStored(written);
+      },
+      () => {
+        this.#savedIdentity = written;
       },
     );
   }
@@ -419,6 +431,7 @@ const STORED_IDENTITY = v.object({
   archiveRootMark: OPTIONAL_TEXT,
   reignEpochId: TEXT_OR_NULL,
   reignBeganIn: OPTIONAL_TEXT,
+  earlyEpochId: OPTIONAL_TEXT,
   // A `fence` entry means that this node was taken out of service and must stay so. Accept even a malformed
   // entry, because discarding it would put the node back into service.
   fence: v.nullish(
@@ -436,7 +449,7 @@ function parseIdentity(path: string, stored: unknown): Identity | undefined {
       `${path}/${NODE_FILE} lacks a node id or has an unknown role`,
     );
   }
-  return identity;
+  return fromStored(identity);
 }
 
 /**

@@ -34,6 +34,8 @@ export interface Identity {
    * several epochs, and `reignEpochId` is the last of them.
    */
   readonly reignBeganIn?: string | undefined;
+  /** The epoch in which this primary streams groups before it has synced them. A clean stop removes it. */
+  readonly earlyEpochId?: string | undefined;
   /**
    * The reason why this node is fenced (taken out of service), or null. It is stored so that a restart does
    * not lift the fence.
@@ -90,6 +92,7 @@ export const BLANK = {
   followsPrimary: false,
   reignEpochId: null,
   reignBeganIn: undefined,
+  earlyEpochId: undefined,
   fence: null,
   installedUnder: undefined,
   copiedMs: undefined,
@@ -109,6 +112,27 @@ export interface Fence {
    * node's own data and its own cluster may be perfectly healthy.
    */
   readonly isForeign?: boolean;
+}
+
+/**
+ * Earlier releases ignore `earlyEpochId`, and would go on in that epoch after a crash. So node.json carries
+ * this fence beside it, which only they obey. The text is a part of the format.
+ */
+const FENCE_FOR_EARLIER_RELEASES: Fence = {
+  kind: 'superseded',
+  reason: 'a later release did not stop cleanly as the primary: if no node takes over, promote one',
+};
+
+export function toStored(identity: Identity): Identity {
+  const needsFence = identity.earlyEpochId !== undefined && identity.fence === null;
+  return needsFence ? { ...identity, fence: FENCE_FOR_EARLIER_RELEASES } : identity;
+}
+
+/** An earlier release drops `earlyEpochId` from the file. From then on, the fence holds for every release. */
+export function fromStored(stored: Identity): Identity {
+  const isExempt =
+    stored.earlyEpochId !== undefined && stored.fence?.reason === FENCE_FOR_EARLIER_RELEASES.reason;
+  return isExempt ? { ...stored, fence: null } : stored;
 }
 
 export type IdentityChange =
@@ -132,6 +156,7 @@ export type IdentityChange =
 type NotedField =
   | 'followsPrimary'
   | 'installedUnder'
+  | 'earlyEpochId'
   | 'clockAheadMs'
   | 'clockCorrections'
   | 'closedTable'
@@ -151,12 +176,13 @@ export function changedFields(identity: Identity, change: IdentityChange): Parti
         upstreamUrl: null,
         reignEpochId: change.epochId,
         reignBeganIn: identity.role === 'primary' ? termBeganIn : undefined,
+        earlyEpochId: undefined,
         fence: null,
       };
     case 'term-extended':
       return { reignEpochId: change.epochId, reignBeganIn: termBeganIn };
     case 'following':
-      return { role: 'replica', ...change.upstream };
+      return { role: 'replica', earlyEpochId: undefined, ...change.upstream };
     case 'fence':
       return { fence: change.fence };
     case 'note':

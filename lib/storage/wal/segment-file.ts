@@ -47,6 +47,11 @@ export class SegmentFile {
     this.#zeroBytes = Math.min(ZEROS.length, Math.floor(segmentBytes * ZEROS_SHARE));
   }
 
+  /** Returns true if a write that ends at `endOffset` would not make the file grow. */
+  isAllocated(endOffset: number): boolean {
+    return endOffset <= this.#sizeBytes;
+  }
+
   /**
    * Writes `bytes` at `offset`, the end of the log. If that uses up the file's preallocated (zero-filled)
    * space, more is preallocated.

@@ -17,6 +17,7 @@ import { MARK_BYTES, MARK_MAGIC } from './mark.ts';
 import type { Segment } from './segment.ts';
 import { SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import { SegmentReader } from './segment-reader.ts';
+import type { UnsyncedGroup } from './unsynced-group.ts';
 import type { Wal } from './wal.ts';
 
 export interface WalChunk {
@@ -113,6 +114,21 @@ export class WalCursor {
   /** The number of bytes that are left of a frame which the last chunk has begun. It is 0 between frames. */
   get openFrameBytes(): number {
     return this.#frame?.remainingBytes ?? 0;
+  }
+
+  /** Returns true if the group's frames are the next ones, in the segment that the cursor is reading. */
+  isBefore(group: UnsyncedGroup): boolean {
+    return this.#segment === group.segment && this.#point.lsn === group.afterLsn;
+  }
+
+  /** Moves past a group that the reader has received early, and that is durable by now. */
+  skip(group: UnsyncedGroup): void {
+    assert(
+      this.isBefore(group) && group.end.lsn <= this.#wal.end.lsn,
+      'a cursor skips the next durable group',
+    );
+    this.#offset = group.endOffset;
+    this.#point = group.end;
   }
 
   async #seek(segment: Segment, afterLsn: number): Promise<void> {

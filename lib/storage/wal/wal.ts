@@ -8,11 +8,16 @@
  * 3. Write and sync it.
  * 4. Advance the `durable` LSN, which lets readers see the group.
  *
+ * A primary may stream a group during step 3. Its replica then waits before step 4 until the primary has synced
+ * the group too, and removes the group again if it never hears of that.
+ *
  * A failed sync "poisons" the log: it refuses all further appends. The kernel may have dropped the data, and
  * the next sync could still report success ("fsyncgate").
  *
- * A full disk does not poison the log. The file is truncated to its last durable byte instead.
+ * A full disk does not poison the log. The file is truncated to its last durable byte instead. The exception
+ * is a group that was streamed already, because a replica may keep it.
  */
+import { Broadcast } from '../../base/async/broadcast.ts';
 import { Watermark } from '../../base/async/watermark.ts';
 import { ShiplogError, assert, messageOf, isDiskFull } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
@@ -43,6 +48,7 @@ import { SALT_BYTES, SEGMENT_HEADER_BYTES, encodeSegmentHeader, segmentFileName 
 import { SegmentReader } from './segment-reader.ts';
 import { Segment } from './segment.ts';
 import { SyncTimeline } from './sync-timeline.ts';
+import type { PrimarySync, UnsyncedGroup } from './unsynced-group.ts';
 import { type RecoveredLog, recoverLog } from './wal-recovery.ts';
 import { WalTail } from './wal-tail.ts';
 
@@ -130,6 +136,8 @@ export class Wal {
   readonly directory: string;
   readonly durable: Watermark;
   readonly syncs: SyncTimeline;
+  /** Fires when `unsynced` has become a new group. */
+  readonly unsyncedGroups = new Broadcast();
   readonly #options: WalOptions;
   readonly #tail: WalTail;
   /**
@@ -156,6 +164,9 @@ export class Wal {
   /** Resolves when the latest append has finished, even if that append failed. */
   #appending: Promise<unknown> = Promise.resolve();
   #isReserveHeld = false;
+  #unsynced: UnsyncedGroup | undefined;
+  #streamedEarlyLsn = 0;
+  #isAwaitingPrimary = false;
   #poison: ShiplogError | undefined;
 
   private constructor(options: WalOptions, recovered: RecoveredLog) {
@@ -198,6 +209,27 @@ export class Wal {
   /** The durable end of the log. */
   get end(): LogPoint {
     return this.#end;
+  }
+
+  /** The group that is being synced, if it may be streamed meanwhile. Call `noteStreamed` before sending it. */
+  get unsynced(): UnsyncedGroup | undefined {
+    return this.#unsynced;
+  }
+
+  /** The LSN through which a follower may have this log: the durable end, or that of a group streamed early. */
+  get streamedLsn(): number {
+    return Math.max(this.#end.lsn, this.#streamedEarlyLsn);
+  }
+
+  /** True while an append waits for the primary's disk, and no longer for this node's. */
+  get isAwaitingPrimary(): boolean {
+    return this.#isAwaitingPrimary;
+  }
+
+  noteStreamed(group: UnsyncedGroup): void {
+    assert(group === this.#unsynced, 'only the group that is being synced is streamed early');
+    if (group.end.lsn > this.#streamedEarlyLsn) this.#options.metrics.groupsStreamedEarly.increment();
+    this.#streamedEarlyLsn = group.end.lsn;
   }
 
   /** The epoch history up to the durable end of the log. */
@@ -266,6 +298,7 @@ export class Wal {
 
   /**
    * Appends one group of frames and syncs it. Calls must not overlap.
+   * @param primarySync if this resolves with false, the log stays as it was, and the result is empty.
    * @returns the logged batches, after they are durable. Their payloads are valid until the next call.
    * @throws ShiplogError `disk-full`: nothing was written, and a later call may succeed.
    * @throws ShiplogError `log-poisoned`: the group may or may not survive, and the log accepts no more
@@ -273,19 +306,19 @@ export class Wal {
    * @throws ShiplogError `peer-protocol`, `history-diverged`: a received frame does not continue the log, and
    * nothing was written.
    */
-  append(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
-    const appending = this.#append(sources);
+  append(sources: readonly FrameSource[], primarySync?: PrimarySync): Promise<readonly Batch[]> {
+    const appending = this.#append(sources, primarySync);
     this.#appending = appending.catch(() => {});
     return appending;
   }
 
-  async #append(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
+  async #append(sources: readonly FrameSource[], primarySync?: PrimarySync): Promise<readonly Batch[]> {
     assert(!this.#isAppending, 'appends must not overlap: only one group is ever unsynced');
     assert(sources.length > 0, 'a group has at least one frame');
     if (this.#poison !== undefined) throw this.#poison;
     this.#isAppending = true;
     try {
-      return await this.#appendWithinSpace(sources);
+      return await this.#appendWithinSpace(sources, primarySync);
     } catch (error) {
       // A reserve file sets disk space aside for epoch-begin and epoch-end records. If such a record failed
       // because the disk is full, delete that file and try once more.
@@ -296,25 +329,30 @@ export class Wal {
       ) {
         throw error;
       }
-      return await this.#appendWithinSpace(sources);
+      return await this.#appendWithinSpace(sources, primarySync);
     } finally {
       this.#isAppending = false;
     }
   }
 
-  #appendWithinSpace(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
-    return this.#needsRotation(sources) ? this.#rotateAndAppend(sources) : this.#appendGroup(sources);
+  #appendWithinSpace(sources: readonly FrameSource[], primarySync?: PrimarySync): Promise<readonly Batch[]> {
+    return this.#needsRotation(sources)
+      ? this.#rotateAndAppend(sources, primarySync)
+      : this.#appendGroup(sources, primarySync);
   }
 
-  async #rotateAndAppend(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
+  async #rotateAndAppend(
+    sources: readonly FrameSource[],
+    primarySync?: PrimarySync,
+  ): Promise<readonly Batch[]> {
     try {
       await this.#rotate(sources);
     } catch (error) {
       if (!isDiskFull(error) || !this.#activeTakes(sources)) throw error;
       // The disk has no space for a new segment, so let the active segment grow past its target size.
-      return this.#appendGroup(sources);
+      return this.#appendGroup(sources, primarySync);
     }
-    const batches = await this.#appendGroup(sources);
+    const batches = await this.#appendGroup(sources, primarySync);
     // Recreate the reserve file if it is missing. That file holds disk space, so that an epoch can begin or
     // end even on a full disk. Create it after the append, so that it can not take space that the append
     // needs.
@@ -322,14 +360,26 @@ export class Wal {
     return batches;
   }
 
-  async #appendGroup(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
+  async #appendGroup(sources: readonly FrameSource[], primarySync?: PrimarySync): Promise<readonly Batch[]> {
     const segment = this.#segments.at(-1)!;
     const group = this.#encodeGroup(sources, segment);
+    if (sources.every(isOwnData)) this.#offerUnsynced(group.bytes, group.end, segment);
     this.syncs.begin(this.durable.lsn);
     try {
       await this.#writeDurably(group.bytes);
     } finally {
+      this.#unsynced = undefined;
       this.#options.metrics.syncSeconds.observe(this.syncs.end() / 1000);
+    }
+    if (primarySync !== undefined) {
+      this.#isAwaitingPrimary = true;
+      const isSynced = await primarySync;
+      this.#isAwaitingPrimary = false;
+      if (!isSynced) {
+        // This node has neither shown nor confirmed the group, so nothing depends on it.
+        await this.#cutBack('cutting back an unannounced group');
+        return [];
+      }
     }
     this.#options.metrics.groupBytes.observe(group.bytes.length);
     this.#tail.add(segment, segment.sizeBytes, group.bytes.length);
@@ -340,6 +390,14 @@ export class Wal {
     this.#ended = group.ended;
     this.durable.advance(group.end.lsn);
     return group.batches;
+  }
+
+  #offerUnsynced(bytes: Buffer, end: LogPoint, segment: Segment): void {
+    const endOffset = segment.sizeBytes + bytes.length;
+    // A group that makes the file grow may find the disk full, and must then be refused without a trace.
+    if (!this.#activeFile!.isAllocated(endOffset) || bytes.length > LIMITS.streamChunkBytes) return;
+    this.#unsynced = { frames: bytes.subarray(MARK_BYTES), afterLsn: this.#end.lsn, end, segment, endOffset };
+    this.unsyncedGroups.fire();
   }
 
   #encodeGroup(sources: readonly FrameSource[], segment: Segment) {
@@ -398,23 +456,28 @@ export class Wal {
     try {
       await (isLast ? file.appendLast(offset, bytes) : file.append(offset, bytes));
     } catch (error) {
+      this.#unsynced = undefined;
       if (!isDiskFull(error)) throw this.#poisoned('a write', error);
-      await file.cut(offset).catch((cause: unknown) => {
-        throw this.#poisoned('cutting back after a full disk', cause);
-      });
-      // Sync the truncation. Otherwise a power cut could bring back parts of the failed write.
-      //
-      // The sync also protects the previous write, which may share its last page with the failed write. The
-      // kernel may have dropped that page when the write failed. Truncating and syncing writes the page
-      // again.
-      //
-      // If the sync fails, the log refuses all further appends.
-      await this.#sync(file);
+      if (this.#streamedEarlyLsn > this.#end.lsn) throw this.#poisoned('a streamed write', error);
+      await this.#cutBack('cutting back after a full disk');
       throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
         cause: error,
         retryAfterS: 5,
       });
     }
+  }
+
+  /** Truncates the active file to the durable end of the log. A failure poisons the log. */
+  async #cutBack(what: string): Promise<void> {
+    const file = this.#activeFile!;
+    await file.cut(this.#segments.at(-1)!.sizeBytes).catch((cause: unknown) => {
+      throw this.#poisoned(what, cause);
+    });
+    // Sync the truncation. Otherwise a power cut could bring back parts of the removed write.
+    //
+    // The sync also protects the previous write, which may share its last page with a failed write. The
+    // kernel may have dropped that page when the write failed. Truncating and syncing writes the page again.
+    await this.#sync(file);
   }
 
   async #sync(file: SegmentFile | DiskFile): Promise<void> {
@@ -720,6 +783,10 @@ export class Wal {
       this.#activeFile = undefined;
     }
   }
+}
+
+function isOwnData({ type, control }: FrameSource): boolean {
+  return type === 'operations' && control === undefined;
 }
 
 function hasLargeFrame(sources: readonly FrameSource[]): boolean {

@@ -126,6 +126,7 @@ describe('createMetrics', () => {
       [metrics.writesRefused, 'shiplog_writes_refused_total'],
       [metrics.streamBytesSent, 'shiplog_stream_sent_bytes_total'],
       [metrics.streamBytesReceived, 'shiplog_stream_received_bytes_total'],
+      [metrics.groupsStreamedEarly, 'shiplog_groups_streamed_early_total'],
       [metrics.streamReconnects, 'shiplog_stream_reconnects_total'],
       [metrics.snapshotsServed, 'shiplog_snapshots_served_total'],
     ];

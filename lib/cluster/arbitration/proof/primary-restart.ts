@@ -1,4 +1,4 @@
-/** Lets a restarted primary go on in its epoch once it is proven, and fences it if it is refuted. */
+/** Lets a restarted primary go on once it is proven, and fences it if it is refuted. */
 import { LIMITS } from '../../../base/limits.ts';
 import { LogOnce } from '../../../env/observe/log-once.ts';
 import type { Logger } from '../../../env/observe/logger.ts';
@@ -7,23 +7,25 @@ import type { Fencing } from '../../failover/fencing.ts';
 import type { PeerState } from '../../failover/peer-state.ts';
 import { type PrimaryStartParts, lookForRivals } from '../../failover/primary-start.ts';
 import type { MemberList } from '../../membership/member-list.ts';
-import type { RecordRegister } from '../../record/record-register.ts';
+import type { EarlyMark } from '../../replication/early-mark.ts';
 import type { Role } from '../../role.ts';
+import { namesOf } from '../holder-plan.ts';
 import type { MemberReports } from '../member-reports.ts';
 import type { RecordKeeper } from '../record-keeper.ts';
+import { type EpochRenewalParts, renewEpoch, unsettledMembers } from './epoch-renewal.ts';
 import type { Proof } from './proof.ts';
 
 /** A primary that misses a member or has an archive waits this long for the record, which names the holders. */
 const FIRST_READ_MS = 1_500;
 const ASK_AGAIN_MS = 250;
 
-export interface PrimaryRestartParts extends PrimaryStartParts {
+export interface PrimaryRestartParts extends PrimaryStartParts, EpochRenewalParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly role: Pick<Role, 'apply'>;
   readonly members: Pick<MemberList, 'all'>;
   readonly fencing: Pick<Fencing, 'fence'>;
-  readonly register: Pick<RecordRegister, 'read'>;
+  readonly earlyMark: Pick<EarlyMark, 'isInherited' | 'settle'>;
   readonly reports: Pick<MemberReports, 'note'>;
   readonly keeper: Pick<RecordKeeper, 'resumeTerm' | 'stepDownIfReplaced'>;
   readonly proof: Proof;
@@ -58,7 +60,7 @@ export class PrimaryRestart {
 
   /** Asks the peers again, and returns the time until the next call is due. */
   async prove(): Promise<number> {
-    const { facts, failover, reports } = this.#parts;
+    const { facts, failover, reports, proof, earlyMark } = this.#parts;
     const isServing = facts.state !== 'proving';
     const peers = isServing
       ? await failover.peers.askOthers()
@@ -67,12 +69,15 @@ export class PrimaryRestart {
     if (peers !== undefined && isUndecided && failover.changeUnderWay?.kind !== 'promotion') {
       for (const peer of peers) reports.note(peer);
       this.#decide(peers);
+      if (facts.state === 'proving' && proof.isProven && earlyMark.isInherited) {
+        await renewEpoch(this.#parts, peers);
+      }
     }
     return isServing ? LIMITS.heartbeatIntervalMs : ASK_AGAIN_MS;
   }
 
   #decide(peers: readonly PeerState[]): void {
-    const { facts, role, fencing, failover, keeper, proof } = this.#parts;
+    const { facts, fencing, failover, keeper, proof } = this.#parts;
     if (keeper.stepDownIfReplaced()) return;
     const plan = proof.attempt(peers);
     if (plan.kind === 'refuted') {
@@ -81,9 +86,21 @@ export class PrimaryRestart {
     }
     if (facts.state === 'primary') return;
     if (plan.kind === 'proven' || (plan.kind === 'challenge' && plan.mayServe)) {
-      role.apply('recovered-as-primary');
+      this.#resumeEpoch(peers);
     } else {
       this.#waiting.note(plan.reason);
     }
+  }
+
+  #resumeEpoch(peers: readonly PeerState[]): void {
+    const { facts, role, earlyMark } = this.#parts;
+    const unsettled = earlyMark.isInherited ? unsettledMembers(facts, peers) : [];
+    if (unsettled.length > 0) {
+      return this.#waiting.note(
+        `it did not stop cleanly, and needs a new epoch or a stream to ${namesOf(unsettled)}`,
+      );
+    }
+    earlyMark.settle();
+    role.apply('recovered-as-primary');
   }
 }

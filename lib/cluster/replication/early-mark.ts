@@ -1,0 +1,54 @@
+/**
+ * Keeps the mark in node.json which says that this primary streams groups before it has synced them. A start
+ * that finds the mark knows that a replica may have a group of this epoch which the primary's own log lacks.
+ */
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { FullDiskPolicy } from '../full-disk-policy.ts';
+
+export interface EarlyMarkParts {
+  readonly directory: Pick<DataDirectory, 'identity' | 'changeIdentity' | 'hasSaved'>;
+  /** Returns the id of the log's current epoch. */
+  readonly epochId: () => string | undefined;
+  readonly fullDisk: FullDiskPolicy;
+}
+
+export class EarlyMark {
+  readonly #parts: EarlyMarkParts;
+  /** The epoch that an earlier process has marked, until this process may go on in it. */
+  #inheritedEpochId: string | undefined;
+
+  constructor(parts: EarlyMarkParts) {
+    this.#parts = parts;
+    this.#inheritedEpochId = parts.directory.identity.earlyEpochId;
+  }
+
+  /** True if an earlier process may have given out the next LSNs of the current epoch. */
+  get isInherited(): boolean {
+    return this.#inheritedEpochId !== undefined && this.#inheritedEpochId === this.#parts.epochId();
+  }
+
+  /** Call this once it is certain that no member has a group which this node's log lacks. */
+  settle(): void {
+    this.#inheritedEpochId = undefined;
+  }
+
+  /** Returns true if the current epoch's mark is durable. Otherwise it begins to save the mark. */
+  ensure(): boolean {
+    const { directory, fullDisk } = this.#parts;
+    const earlyEpochId = this.#parts.epochId();
+    const change = { kind: 'note', facts: { earlyEpochId } } as const;
+    if (directory.identity.earlyEpochId === earlyEpochId) return directory.hasSaved(change);
+    fullDisk.trySaveInBackground('note that this node streams early', () => directory.changeIdentity(change));
+    return false;
+  }
+
+  /** Removes the mark, unless it is inherited. Call this only after the log was closed without a failure. */
+  async remove(): Promise<void> {
+    const { directory, fullDisk } = this.#parts;
+    const { earlyEpochId } = directory.identity;
+    if (earlyEpochId === undefined || earlyEpochId === this.#inheritedEpochId) return;
+    await fullDisk.trySave('note that every streamed group is synced', () =>
+      directory.changeIdentity({ kind: 'note', facts: { earlyEpochId: undefined } }),
+    );
+  }
+}
