@@ -4,15 +4,18 @@
  */
 export class Broadcast {
   #waiters = new Set<() => void>();
-  readonly #listeners: (() => void)[] = [];
+  #listeners: readonly (() => void)[] = [];
 
   get waiterCount(): number {
     return this.#waiters.size;
   }
 
-  /** Registers a listener that runs on every `fire`. */
-  listen(listener: () => void): void {
-    this.#listeners.push(listener);
+  /** Registers a listener that runs on every `fire`. Returns a function that removes it. */
+  listen(listener: () => void): () => void {
+    this.#listeners = [...this.#listeners, listener];
+    return () => {
+      this.#listeners = this.#listeners.filter((each) => each !== listener);
+    };
   }
 
   fire(): void {
