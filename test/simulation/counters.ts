@@ -33,6 +33,7 @@ export const COUNTED_WITH_ARBITER = [
   'locksHeld',
   'readsInStep',
   'doubtfulReads',
+  'earlyGroups',
 ] as const;
 
 /** Worlds with an archive have to show these, too. */

@@ -285,7 +285,7 @@ export class SimulatedMachine {
   }
 
   #nodeOptions(process: Incarnation): NodeOptions {
-    const { plan, mutation, arbiter, archive } = this.#world;
+    const { plan, mutation, arbiter, archive, counters } = this.#world;
     const isNewCluster =
       this.#isFirstStart &&
       this.config.follow === undefined &&
@@ -300,7 +300,7 @@ export class SimulatedMachine {
         transport: mutation.wrapTransport?.(process.transport, this.name) ?? process.transport,
       },
       logger: this.#loggerOf(process),
-      metrics: noMetrics(),
+      metrics: { ...noMetrics(), groupsStreamedEarly: { increment: () => (counters.earlyGroups += 1) } },
       stores: this.stores,
       version: '0.0.0-simulated',
       name: (this.original ?? this).name,

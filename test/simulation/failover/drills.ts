@@ -12,23 +12,28 @@ import type { ArbiterPlan, SimulationPlan } from '../plan.ts';
 import type { World } from '../world.ts';
 import { isChained, isHealthy } from './health.ts';
 import type { SimulatedArbiter } from './simulated-arbiter.ts';
+import { EARLY_GROUPS } from './strikes/early-groups.ts';
 import { OUTAGES } from './strikes/outages.ts';
 import { RESTARTS } from './strikes/restarts.ts';
 import { type Expectation, Scene, type Strike } from './strikes/scene.ts';
 import { HANDOVERS, SICKNESSES } from './strikes/sicknesses.ts';
 import { HEALING_MS, RECOVERY_MS } from './timing.ts';
 
-const STRIKES = { ...OUTAGES, ...RESTARTS, ...SICKNESSES, ...HANDOVERS };
+const STRIKES = { ...OUTAGES, ...RESTARTS, ...SICKNESSES, ...HANDOVERS, ...EARLY_GROUPS };
 
 export type DrillName = keyof typeof STRIKES;
 
 export const DRILLS = Object.keys(STRIKES) as readonly DrillName[];
 
-type DrillNeeds = Partial<Pick<SimulationPlan, 'nodeCount' | 'archive'>> &
+type DrillNeeds = Partial<Pick<SimulationPlan, 'nodeCount' | 'archive' | 'segmentBytes'>> &
   Pick<ArbiterPlan, 'failoverAfterMs'>;
+
+/** Smaller segments preallocate too little space for most groups to be streamed early. */
+export const STREAMS_EARLY = { segmentBytes: 1 << 16 } as const;
 
 /** These drills make sense only in certain worlds. */
 export const DRILL_NEEDS: Readonly<Partial<Record<DrillName, DrillNeeds>>> = {
+  ...Object.fromEntries(Object.keys(EARLY_GROUPS).map((name) => [name, STREAMS_EARLY])),
   'primary-rolled-back-behind-the-archive': { archive: {} },
   'preferred-replica-takes-over': { nodeCount: 3 },
   'last-write-reaches-one-replica': { nodeCount: 3 },
@@ -37,6 +42,7 @@ export const DRILL_NEEDS: Readonly<Partial<Record<DrillName, DrillNeeds>>> = {
   'primary-stalls-and-dies': { failoverAfterMs: 2_000 },
   'replica-restarts-as-the-primary-dies': { failoverAfterMs: 2_000 },
   // A disk counts as hung if one commit takes longer than this time.
+  'replica-restarts-before-the-sync': { ...STREAMS_EARLY, failoverAfterMs: 5_000 },
   'all-disks-slow': { failoverAfterMs: 5_000 },
   'each-primary-gets-a-slow-disk': { failoverAfterMs: 5_000 },
 };

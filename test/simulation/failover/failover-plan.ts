@@ -1,7 +1,7 @@
 /** Draws the plan of a world with an arbiter: the profile `failover`. */
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { ActionName, ArbiterFaultName, SimulationPlan } from '../plan.ts';
-import { DRILLS, DRILL_NEEDS } from './drills.ts';
+import { DRILLS, DRILL_NEEDS, STREAMS_EARLY } from './drills.ts';
 
 const ARBITER_FAULT_WEIGHTS: Readonly<Record<ArbiterFaultName, number>> = {
   'arbiter-away': 5,
@@ -86,5 +86,6 @@ export function withArbiter(plan: SimulationPlan, random: SeededRandom): Simulat
     moves: upheavals(),
     emptyings: upheavals(),
     copies: upheavals(),
+    segmentBytes: needs.segmentBytes ?? random.pick([plan.segmentBytes, STREAMS_EARLY.segmentBytes]),
   };
 }

@@ -5,6 +5,7 @@ import type { Store } from '../../../lib/storage/table/store.ts';
 import type { MemoryStore } from '../../support/memory-store.ts';
 import { ARCHIVE_MUTANTS } from './archive-mutants.ts';
 import { DRILL_MUTANTS } from './drill-mutants.ts';
+import { EARLY_MUTANTS } from './early-mutants.ts';
 import { FAILOVER_MUTANTS } from './failover-mutants.ts';
 import type { Mutant } from './mutant.ts';
 import {
@@ -1079,6 +1080,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...FAILOVER_MUTANTS,
   ...DRILL_MUTANTS,
+  ...EARLY_MUTANTS,
   ...ARCHIVE_MUTANTS,
 ];
 

@@ -156,7 +156,7 @@ async function bootFirst(scene: Scene, snapshot: DiskImage, awayMs: number): Pro
 }
 
 /** The priority lasts until the replica's next restart. */
-async function restartWithPriority(
+export async function restartWithPriority(
   { world }: Scene,
   replica: SimulatedMachine,
   priority: number,

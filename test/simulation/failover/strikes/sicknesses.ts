@@ -56,15 +56,16 @@ export const SICKNESSES = {
     ...scene.noTakeover(failoverAfterMsOf(scene.world)),
     end: scene.replica.fillDisk(),
   }),
-  'all-disks-full': (scene) => outlast(scene, ...scene.world.machines.map((machine) => machine.fillDisk())),
-  'primary-disk-full-and-the-others-nearly': (scene) => {
+  'all-disks-full': async (scene) =>
+    outlast(scene, await fillPrimaryDisk(scene), ...scene.replicas.map((replica) => replica.fillDisk())),
+  'primary-disk-full-and-the-others-nearly': async (scene) => {
     for (const { disk } of scene.replicas) disk.setCapacity(disk.usedBytes + 32 * MIB);
     const cures = scene.replicas.map((replica) => () => replica.mendDisk());
-    return outlast(scene, scene.primary.fillDisk(), ...cures);
+    return outlast(scene, await fillPrimaryDisk(scene), ...cures);
   },
   'all-disks-slow': (scene) => outlast(scene, ...scene.world.machines.map(slowSyncs)),
-  'primary-disk-and-arbiter-full': (scene) =>
-    outlast(scene, scene.primary.fillDisk(), scene.arbiter.beginTrouble('full')),
+  'primary-disk-and-arbiter-full': async (scene) =>
+    outlast(scene, await fillPrimaryDisk(scene), scene.arbiter.beginTrouble('full')),
   'primary-dies-at-a-distant-site': async (scene) => {
     const { world, primary } = scene;
     const moveTogether = moveSitesApart(world);
@@ -87,9 +88,9 @@ export const SICKNESSES = {
 
 /** In these drills the primary has to hand over. After a handover, none follows for minutes. */
 export const HANDOVERS = {
-  'primary-disk-full': (scene) => ({
+  'primary-disk-full': async (scene) => ({
     ...scene.takeover(NOTICED_MS),
-    end: allOf(scene.primary.fillDisk(), keepWriting(scene)),
+    end: allOf(await fillPrimaryDisk(scene), keepWriting(scene)),
   }),
   'primary-disk-slow': (scene) => ({
     ...scene.takeover(SLOW_HANDOVER_MS),
@@ -117,6 +118,16 @@ export const HANDOVERS = {
     return { ...strike, leaders: scene.replicas };
   },
 } satisfies Strikes;
+
+/**
+ * Lets the primary's space run low, and then refuses even writes into allocated blocks. Without that warning,
+ * the primary would end, as in the drill `primary-disk-refuses-a-streamed-group`.
+ */
+async function fillPrimaryDisk({ world, primary }: Scene): Promise<() => void> {
+  primary.disk.setCapacity(primary.disk.usedBytes + 32 * MIB);
+  await world.sleep(NOTICED_MS);
+  return primary.fillDisk();
+}
 
 /** Lets faults last that no change of the primary can help, and requires that none happens. */
 async function outlast(scene: Scene, ...cures: readonly (() => void)[]): Promise<Strike> {

@@ -1,0 +1,75 @@
+/** Takes away the rules under which a primary streams a group while it syncs it: see lib/cluster/README.md. */
+import type { Mutant } from './mutant.ts';
+import { drillPlan } from './plans.ts';
+
+const WAL = 'storage/wal/wal.ts';
+const FAILOVER = 'cluster/failover/failover.ts';
+
+export const EARLY_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'early-to-any-replica',
+    bug: 'B4',
+    story:
+      'a replica that may not take over gets a group early, and has more than the primary after a power cut',
+    edits: [{ file: 'cluster/arbitration/arbitration.ts', from: 'return couldTakeOver &&', to: 'return' }],
+    plan: drillPlan('all-lose-power-and-no-replica-may-lead'),
+    caughtAt: 1,
+  },
+  {
+    name: 'early-group-shown-at-once',
+    bug: 'B4',
+    story: 'a replica shows a group before the primary has synced it',
+    edits: [{ file: WAL, from: 'const isSynced = await primarySync;', to: 'const isSynced = true;' }],
+    plan: drillPlan('primary-loses-power-before-its-sync'),
+    caughtAt: 1,
+  },
+  {
+    name: 'epoch-kept-after-a-crash',
+    bug: 'B4',
+    story: 'a restarted primary gives out the positions of a group that only an absent replica has',
+    edits: [
+      {
+        file: 'cluster/arbitration/proof/primary-restart.ts',
+        from: 'if (unsettled.length > 0)',
+        to: 'if (false)',
+      },
+    ],
+    plan: drillPlan('primary-returns-alone-without-its-last-group'),
+    caughtAt: 1,
+  },
+  {
+    name: 'streamed-group-refused',
+    bug: 'B4',
+    story: 'a primary with a full disk refuses a group that a replica has, and goes on',
+    edits: [{ file: WAL, from: 'if (this.#streamedEarlyLsn > this.#end.lsn)', to: 'if (false)' }],
+    plan: drillPlan('primary-disk-refuses-a-streamed-group'),
+    caughtAt: 1,
+  },
+  {
+    name: 'early-group-fences-its-sender',
+    bug: 'B38',
+    story: 'a primary takes a replica that has its unsynced group as proof that it has lost data',
+    edits: [{ file: FAILOVER, from: 'if (peer.end.lsn <= this.#facts.streamedLsn) return false;', to: '' }],
+    plan: drillPlan('replica-restarts-before-the-sync'),
+    caughtAt: 1,
+  },
+  {
+    name: 'more-log-taken-for-an-early-group',
+    bug: 'B42',
+    story: 'a rolled-back primary goes on, because it takes the longer log of a holder as never acknowledged',
+    edits: [
+      {
+        file: FAILOVER,
+        from: 'if (this.#parts.earlyMark.isInherited) {',
+        to: 'if (this.#parts.earlyMark.isInherited) { return false;',
+      },
+      {
+        file: 'cluster/arbitration/proof/proof-plan.ts',
+        from: "['same-epoch', 'behind']",
+        to: "['same-epoch', 'behind', 'ahead']",
+      },
+    ],
+    plan: { ...drillPlan('primary-rolled-back'), segmentBytes: 1 << 16 },
+    caughtAt: 1,
+  },
+];
