@@ -33,6 +33,7 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
   caFile: 'file',
   clientCaFile: 'file',
   arbiter: 'url',
+  streamEarly: 'true|false',
   arbiterCredentialsFile: 'file',
   arbiterCaFile: 'file',
   arbiterCertFile: 'file',

@@ -594,8 +594,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/replication/stream-session.ts',
-        from: '        await sink.commit(group, this.#ackBound);\n',
-        to: '        await sink.commit(group, this.#ackBound);\n        this.#options.rewound = group[0].header.firstLsn - 1;\n',
+        from: '        await sink.commit(group, this.#ackBound, primarySync);\n',
+        to: '        await sink.commit(group, this.#ackBound, primarySync);\n        this.#options.rewound = group[0].header.firstLsn - 1;\n',
       },
       {
         file: 'cluster/replication/log-receiver.ts',
