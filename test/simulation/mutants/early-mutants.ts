@@ -1,4 +1,5 @@
 /** Takes away the rules under which a primary streams a group while it syncs it: see lib/cluster/README.md. */
+import { STREAMS_EARLY } from '../failover/drills.ts';
 import type { Mutant } from './mutant.ts';
 import { drillPlan } from './plans.ts';
 
@@ -69,7 +70,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
         to: "['same-epoch', 'behind', 'ahead']",
       },
     ],
-    plan: { ...drillPlan('primary-rolled-back'), segmentBytes: 1 << 16 },
-    caughtAt: 1,
+    plan: { ...drillPlan('primary-rolled-back'), ...STREAMS_EARLY },
+    caughtAt: 2,
   },
 ];
