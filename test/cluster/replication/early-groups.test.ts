@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import sinon from 'sinon';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
@@ -142,11 +143,14 @@ describe('a primary that has streamed early', () => {
 
   it('does not go on in its epoch while the replica still has the old stream open', async () => {
     const { cluster, a, b } = await duringSync();
+    // No reset of its connections reaches the replica.
+    sinon.stub(cluster.network, 'cut');
     a.losePower(SOUND_DISK);
-    await cluster.clock.advance(1_500);
+    await cluster.clock.advance(3_500);
     await a.start();
     await cluster.untilWritesAreBack(a, b);
-    expect(cluster.record.epoch.number).to.equal(2);
+    expect(cluster.primaries).to.deep.equal(['a']);
+    expect(epochOf(a)).to.equal(2);
   });
 
   it('leaves the role to a holder that has its last group, and logs no error', async () => {
