@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import sinon from 'sinon';
+import { stub } from 'sinon';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
@@ -144,7 +144,7 @@ describe('a primary that has streamed early', () => {
   it('does not go on in its epoch while the replica still has the old stream open', async () => {
     const { cluster, a, b } = await duringSync();
     // No reset of its connections reaches the replica.
-    sinon.stub(cluster.network, 'cut');
+    stub(cluster.network, 'cut');
     a.losePower(SOUND_DISK);
     await cluster.clock.advance(3_500);
     await a.start();
