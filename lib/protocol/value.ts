@@ -42,10 +42,12 @@ export function valueDocumentOf(value: Value): ValueDocument {
 
 /**
  * Returns whether a text is standard base64 with padding. Node's decoder skips any other character in silence.
- * A pattern with a repeated group would overflow the stack on a large value.
+ * On a large value, a search for a wrong character is faster than a pattern that matches the whole text.
  */
 export function isBase64(text: string): boolean {
-  return text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text);
+  if (text.length % 4 !== 0 || /[^A-Za-z0-9+/=]/.test(text)) return false;
+  const paddingStart = text.indexOf('=');
+  return paddingStart === -1 || ['=', '=='].includes(text.slice(paddingStart));
 }
 
 /** Returns the value in a document. The caller must have checked its `base64` with `isBase64`. */

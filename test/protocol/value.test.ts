@@ -50,7 +50,7 @@ describe('a value', () => {
 
 describe('isBase64', () => {
   it('refuses what a decoder would skip or guess', () => {
-    for (const text of ['YQ', 'YQ=', 'Y===', '====', 'YQ==YQ==', 'YWJ\n', 'YW J', '-_-_']) {
+    for (const text of ['YQ', 'YQ=', 'YQ=Q', 'Y===', '====', 'YQ==YQ==', 'YWJ\n', 'YW J', '-_-_']) {
       expect(isBase64(text), text).to.equal(false);
     }
   });
