@@ -47,7 +47,7 @@ export const MUTANTS: readonly Mutant[] = [
       {
         file: 'cluster/replication/stream-session.ts',
         from: '    if (bytes.buffer === this.#lastChunk) return;',
-        to: '    this.confirmations.received = header.firstLsn + header.operationCount - 1; this.confirmations.confirm();\n    if (bytes.buffer === this.#lastChunk) return;',
+        to: '    this.confirmations.received = frame.header.firstLsn + frame.header.operationCount - 1; this.confirmations.confirm();\n    if (bytes.buffer === this.#lastChunk) return;',
       },
     ],
     plan: {
