@@ -265,7 +265,11 @@ export class OpenGeneration {
         nowMs: () => time.nowMs(),
         corrections: () => time.ofDay.corrections,
         heldLsn: () => (mayArchive() ? (this.#downstream?.leases.holdersLsn ?? -1) : -1),
-        isQuiet: () => this.groupCommit.isIdle && this.#downstream?.leases.mayBeReplaced === false,
+        // The record that ends an epoch is committed outside the queue.
+        isQuiet: () =>
+          this.groupCommit.isIdle &&
+          !this.engine.committer.isCommitting &&
+          this.#downstream?.leases.mayBeReplaced === false,
         copiedMs: () => this.#copiedMs,
       },
     });
