@@ -102,7 +102,7 @@ export class Caller {
 
   #errorOf(mayHaveWritten: boolean): ReplyError {
     const reason = this.#hasHungUp
-      ? 'the client has hung up'
+      ? 'the connection is ending'
       : `the command has not finished within ${this.#timeoutMs} ms`;
     return mayHaveWritten
       ? new UnknownOutcome(`the write may have happened: ${reason}`)

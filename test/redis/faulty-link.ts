@@ -1,6 +1,5 @@
 import { once } from 'node:events';
-import type { Fetch } from '../client/fake-fetch.ts';
-import { problem } from '../client/fake-fetch.ts';
+import { type Fetch, problem } from '../client/fake-fetch.ts';
 
 /** Stands between a gateway and its node as the gateway's `fetch`. It records requests, and holds or refuses them. */
 export class FaultyLink {
@@ -29,8 +28,8 @@ export class FaultyLink {
   };
 
   /** Resolves when the node has answered the held requests. */
-  async deliver(): Promise<void> {
-    this.holds = undefined;
+  async deliver(holdsNext?: RegExp): Promise<void> {
+    this.holds = holdsNext;
     for (const send of this.#held.splice(0)) await send();
   }
 }

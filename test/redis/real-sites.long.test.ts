@@ -88,6 +88,13 @@ describe('a gateway, with what real sites send', () => {
     expect(await redis.eval(sum, 0)).to.equal(300);
   });
 
+  it('runs a script that would never end on empty values', async () => {
+    const keys = await setMany('k', 9, 'ab');
+    const repeat =
+      "local part, text = redis.call('get', KEYS[1]), '' while #text < 6 do text = text .. part end return text";
+    expect(await redis.eval(repeat, 9, ...keys)).to.equal('ababab');
+  });
+
   it('continues a SCAN on another gateway, and by itself while it can not write', async () => {
     const keys = await setMany('k', 1_500);
     await using second = await startLocalGateway([node]);

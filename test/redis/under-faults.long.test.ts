@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import type { GatewayOptions } from '../../lib/redis/gateway.ts';
-import { problem } from '../client/fake-fetch.ts';
+import { type Fetch, problem } from '../client/fake-fetch.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { FaultyLink } from './faulty-link.ts';
 import { type LocalGateway, startLocalGateway } from './local-gateway.ts';
@@ -76,7 +76,7 @@ describe('a gateway under faults', () => {
     await second.call('ping');
     second.socket.write('set k second\r\nselect 0\r\nset next second\r\n');
     await sleep(GIVE_UP_MS);
-    expect(await giveUp(second)).to.match(/^-ERR timeout: the client has hung up/);
+    expect(await giveUp(second)).to.match(/^-ERR timeout: the connection is ending/);
     await link.deliver();
     expect(await wire.call('append', 'k', '!')).to.equal(':6');
     expect(link.requests.join()).not.to.include('second');
@@ -94,6 +94,21 @@ describe('a gateway under faults', () => {
     await link.deliver();
     expect([await parting.closed, await later]).to.deep.equal(['+OK\r\n'.repeat(3), '+OK']);
     expect(await node.get('redis/0/b')).to.equal('new');
+  });
+
+  it('does not hold up others behind a half-closed client that goes on reading', async () => {
+    await start();
+    link.holds = /first/;
+    using parting = new Wire(local.port);
+    const commands = ['set first 1', 'set second 1', 'set third 1', 'flushdb'];
+    parting.socket.end(commands.map((command) => `${command}\r\nselect 0\r\n`).join(''));
+    for (const next of [/second/, /third/]) {
+      await eventually(async () => link.heldCount > 0);
+      await sleep(GIVE_UP_MS);
+      await link.deliver(next);
+    }
+    expect(await wire.call('set', 'unrelated', 'new')).to.equal('+OK');
+    await link.deliver();
   });
 
   it('counts the timeout from the arrival, so that a command behind a stuck one is never sent', async () => {
@@ -137,26 +152,33 @@ describe('a gateway under faults', () => {
     expect(replies.join('')).to.match(/^\$1\r\nv\r\n-ERR \S+ no node serves writes.*\r\n:1\r\n\+PONG/);
   });
 
-  it('fails only the write above the quota, not those that share its batch', async () => {
-    await start({
-      access: {
-        fetch: async (url, init) =>
-          JSON.stringify(init.body ?? '').includes('large')
-            ? problem(409, 'quota-exceeded')
-            : fetch(url, init),
-      },
+  for (const [status, code] of [
+    [409, 'quota-exceeded'],
+    [507, 'disk-full'],
+  ] as const) {
+    it(`fails only the write that gets ${code}, not those that share its batch`, async () => {
+      const refusing: Fetch = async (url, init) =>
+        JSON.stringify(init.body ?? '').includes('large') ? problem(status, code) : fetch(url, init);
+      await start({ access: { fetch: refusing } });
+      const wires = [wire, new Wire(local.port), new Wire(local.port), new Wire(local.port)];
+      await Promise.all(wires.map((each) => each.call('ping')));
+      const lines = ['getdel k', 'set k large', 'getex k', 'get k'];
+      const replies = await Promise.all(wires.map((each, index) => each.call(...lines[index]!.split(' '))));
+      for (const each of wires) each.socket.destroy();
+      expect(replies.map((reply) => reply.split(':')[0])).to.deep.equal([
+        '$-1',
+        `-ERR ${code}`,
+        '$-1',
+        '$-1',
+      ]);
     });
-    const wires = [wire, new Wire(local.port), new Wire(local.port), new Wire(local.port)];
-    await Promise.all(wires.map((each) => each.call('ping')));
-    const lines = ['getdel k', 'set k large', 'getex k', 'get k'];
-    const replies = await Promise.all(wires.map((each, index) => each.call(...lines[index]!.split(' '))));
-    for (const each of wires) each.socket.destroy();
-    expect(replies.map((reply) => reply.split(':')[0])).to.deep.equal([
-      '$-1',
-      '-ERR quota-exceeded',
-      '$-1',
-      '$-1',
-    ]);
+  }
+
+  it('answers a write that has left before it closes its connection for memory', async () => {
+    await start({ memoryBytesMax: 1_000 });
+    const sender = await sendAndHold('incr k\r\n');
+    sender.socket.write('x'.repeat(2_000));
+    expect(await sender.closed).to.match(/^-ERR outcome-unknown/);
   });
 
   for (const [holders, input] of [

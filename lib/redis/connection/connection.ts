@@ -28,6 +28,8 @@ const PIPELINE_BYTES_MAX = MIB;
 const SMALL_BYTES = 16 * KIB;
 /** A client that closes its side after waiting this long for a reply has given up. */
 const GIVE_UP_MS_MIN = 400;
+/** The commands of a client that has sent and left run for this long. */
+const AFTER_CLOSE_MS = 1_000;
 /** A client gets this long to read the last replies of a connection that the gateway ends. */
 const LINGER_MS = 5_000;
 /** A client is least likely to send just after a burst of commands, or when it has long been idle. */
@@ -50,6 +52,8 @@ export class Connection implements MemoryHolder {
   /** When the running commands started, or the connection became idle. */
   #startedMs: number;
   #hasInputEnded = false;
+  /** When the first reply after the end of the input was sent. */
+  #partingReplyMs: number | undefined;
   /** This is set once the gateway drains. */
   #drainTimer: Timer | undefined;
 
@@ -98,7 +102,9 @@ export class Connection implements MemoryHolder {
     this.#parts.stats.counts.evictedConnections += 1;
     this.#parts.warn(`closed a connection: ${reason}`);
     this.#hangUp();
-    this.#socket.destroy();
+    // A client that reads gets the errors of its running commands first. Otherwise it would send them again.
+    if (this.#socket.writableNeedDrain) this.#socket.destroy();
+    else this.end();
   }
 
   #receive(chunk: Buffer): void {
@@ -113,7 +119,7 @@ export class Connection implements MemoryHolder {
     if (this.#hasInputEnded) return;
     this.#hasInputEnded = true;
     if (!this.#isServing) return void this.#serve();
-    if (this.#isStalled()) return this.#hangUp();
+    if (this.#parts.clock.monotonicMs() - this.#startedMs >= GIVE_UP_MS_MIN) return this.#hangUp();
     const waiting = this.#session.isEnding ? [] : this.#inbox.peekAll(GATEWAY_LIMITS.commandBytesMax);
     this.#parts.partingWrites.add(this, [
       ...this.#running,
@@ -122,17 +128,25 @@ export class Connection implements MemoryHolder {
     ]);
   }
 
-  /** A client that has sent and left gets its commands run, as in Redis, but only until one has to wait. */
   #onClose(): void {
     this.#onInputEnd();
     this.resume();
-    if (!this.#isServing) this.#finish();
-    else if (this.#isStalled()) this.#hangUp();
-    else this.#parts.clock.setTimer(GIVE_UP_MS_MIN, () => this.#onClose());
+    if (!this.#isServing) return this.#finish();
+    this.#parts.clock.setTimer(AFTER_CLOSE_MS, () => {
+      if (this.#isServing)
+        this.#parts.warn('dropped the commands of a client that left without waiting for them');
+      this.#hangUp();
+    });
   }
 
-  #isStalled(): boolean {
-    return this.#parts.clock.monotonicMs() - this.#startedMs >= GIVE_UP_MS_MIN;
+  /** A client that has left answers a reply with a reset. One that takes replies for a while has not given up. */
+  #notePartingReply(): void {
+    const { clock, partingWrites } = this.#parts;
+    this.#partingReplyMs ??= clock.monotonicMs();
+    if (clock.monotonicMs() - this.#partingReplyMs < GIVE_UP_MS_MIN) return;
+    clock.defer(() => {
+      if (!this.#socket.destroyed) partingWrites.remove(this);
+    });
   }
 
   #hangUp(): void {
@@ -223,6 +237,7 @@ export class Connection implements MemoryHolder {
     const encoded = replies.map((reply) => encodeReply(reply, this.#session.version)).join('');
     this.#parts.stats.counts.sentBytes += encoded.length;
     this.#outbox.send(encoded);
+    if (this.#hasInputEnded) this.#notePartingReply();
     this.#account();
   }
 

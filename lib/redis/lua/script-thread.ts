@@ -20,9 +20,12 @@ export class ScriptThread {
     this.#clock = clock;
   }
 
-  /** @throws Overtaxed if a script has exceeded a limit. */
-  evaluate(transactions: readonly Transaction[], rows: Rows): Promise<Evaluation> {
-    const call = this.#lastCall.then(() => this.#call({ transactions, rows }));
+  /** @throws Overtaxed if a script has exceeded a limit; the signal's reason if it aborts before the call's turn. */
+  evaluate(transactions: readonly Transaction[], rows: Rows, signal?: AbortSignal): Promise<Evaluation> {
+    const call = this.#lastCall.then(() => {
+      signal?.throwIfAborted();
+      return this.#call({ transactions, rows });
+    });
     // The caller handles the error. The next call only waits for its turn.
     this.#lastCall = call.catch(() => {});
     return call;

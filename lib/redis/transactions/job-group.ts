@@ -13,6 +13,7 @@ import type { GatewayStats } from '../observe/gateway-stats.ts';
 import { type Evaluation, Overtaxed, evaluate } from './evaluate.ts';
 import type { Job } from './job.ts';
 import { ReadSet, type RowSources } from './read-set.ts';
+import type { Rows } from './view.ts';
 
 export interface GroupParts extends Pick<Environment, 'clock' | 'random'>, RowSources {
   readonly scriptThread: ScriptThread;
@@ -87,19 +88,16 @@ export class JobGroup {
   }
 
   async #runOptimistically(given: readonly Job[]): Promise<void> {
-    const { clock, random, database, scriptThread } = this.#parts;
+    const { clock, random, database } = this.#parts;
     const isDivisible = given.every((job) => job.transaction.isDivisible === true);
     const attemptsMax = isDivisible ? DIVISIBLE_ATTEMPTS_MAX : GATEWAY_LIMITS.attemptsMax;
     const readSet = new ReadSet(given, this.#parts, this.#options);
     for (let conflictCount = 0; conflictCount < attemptsMax;) {
       const jobs = given.filter(isAwaited);
       if (jobs.length === 0) return;
-      const transactions = jobs.map((job) => job.transaction);
       const rows = await readSet.read();
-      const evaluation = jobs.some((job) => job.hasScript)
-        ? await scriptThread.evaluate(transactions, rows)
-        : evaluate(transactions, rows);
-      if (readSet.growFor(evaluation) || !jobs.every(isAwaited)) continue;
+      const evaluation = await this.#evaluate(jobs, rows, readSet);
+      if (evaluation === undefined || readSet.growFor(evaluation) || !jobs.every(isAwaited)) continue;
 
       const writers = evaluation.writes.size > 0 ? jobs : [];
       const isCommitted = await sending(writers, database.commit(rows, evaluation, this.#options));
@@ -111,6 +109,18 @@ export class JobGroup {
     throw new Overtaxed(
       `TRYAGAIN nothing was written: the keys changed during each of ${attemptsMax} attempts`,
     );
+  }
+
+  /** Returns undefined if a script has exceeded a limit, perhaps only because the rows had no values. */
+  async #evaluate(jobs: readonly Job[], rows: Rows, readSet: ReadSet): Promise<Evaluation | undefined> {
+    const transactions = jobs.map((job) => job.transaction);
+    if (!jobs.some((job) => job.hasScript)) return evaluate(transactions, rows);
+    try {
+      return await this.#parts.scriptThread.evaluate(transactions, rows, this.#stopping.signal);
+    } catch (error) {
+      if (error instanceof Overtaxed && rows.items.size > 0 && readSet.addValues()) return undefined;
+      throw error;
+    }
   }
 
   #finish(jobs: readonly Job[], { results, warnings, counts }: Evaluation): void {
@@ -143,7 +153,7 @@ function markSent(jobs: readonly Job[], mayHaveWritten: boolean): void {
 
 function mayBeOneJobsFault(error: unknown): boolean {
   if (!isShiplogError(error)) return error instanceof Overtaxed;
-  return error.code !== 'bad-config' && [400, 403, 409].includes(error.status);
+  return error.code !== 'bad-config' && [400, 403, 409, 507].includes(error.status);
 }
 
 /**

@@ -60,11 +60,17 @@ export class ReadSet {
     const keyCount = this.#keys.size;
     for (const key of reads.keys()) this.#keys.add(key);
     const lacksKeys = this.#keys.size > keyCount;
-    const lacksValues = needsValues && !this.#needsValues;
-    this.#needsValues ||= needsValues;
+    const lacksValues = needsValues && this.addValues();
     this.#missingListings = missingListings;
     if (lacksKeys) this.#guessKeys();
     return lacksKeys || lacksValues || missingListings.size > 0;
+  }
+
+  /** Makes the next read fetch the values. Returns true if the last one has not. */
+  addValues(): boolean {
+    const hasLacked = !this.#needsValues;
+    this.#needsValues = true;
+    return hasLacked;
   }
 
   #guessKeys(): void {
@@ -92,6 +98,8 @@ export class ReadSet {
   }
 
   readonly #hold = (bytes: number): void => {
-    this.#jobs.find((job) => !job.isAbandoned)?.caller.hold(bytes + sizeOfWords(this.#listedKeys));
+    const awaited = this.#jobs.filter((job) => !job.isAbandoned);
+    const shareBytes = Math.ceil((bytes + sizeOfWords(this.#listedKeys)) / awaited.length);
+    for (const { caller } of awaited) caller.hold(shareBytes);
   };
 }
