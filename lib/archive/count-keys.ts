@@ -53,7 +53,7 @@ async function countExactly(reader: ArchiveReader, plan: RestorePlan): Promise<n
   const isPresentByKey = new Map<string, boolean>();
   for await (const batch of reader.replay(plan)) {
     for (const operation of operationsOf(batch)) {
-      if ('key' in operation) isPresentByKey.set(operation.key, operation.kind === 'put');
+      if ('key' in operation) isPresentByKey.set(operation.key, operation.kind !== 'delete');
     }
   }
   let count = [...isPresentByKey.values()].filter(Boolean).length;

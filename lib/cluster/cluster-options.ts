@@ -24,6 +24,8 @@ export interface ClusterOptions {
   /** The node calls this once, when it begins to wait for its cluster. */
   readonly onWaitForCluster?: (() => void) | undefined;
   readonly segmentBytes: number;
+  /** If true, this node writes no renewals, so releases before 0.27 can still read its log. */
+  readonly logTouchedValues?: boolean | undefined;
   /**
    * The outside store that decides which node is the primary. It turns automatic failover on. The node
    * verifies the arbiter before it uses it. The code that created the arbiter closes it.

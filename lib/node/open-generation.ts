@@ -28,6 +28,9 @@ import { QuotaKeeper } from '../write/quota-keeper.ts';
 import { missingArchiveCheck } from './archive-standby.ts';
 import { Archiving } from './archiving.ts';
 import type { NodeOptions } from './node-options.ts';
+import { Renewer } from '../write/renewer.ts';
+import { WRITE_KINDS } from '../protocol/write-level.ts';
+import { LIMITS } from '../base/limits.ts';
 
 export interface OpenGenerationOptions {
   readonly node: NodeOptions;
@@ -113,6 +116,7 @@ export class OpenGeneration {
       writableEpoch,
       queueBytesMax: options.queueBytesMax,
       admitLargeFrame: () => this.downstream?.knownWrites.admit('largeFrames'),
+      renewer: options.node.logTouchedValues === true ? undefined : this.#newRenewer(),
       refusalOfPuts: () => engine.diskReserve.refusal(),
     });
     this.ackBoundKeeper = new AckBoundKeeper({
@@ -188,6 +192,24 @@ export class OpenGeneration {
   /** Accepts followers again after `dropFollowers`. */
   admitFollowers(): void {
     if (this.#downstream?.isClosed === true) this.#downstream = this.#newDownstream();
+  }
+
+  /**
+   * The first renewal shuts older followers out, and no client has asked for that. A follower that is no
+   * member is known only while it is connected. So in an existing cluster, it gets time to reconnect.
+   */
+  #newRenewer(): Renewer {
+    const { clock } = this.#options.node.environment;
+    const { wal, table } = this.engine;
+    const isNewCluster = wal.end.lsn <= 1;
+    const readersKnownAtMs = clock.monotonicMs() + (isNewCluster ? 0 : LIMITS.firstRenewalDelayMs);
+    const admitRenewal = (): boolean => {
+      if (table.writeLevel >= WRITE_KINDS.renewals.level) return true;
+      return (
+        clock.monotonicMs() >= readersKnownAtMs && this.downstream?.knownWrites.tryAdmit('renewals') === true
+      );
+    };
+    return new Renewer({ wal, table, admitRenewal });
   }
 
   #newDownstream(): Downstream {

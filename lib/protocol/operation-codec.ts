@@ -16,6 +16,7 @@ import type {
   EpochBeginKind,
   EpochBeginOperation,
   Operation,
+  RenewOperation,
 } from './operation.ts';
 import { type Value, copyValue } from './value.ts';
 import { FIRST_WRITE_LEVEL, WRITE_KINDS } from './write-level.ts';
@@ -27,11 +28,15 @@ const EPOCH_END_BYTES = 40;
 const KIND_PUT = 1;
 const KIND_DELETE = 2;
 const KIND_ANSWER = 3;
+const KIND_RENEW = 4;
 const KIND_EPOCH_BEGIN = 16;
 const KIND_EPOCH_END = 17;
 
 export const REQUEST_ID_BYTES = 16;
 export const FINGERPRINT_BYTES = 8;
+export const VALUE_HASH_BYTES = 16;
+/** A renewal's body is the length of the value, followed by its hash. */
+const RENEWAL_BYTES = 4 + VALUE_HASH_BYTES;
 
 const FLAG_EXPIRY = 1;
 const FLAG_REQUEST_ID = 2;
@@ -62,6 +67,13 @@ export function encodedSize(operation: Operation): number {
         OPERATION_HEADER_BYTES +
         (operation.requestId === undefined ? 0 : 16) +
         Buffer.byteLength(operation.key)
+      );
+    case 'renew':
+      return (
+        OPERATION_HEADER_BYTES +
+        (operation.expiresAtMs === undefined ? 0 : 8) +
+        Buffer.byteLength(operation.key) +
+        RENEWAL_BYTES
       );
     case 'answer':
       return (
@@ -125,6 +137,8 @@ export function encodeOperation(operation: Operation, target: Buffer, offset: nu
       });
       return at;
     }
+    case 'renew':
+      return encodeRenewal(operation, target, offset);
     case 'answer': {
       const idStart = offset + OPERATION_HEADER_BYTES;
       target.write(operation.requestId, idStart, 'hex');
@@ -164,6 +178,19 @@ export function encodeOperation(operation: Operation, target: Buffer, offset: nu
     default:
       return unreachable(operation);
   }
+}
+
+function encodeRenewal(renewal: RenewOperation, target: Buffer, offset: number): number {
+  let at = offset + OPERATION_HEADER_BYTES;
+  if (renewal.expiresAtMs !== undefined) {
+    writeU64(target, renewal.expiresAtMs, at);
+    at += 8;
+  }
+  const keyBytes = writeText(renewal.key, target, at);
+  const flags = renewal.expiresAtMs === undefined ? 0 : FLAG_EXPIRY;
+  encodeDataHeader(target, offset, { kind: KIND_RENEW, flags, keyBytes, valueBytes: RENEWAL_BYTES });
+  at = target.writeUInt32LE(renewal.valueBytes, at + keyBytes);
+  return at + target.write(renewal.valueHash, at, 'hex');
 }
 
 /** A range of bytes within a larger buffer. */
@@ -380,6 +407,10 @@ export class OperationCursor {
     return this.kind === KIND_PUT;
   }
 
+  get isRenewal(): boolean {
+    return this.kind === KIND_RENEW;
+  }
+
   /** True for a put whose value is not UTF-8. */
   get isBinary(): boolean {
     return (this.flags & FLAG_BINARY) !== 0;
@@ -425,9 +456,9 @@ export class OperationCursor {
     return this.kind === KIND_ANSWER;
   }
 
-  /** True for a put or a delete. No other operation changes the stored keys. */
+  /** True for a put, a delete or a renewal. No other operation changes the stored keys. */
   get isData(): boolean {
-    return this.kind === KIND_PUT || this.kind === KIND_DELETE;
+    return this.kind === KIND_PUT || this.kind === KIND_DELETE || this.kind === KIND_RENEW;
   }
 }
 
@@ -440,11 +471,14 @@ export class OperationCursor {
 export function checkOperations(payload: Buffer, count: number): ControlOperation | undefined {
   const cursor = new OperationCursor(payload);
   let got = 0;
+  let renewedBytes = 0;
   while (cursor.next()) {
     got += 1;
     if (got > count) throw new OperationFormatError(`more than the announced ${count} operations`);
     if (cursor.isData) {
-      checkData(payload, cursor);
+      if (cursor.isRenewal) renewedBytes += checkRenewal(payload, cursor);
+      else checkData(payload, cursor);
+      checkKeyAndExpiry(payload, cursor);
       continue;
     }
     if (cursor.isIdempotencyRecord) {
@@ -456,6 +490,9 @@ export function checkOperations(payload: Buffer, count: number): ControlOperatio
     if (cursor.end === payload.length) return control;
   }
   if (got !== count) throw new OperationFormatError(`got ${got} operations, expected ${count}`);
+  if (renewedBytes > LIMITS.framePayloadBytesMax) {
+    throw new OperationFormatError(`renewed values of ${renewedBytes} bytes in one frame`);
+  }
   return undefined;
 }
 
@@ -469,9 +506,8 @@ export function decodeOperations(payload: Buffer, count: number): Operation[] {
   const operations: Operation[] = [];
   const cursor = new OperationCursor(payload);
   while (cursor.next()) {
-    operations.push(
-      cursor.isIdempotencyRecord ? decodeIdempotencyRecord(payload, cursor) : decodeData(payload, cursor),
-    );
+    if (cursor.isIdempotencyRecord) operations.push(decodeIdempotencyRecord(payload, cursor));
+    else operations.push(cursor.isRenewal ? decodeRenewal(payload, cursor) : decodeData(payload, cursor));
   }
   return operations;
 }
@@ -484,26 +520,38 @@ export function operationCount({ firstLsn, lastLsn }: Batch): number {
   return lastLsn - firstLsn + 1;
 }
 
-function checkData(
-  payload: Buffer,
-  { isPut, isBinary, flags, start, keyStart, valueStart, end }: OperationCursor,
-): void {
+function checkData(payload: Buffer, { isPut, isBinary, flags, valueStart, end }: OperationCursor): void {
   const allowedFlags = isPut ? FLAG_EXPIRY | FLAG_REQUEST_ID | FLAG_BINARY : FLAG_REQUEST_ID;
   if ((flags & ~allowedFlags) !== 0) {
     throw new OperationFormatError(`operation flags ${flags} are not known to this version`);
-  }
-  const keyBytes = valueStart - keyStart;
-  if (keyBytes === 0 || keyBytes > LIMITS.keyBytesMax) {
-    throw new OperationFormatError(`key of ${keyBytes} bytes`);
   }
   const valueBytes = end - valueStart;
   if (valueBytes > LIMITS.valueBytesMax || (!isPut && valueBytes !== 0)) {
     throw new OperationFormatError(`value of ${valueBytes} bytes`);
   }
-  if (!isText(payload, keyStart, valueStart)) throw new OperationFormatError('a key is not UTF-8');
   if (isText(payload, valueStart, end) === isBinary) {
     throw new OperationFormatError(isBinary ? 'a binary value is UTF-8' : 'a text value is not UTF-8');
   }
+}
+
+/** Returns the size of the renewed value. */
+function checkRenewal(payload: Buffer, { flags, valueStart, end }: OperationCursor): number {
+  if ((flags & ~FLAG_EXPIRY) !== 0 || end - valueStart !== RENEWAL_BYTES) {
+    throw new OperationFormatError(`a renewal of ${end - valueStart} bytes with flags ${flags}`);
+  }
+  const valueBytes = payload.readUInt32LE(valueStart);
+  if (valueBytes === 0 || valueBytes > LIMITS.valueBytesMax) {
+    throw new OperationFormatError(`renewed value of ${valueBytes} bytes`);
+  }
+  return valueBytes;
+}
+
+function checkKeyAndExpiry(payload: Buffer, { flags, start, keyStart, valueStart }: OperationCursor): void {
+  const keyBytes = valueStart - keyStart;
+  if (keyBytes === 0 || keyBytes > LIMITS.keyBytesMax) {
+    throw new OperationFormatError(`key of ${keyBytes} bytes`);
+  }
+  if (!isText(payload, keyStart, valueStart)) throw new OperationFormatError('a key is not UTF-8');
   if ((flags & FLAG_EXPIRY) !== 0 && Number.isNaN(expiryAt(payload, start))) {
     throw new OperationFormatError('an expiry is out of range');
   }
@@ -533,6 +581,18 @@ export function decodeIdempotencyRecord(
     requestId: payload.toString('hex', keyStart, valueStart),
     fingerprint: payload.toString('hex', valueStart, outcomeStart),
     outcome: payload.toString('utf8', outcomeStart, end),
+  };
+}
+
+/** Decodes the renewal at the cursor. */
+export function decodeRenewal(payload: Buffer, cursor: OperationCursor): RenewOperation {
+  const { keyStart, valueStart, end, expiresAtMs } = cursor;
+  return {
+    kind: 'renew',
+    key: payload.toString('utf8', keyStart, valueStart),
+    valueBytes: payload.readUInt32LE(valueStart),
+    valueHash: payload.toString('hex', end - VALUE_HASH_BYTES, end),
+    ...(expiresAtMs !== null && { expiresAtMs }),
   };
 }
 

@@ -15,6 +15,14 @@ export interface PutOperation {
   readonly requestId?: string;
 }
 
+/** A put without its value, which is the one that the key had before the frame. See renewal.ts. */
+export interface RenewOperation extends Pick<PutOperation, 'key' | 'expiresAtMs'> {
+  readonly kind: 'renew';
+  readonly valueBytes: number;
+  /** The first 32 hex digits of the value's SHA-256. */
+  readonly valueHash: string;
+}
+
 export interface DeleteOperation {
   readonly kind: 'delete';
   readonly key: string;
@@ -79,7 +87,7 @@ export interface EpochEndOperation {
 /** The operations that change rows. */
 export type DataOperation = PutOperation | DeleteOperation;
 export type ControlOperation = EpochBeginOperation | EpochEndOperation;
-export type Operation = DataOperation | IdempotencyOperation | ControlOperation;
+export type Operation = DataOperation | RenewOperation | IdempotencyOperation | ControlOperation;
 
 /**
  * Operations that were committed together. Every node applies all of them or none.

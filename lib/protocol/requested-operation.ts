@@ -146,7 +146,7 @@ export function putIn(
 /**
  * Returns a stand-in operation that takes about as many bytes in the log as `wanted` will.
  *
- * For a `Touch` (a change of expiry), the stand-in underestimates the size. A `Touch` is logged with the
+ * For a `Touch` (a change of expiry), the stand-in underestimates the size. A `Touch` counts with the
  * key's whole value, and that value is not known yet.
  */
 export function sizePlaceholderOf(wanted: RequestedOperation): DataOperation {

@@ -4,7 +4,7 @@
  * Each kind has a write level, which works like a version number. A node at level 3 supports every kind up to
  * level 3. Each node tells its peers its level.
  *
- * Levels 1, 2, 3 and 5 also serve as the format versions of the SQLite table (storage/sqlite/schema).
+ * Levels 1, 2, 3, 5 and 7 also serve as the format versions of the SQLite table (storage/sqlite/schema).
  */
 export const WRITE_KINDS = {
   /**
@@ -26,6 +26,8 @@ export const WRITE_KINDS = {
    * format of the log's segments records this level, and the table's format stays the same.
    */
   largeFrames: { level: 6, what: 'batches above 17 MiB' },
+  /** Touches that are logged without their values. An older release refuses such an operation. */
+  renewals: { level: 7, what: 'renewals without their values' },
 } as const satisfies Readonly<Record<string, { readonly level: number; readonly what: string }>>;
 
 export type WriteKind = keyof typeof WRITE_KINDS;

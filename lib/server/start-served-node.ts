@@ -83,6 +83,7 @@ export async function startServedNode({
     neverTakesOver,
     replicaWrites: config.replicaWrites,
     segmentBytes: config.segmentBytes,
+    logTouchedValues: config.logTouchedValues,
     checkpointOperations: config.checkpointOperations,
     cacheBytes: config.cacheBytes,
     checkpointIntervalMs: config.checkpointIntervalMs,

@@ -355,7 +355,10 @@ export class Engine implements HotReads {
     if (this.#retaining !== undefined || this.#isClosed) return;
     this.#retaining = this.wal
       .removeOldSegments(this.#options.node.retention, this.#options.logNeeds(), this.#freeBytes)
-      .then(() => {}, this.#options.onFailed)
+      .then(
+        () => this.table.renewedValues.noteLogRemoved(this.wal.segments[0]?.header.before.lsn ?? 0),
+        this.#options.onFailed,
+      )
       .finally(() => {
         this.#retaining = undefined;
       });

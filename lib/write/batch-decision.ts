@@ -67,7 +67,7 @@ export function decideBatch(
     if (requested.kind === 'increment' && operation.kind === 'put') {
       counts.set(index, String(operation.value));
     }
-    // A touch logs the key's whole value. Check the size after each touch, so that an oversized batch does
+    // A touch counts with the key's whole value. Check the size after each touch, so that an oversized batch does
     // not load all its values into memory.
     if (requested.kind === 'touch' && operation.kind === 'put') {
       bytesMax += Buffer.byteLength(operation.value);

@@ -62,6 +62,7 @@ import {
 } from './queued-writes.ts';
 import { replayedBatch, replayedPutLsn, replayedWrite } from './idempotent-replay.ts';
 import { growthOf } from './growth.ts';
+import type { Renewer } from './renewer.ts';
 
 export interface GroupCommitOptions {
   readonly committer: Committer;
@@ -77,6 +78,8 @@ export interface GroupCommitOptions {
   readonly queueBytesMax: () => number;
   /** @throws ShiplogError `outdated-member` unless every reader of the log knows large frames. */
   readonly admitLargeFrame: () => void;
+  /** Without a renewer, every touch is logged with its value. */
+  readonly renewer?: Renewer | undefined;
   /**
    * Checks whether the disk is so full that only deletes are allowed.
    * @returns undefined if the disk is known to have room. Otherwise it returns a promise that resolves to:
@@ -98,7 +101,7 @@ const GATHER_TURNS_MAX = 8;
 const GATHER_BYTES_MAX = 256 * KIB;
 const WARNING_INTERVAL_MS = 60_000;
 /**
- * Changing a key's expiry (a "touch") logs the key's whole value again. The queue does not count those bytes
+ * Changing a key's expiry (a "touch") may log the key's whole value. The queue does not count those bytes
  * when it packs writes into a log frame, so a long value could overflow the frame. If the value is longer
  * than this limit, the touch waits until the writes before it are on disk.
  */
@@ -360,6 +363,7 @@ export class GroupCommit {
       }
       const group = this.#closeGroup(epoch);
       if (group.frames.length > 0) await this.#commit(group);
+      this.#options.renewer?.endGroup();
       this.#noteFlushed();
       await this.#gather();
     }
@@ -574,11 +578,12 @@ export class GroupCommit {
     );
     if (put === undefined) return { outcome: 'absent', restsOnLsn: table.visible.lsn };
     if ('code' in put) return { outcome: 'not-counted', refusal: put, restsOnLsn: table.visible.lsn };
-    // A "touch" changes a key's expiry, and logs the whole value again. The queue has not counted the size of
+    // A "touch" changes a key's expiry, and may log the whole value. The queue has not counted the size of
     // that value, so a long value could overflow a shared log frame. Such a touch therefore waits until the
     // writes before it are on disk.
     if (requested.kind === 'touch' && !isFirst && put.value.length > TOUCHED_LENGTH_MAX) return 'depends';
     if (write.reachedQuota) this.#checkQuota(write.reachedQuota, [put], earlier);
+    if (requested.kind === 'touch') this.#options.renewer?.noteTouch(put.key);
     write.become(put);
     earlier.noteResult(write, put);
     return undefined;
@@ -660,6 +665,9 @@ export class GroupCommit {
     }
     const outcomeBytes = request === undefined ? 0 : checkedOutcomeBytes(decided);
     if (isLargeFrame(decided.bytesMax + outcomeBytes)) this.#options.admitLargeFrame();
+    for (const { operation } of operations) {
+      if (operation.kind === 'touch') this.#options.renewer?.noteTouch(operation.key);
+    }
     if (request !== undefined) group.requestIds.add(request.requestId);
     if (!batch.awaitsSync) {
       batch.resolve({ outcome: 'accepted', isWritten, ...(counts !== undefined && { counts }) });
@@ -712,7 +720,7 @@ export class GroupCommit {
     const sources = group.frames.map(({ operationCount, payloads }): FrameSource => ({
       type: 'operations',
       operationCount,
-      payloads,
+      payloads: this.#options.renewer?.compact(payloads) ?? payloads,
       control: undefined,
       epoch,
       wallMs,

@@ -99,6 +99,10 @@ export class ArchivedLog {
     const rows = new Map<string, KeyedRow>();
     for (const [index, operation] of this.batches.flatMap(operationsOf).slice(0, lsn).entries()) {
       if (operation.kind === 'put') rows.set(operation.key, rowOf(operation, index + 1));
+      if (operation.kind === 'renew') {
+        const { value } = rows.get(operation.key)!;
+        rows.set(operation.key, rowOf({ ...operation, kind: 'put', value }, index + 1));
+      }
       if (operation.kind === 'delete') rows.delete(operation.key);
     }
     return [...rows.values()].sort((one, other) => Buffer.from(one.key).compare(Buffer.from(other.key)));

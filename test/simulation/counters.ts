@@ -62,6 +62,7 @@ export const ALSO_COUNTED = [
   'lostWatches',
   'arbiterRestores',
   'interventions',
+  'renewals',
 ] as const;
 
 const ALL_NAMES = [...COUNTED, ...COUNTED_WITH_ARBITER, ...COUNTED_WITH_ARCHIVE, ...ALSO_COUNTED];

@@ -24,6 +24,15 @@ describe('binary values, in the simulation', () => {
   }
 });
 
+describe('renewals, in the simulation', () => {
+  it('leave the same rows on every node and in the archive, whatever happens (slow)', async () => {
+    const plan = { renewingClients: 2, segmentBytes: 4096, archive: {} };
+    const { violations, counters } = await runSimulation({ seed: 1, plan });
+    expect(violations.map(({ code, message }) => `${code}: ${message}`)).to.deep.equal([]);
+    expect(counters.renewals).to.be.greaterThan(0);
+  });
+});
+
 describe('replicas in step, in the simulation', () => {
   for (const seed of [1, 2, 3]) {
     it(`show all that was answered, whatever happens (seed ${seed})`, async () => {

@@ -134,6 +134,8 @@ export interface SimulationPlan {
   readonly copies?: number;
   /** Clients that add to counters, beside the others. What they do is drawn from a stream of its own, too. */
   readonly countingClients?: number;
+  /** The number of clients that touch large values, beside the others. */
+  readonly renewingClients?: number;
   /** Share by which clocks run faster or slower than true time. */
   readonly drift?: number;
   /**

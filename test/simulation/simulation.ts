@@ -40,6 +40,7 @@ import { Trace } from './trace.ts';
 import { TruthFinder } from './truth.ts';
 import { Upheavals } from './upheavals.ts';
 import { type SimulationViolation, World } from './world.ts';
+import { RenewingClient } from './renewing-client.ts';
 
 export interface SimulationOptions {
   readonly seed: number;
@@ -191,6 +192,9 @@ class Run {
       this.#grow(mayGoOn),
       new Upheavals(this.#world, this.#operators).run(mayGoOn),
       archive?.faults.run(mayGoOn),
+      ...Array.from({ length: plan.renewingClients ?? 0 }, (_, index) =>
+        new RenewingClient(this.#world, `c${index + 1}`).run(mayGoOn),
+      ),
     ]);
     await this.#work(plan.operations, plan.troubleMs);
     isOver = true;

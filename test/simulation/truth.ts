@@ -23,6 +23,7 @@ import type {
 import { DATA_DIRECTORY, type SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';
 import { labelOf } from './value-label.ts';
+import { withRenewedValues } from './checkers/renewals.ts';
 
 interface KnownFrame {
   readonly frame: DecodedFrame;
@@ -58,6 +59,9 @@ export class TruthFinder {
         (frame.firstLsn === 1 || surviving.has(keyOf(frame.firstLsn - 1, chainBefore))),
     );
     this.#world.counters.forks += forks.length;
+    for (const { frame } of this.#frames.values()) {
+      this.#world.counters.renewals += frame.operations.filter(({ kind }) => kind === 'renew').length;
+    }
     const log = loggedOf(frames);
     this.#addLostWithDisks(surviving);
     const nodes: NodeEnd[] = [];
@@ -96,6 +100,20 @@ export class TruthFinder {
     }
   }
 
+  /** Replaces each frame that has renewals with the same frame of its whole history, which has the values. */
+  #resolved(frames: readonly DecodedFrame[]): readonly DecodedFrame[] {
+    const hasRenewal = ({ operations }: DecodedFrame): boolean =>
+      operations.some(({ kind }) => kind === 'renew');
+    const last = frames.findLast(hasRenewal);
+    if (last === undefined) return frames;
+    const whole = new Map(
+      this.#walkBack(last.lastLsn, last.chain).map((each) => [keyOf(each.lastLsn, each.chain), each]),
+    );
+    return frames.map(
+      (frame) => (hasRenewal(frame) && whole.get(keyOf(frame.lastLsn, frame.chain))) || frame,
+    );
+  }
+
   #walkBack(endLsn: number, endChain: number): readonly DecodedFrame[] {
     const frames: DecodedFrame[] = [];
     let [lsn, chain] = [endLsn, endChain];
@@ -110,7 +128,7 @@ export class TruthFinder {
       lsn = known.frame.firstLsn - 1;
       chain = known.chainBefore;
     }
-    return frames.reverse();
+    return withRenewedValues(frames.reverse());
   }
 
   /**
@@ -237,7 +255,7 @@ export class TruthFinder {
       const found = node.reads.read(key);
       if (found !== undefined) table.set(key, { value: labelOf(found.value), lsn: found.position.lsn });
     }
-    return { nodeId: node.nodeId, log: loggedOf(frames, log), table, digest };
+    return { nodeId: node.nodeId, log: loggedOf(this.#resolved(frames), log), table, digest };
   }
 }
 
@@ -302,6 +320,7 @@ function loggedOf(
 function operationOf(decoded: DecodedOperation): Operation {
   switch (decoded.kind) {
     case 'put':
+    case 'renew':
     case 'delete':
     case 'answer':
       return decoded;

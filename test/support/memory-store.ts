@@ -28,6 +28,8 @@ import type {
   TableCopy,
   TableDigest,
   TableRewind,
+  RenewedValue,
+  RenewedValueChanges,
 } from '../../lib/storage/table/store.ts';
 import { TableDigester } from '../../lib/storage/table/table-digest.ts';
 import { keyPageOf, keysWithin } from './key-pages.ts';
@@ -48,6 +50,7 @@ interface TableState {
   readonly digestChange: number;
   /** By the ids of their requests. */
   readonly answers: ReadonlyMap<string, IdempotencyRecord>;
+  readonly renewed?: ReadonlyMap<string, RenewedValue>;
   /** Of all writes so far. */
   readonly writeLevel: number;
 }
@@ -201,14 +204,19 @@ export class MemoryStore implements Store {
     return this.#newest.answers.get(requestId.toString('hex'));
   }
 
-  async apply(batches: readonly Batch[]): Promise<void> {
+  renewedValue(id: string): RenewedValue['value'] | undefined {
+    this.#assertOpen();
+    return this.#newest.renewed?.get(id)?.value;
+  }
+
+  async apply(batches: readonly Batch[], renewed?: RenewedValueChanges): Promise<void> {
     this.#assertOpen();
     assert(!this.#applying, 'apply is called again before it returned');
     assert(!this.#pinning, 'apply is called before the digest had begun');
     if (batches.length === 0) return;
     this.#applying = true;
     try {
-      const next = this.#after(batches);
+      const next = this.#withRenewed(this.#after(batches), renewed);
       await nextTurn(this.#options.clock);
       this.#assertOpen();
       if (this.partsTransactions) this.#states.push({ ...this.#newest, applied: next.applied });
@@ -397,6 +405,20 @@ export class MemoryStore implements Store {
 
   get #newest(): TableState {
     return this.#states.at(-1)!;
+  }
+
+  #withRenewed(state: TableState, changes: RenewedValueChanges | undefined): TableState {
+    const { values = [], removedThroughLsn = 0 } = changes ?? {};
+    const renewed = new Map(this.#newest.renewed);
+    for (const each of values) {
+      if (each.lastLsn > (renewed.get(each.id)?.lastLsn ?? 0)) renewed.set(each.id, each);
+    }
+    for (const { id, lastLsn } of renewed.values()) if (lastLsn <= removedThroughLsn) renewed.delete(id);
+    return {
+      ...state,
+      renewed,
+      writeLevel: values.length > 0 ? WRITE_KINDS.renewals.level : state.writeLevel,
+    };
   }
 
   #after(batches: readonly Batch[]): TableState {

@@ -29,6 +29,13 @@ export type DecodedOperation =
       readonly expiresAtMs?: number;
       readonly requestId?: string;
     }
+  | {
+      readonly kind: 'renew';
+      readonly key: string;
+      readonly valueBytes: number;
+      readonly valueHash: string;
+      readonly expiresAtMs?: number;
+    }
   | { readonly kind: 'delete'; readonly key: string; readonly requestId?: string }
   | {
       readonly kind: 'answer';
@@ -135,6 +142,9 @@ export function foldLog(frames: readonly DecodedFrame[]): Map<string, { value: s
     for (const [index, operation] of frame.operations.entries()) {
       if (operation.kind === 'put') {
         table.set(operation.key, { value: asText(operation.value), lsn: frame.lsns[index]! });
+      }
+      if (operation.kind === 'renew') {
+        table.set(operation.key, { value: table.get(operation.key)!.value, lsn: frame.lsns[index]! });
       }
       if (operation.kind === 'delete') table.delete(operation.key);
     }
@@ -460,7 +470,7 @@ function readOperation(bytes: Buffer): [DecodedOperation, number] {
     head.readUInt16LE(2),
     head.readUInt32LE(4),
   ];
-  const isData = kind === 1 || kind === 2;
+  const isData = kind === 1 || kind === 2 || kind === 4;
   if (kind === 3) {
     if (flags !== 0 || keyLength !== 16 || valueLength < 8 || valueLength > 8 + 256 * 1024) {
       throw new BadBytes(`an answer of ${valueLength} bytes`);
@@ -476,13 +486,13 @@ function readOperation(bytes: Buffer): [DecodedOperation, number] {
     ];
   }
   if (!isData && kind !== 16 && kind !== 17) throw new BadBytes(`kind ${kind}`);
-  const flagsAllowed = kind === 1 ? 7 : kind === 2 ? 2 : 0;
+  const flagsAllowed = { 1: 7, 2: 2, 4: 1, 16: 0, 17: 0 }[kind];
   if ((flags & ~flagsAllowed) !== 0) throw new BadBytes(`flags ${flags} of kind ${kind}`);
   if (isData ? keyLength < 1 || keyLength > 1024 : keyLength !== 0) {
     throw new BadBytes(`key length ${keyLength} of kind ${kind}`);
   }
   const valueLengthFits =
-    kind === 1 ? valueLength <= 16 * MIB : valueLength === (kind === 16 ? 80 : kind === 17 ? 40 : 0);
+    kind === 1 ? valueLength <= 16 * MIB : valueLength === { 2: 0, 4: 20, 16: 80, 17: 40 }[kind];
   if (!valueLengthFits) throw new BadBytes(`value length ${valueLength} of kind ${kind}`);
 
   const optional: { expiresAtMs?: number; requestId?: string } = {};
@@ -495,6 +505,11 @@ function readOperation(bytes: Buffer): [DecodedOperation, number] {
     return [{ kind: 'put', key, value, ...optional }, at];
   }
   if (kind === 2) return [{ kind: 'delete', key, ...optional }, at];
+  if (kind === 4) {
+    const valueBytes = body.readUInt32LE(0);
+    if (valueBytes < 1 || valueBytes > 16 * MIB) throw new BadBytes(`a renewal of ${valueBytes} bytes`);
+    return [{ kind: 'renew', key, valueBytes, valueHash: body.toString('hex', 4), ...optional }, at];
+  }
   if (kind === 17) {
     return [
       {

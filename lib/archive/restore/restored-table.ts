@@ -1,12 +1,14 @@
 /** Builds a SQLite table from a snapshot and the log after it. Restore and verify share these two steps. */
 import { MIB } from '../../base/limits.ts';
-import type { Batch } from '../../protocol/operation.ts';
+import type { Batch, PutOperation, RenewOperation } from '../../protocol/operation.ts';
 import { SqliteStore } from '../../storage/sqlite/sqlite-store.ts';
 import { loadTable } from '../../storage/sqlite/table-loader.ts';
 import type { Store } from '../../storage/table/store.ts';
 import type { ArchiveReader } from '../archive-reader.ts';
 import type { Snapshot } from '../catalog.ts';
-import { contentBytesOf } from '../format/log-object.ts';
+import { GatheredBatches } from './gathered-batches.ts';
+import { putOfRenewal, replaceRenewals } from '../../protocol/renewal.ts';
+import { ShiplogError } from '../../base/errors.ts';
 
 /** One transaction takes about this much log. Large transactions write each page less often. */
 const TRANSACTION_BYTES = 32 * MIB;
@@ -32,21 +34,28 @@ export async function openSnapshotTable(
  */
 export async function applyLog(table: Store, batches: AsyncIterable<Batch>): Promise<number | undefined> {
   let writing = Promise.resolve();
-  let gathered: Batch[] = [];
-  let gatheredBytes = 0;
+  let previous = new GatheredBatches();
+  let gathered = new GatheredBatches();
+  const expand = (renewal: RenewOperation, lsn: number): PutOperation => {
+    const { key } = renewal;
+    const value = gathered.lastValueOf(key) ?? previous.lastValueOf(key) ?? table.get(key)?.value;
+    if (value === undefined) {
+      throw new ShiplogError('archive-damaged', `the log renews a key at LSN ${lsn} that the snapshot lacks`);
+    }
+    return putOfRenewal(renewal, value);
+  };
   let lastWallMs: number | undefined;
   try {
     for await (const batch of batches) {
-      gathered.push(batch);
-      gatheredBytes += contentBytesOf(batch);
+      gathered.add(replaceRenewals(batch, expand));
       lastWallMs = batch.wallMs;
-      if (gatheredBytes < TRANSACTION_BYTES) continue;
+      if (gathered.bytes < TRANSACTION_BYTES) continue;
       await writing;
       writing = write(table, gathered);
       // A failure is thrown at the next `await writing`. Until then it must not count as unhandled.
       writing.catch(() => undefined);
-      gathered = [];
-      gatheredBytes = 0;
+      previous = gathered;
+      gathered = new GatheredBatches();
     }
   } finally {
     await writing;
@@ -55,7 +64,7 @@ export async function applyLog(table: Store, batches: AsyncIterable<Batch>): Pro
   return lastWallMs;
 }
 
-async function write(table: Store, batches: readonly Batch[]): Promise<void> {
+async function write(table: Store, { batches }: GatheredBatches): Promise<void> {
   await table.apply(batches);
   await table.checkpoint();
 }

@@ -124,6 +124,14 @@ export class LogPrinter {
         );
         break;
       }
+      case 'renew':
+        this.#line({ ...head, ...operation }, [
+          position,
+          'renew',
+          operation.key,
+          String(operation.valueBytes),
+        ]);
+        break;
       case 'delete':
         this.#line({ ...head, ...operation }, [position, 'delete', operation.key]);
         break;

@@ -134,7 +134,7 @@ export class KeyCalls {
         .then(([written]) => written);
     }
     if (options.signal != null) return this.#touches.add(touch, key.length, options);
-    // A node logs the key's whole value for each touch, so identical touches of one turn are sent only once.
+    // Each touch is a write on every node, so identical touches of one turn are sent only once.
     const name = `${ttl} ${options.ack} ${options.timeout} ${key}`;
     if (this.#touchesOfTurn.size === 0) void Promise.resolve().then(() => this.#touchesOfTurn.clear());
     const touching = this.#touchesOfTurn.get(name) ?? this.#touches.add(touch, key.length, options);

@@ -215,7 +215,9 @@ export class DataReplacement {
       plan === undefined ? 'this node fetches a snapshot' : 'this node rewinds its data',
     );
     if (this.#isCancelled) return;
-    const isRewound = plan !== undefined && (await this.#rewind(plan));
+    // A crash in the rewind replays the old tail, whose renewals then need their values from SQLite.
+    const hasRenewedValues = engine?.table.renewedValues.isStored !== false;
+    const isRewound = plan !== undefined && hasRenewedValues && (await this.#rewind(plan));
     const isReplaced = isRewound || (await this.#installSnapshot(own));
     if (!isReplaced || this.#isCancelled) return;
     await fencing.saveFence(null);

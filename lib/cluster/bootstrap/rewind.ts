@@ -11,6 +11,9 @@
  * After step 3, SQLite lacks the rows of keys that the primary has changed since the fork. Both logs mend
  * that: the tail writes all those keys again, and so does the downloaded log. So after a crash at any step,
  * replaying the log gives either the complete old state or a complete state of the primary.
+ *
+ * A renewal does not bring its value. For those in the tail, SQLite must have kept the values before step 3.
+ * Those in the downloaded log follow a put of their own epoch, so that epoch must begin after the fork.
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { type ErrorCode, ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
@@ -30,6 +33,7 @@ import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
 import { fetchSharedRows } from './shared-rows.ts';
 import { type SnapshotFailure, snapshotFailureOf } from './snapshot-failure.ts';
 import { StoredStream } from './stored-stream.ts';
+import { renewedBytesOf } from '../../protocol/renewal.ts';
 
 export interface RewindPlan {
   /** The place of the fork in this node's log. */
@@ -182,6 +186,10 @@ export class Rewind {
       history: plan.history,
       onHeartbeat,
       onStored: (batches) => {
+        const inForkEpoch = batches.filter(({ epochNumber }) => epochNumber === plan.history.current?.number);
+        if (inForkEpoch.some(({ payload }) => renewedBytesOf(payload) > 0)) {
+          failing.abort(new ShiplogError('position-gone', `${url} may renew values from before the fork`));
+        }
         for (const batch of batches) awaited.delete(nameOf({ lsn: batch.lastLsn, chain: batch.chain }));
         storedLsn = batches.at(-1)!.lastLsn;
         progress.fire();

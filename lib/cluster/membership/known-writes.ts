@@ -75,6 +75,13 @@ export class KnownWrites {
     this.#admittedLevel = level;
   }
 
+  /** Works like `admit` for a kind of write that has an older substitute, and returns false for a refusal. */
+  tryAdmit(kind: WriteKind): boolean {
+    if (!this.isKnownToAll(kind)) return false;
+    this.admit(kind);
+    return true;
+  }
+
   /** Returns whether every member and follower supports this kind of write. Unlike `admit`, it refuses nothing. */
   isKnownToAll(kind: WriteKind): boolean {
     const { level } = WRITE_KINDS[kind];

@@ -15,6 +15,7 @@ import { ConfirmationSender, type ConfirmationSenderOptions } from './confirmati
 import { EarlyGroup, type ReceivedFrame } from './early-group.ts';
 import type { LogSink } from './log-sink.ts';
 import type { SilenceTimer } from './silence-timer.ts';
+import { renewedBytesOf } from '../../protocol/renewal.ts';
 
 export interface StreamSessionOptions extends ConfirmationSenderOptions {
   readonly logger: Logger;
@@ -55,6 +56,8 @@ export class StreamSession {
    * chunks, because a frame is a slice of a chunk and keeps all of it from being freed.
    */
   #pendingBytes = 0;
+  /** The size of the values that the pending frames renew. A commit loads them all into memory. */
+  #renewedBytes = 0;
   #lastChunk: ArrayBufferLike | undefined;
   /** True if writes on the primary may be waiting for replicas, according to the primary's last heartbeat. */
   #isAwaited = true;
@@ -94,6 +97,10 @@ export class StreamSession {
         this.#options.metrics.streamBytesReceived.increment(bytes.length);
         for (const record of decoder.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) {
           this.#handleRecord(record);
+          if (this.#renewedBytes <= PENDING_BYTES_MAX) continue;
+          this.#startCommitting();
+          await this.#drain();
+          if (this.#sinkError !== undefined) throw this.#sinkError;
         }
         this.#startCommitting();
         if (this.#pendingBytes > PENDING_BYTES_MAX) await this.#drain();
@@ -113,7 +120,9 @@ export class StreamSession {
 
   async #drain(): Promise<void> {
     this.#isDraining = true;
-    while (this.#pendingBytes > PENDING_BYTES_MAX && this.#isCommitting) await this.#committing;
+    while (Math.max(this.#pendingBytes, this.#renewedBytes) > PENDING_BYTES_MAX && this.#isCommitting) {
+      await this.#committing;
+    }
     this.#isDraining = false;
   }
 
@@ -141,6 +150,7 @@ export class StreamSession {
   #addPending(frame: ReceivedFrame): void {
     const { bytes } = frame;
     this.#pending.push(frame);
+    this.#renewedBytes += renewedBytesOf(bytes.subarray(-frame.header.payloadBytes));
     if (bytes.buffer === this.#lastChunk) return;
     this.#lastChunk = bytes.buffer;
     this.#pendingBytes += bytes.buffer.byteLength;
@@ -219,6 +229,7 @@ export class StreamSession {
       const group = this.#pending;
       this.#pending = [];
       this.#pendingBytes = 0;
+      this.#renewedBytes = 0;
       await this.#commit(group);
     }
     // Clear `#isCommitting` right after the loop, with no `await` in between. If a frame arrived during such

@@ -166,7 +166,7 @@ export function positionOfSalvageName(name: string): Position | undefined {
 }
 
 export function salvagedOperation(
-  operation: Operation,
+  operation: Exclude<Operation, { kind: 'renew' }>,
   position: string,
   wallMs: number | null,
 ): SalvagedOperation {

@@ -52,6 +52,7 @@ export class SalvageKeeper {
       dataDirectory: directory.path,
       wal: engine.wal,
       store: engine.store,
+      renewedValues: engine.table.renewedValues,
       clusterId: engine.clusterId,
       nodeId: directory.identity.nodeId,
       forkLsn,

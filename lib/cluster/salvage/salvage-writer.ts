@@ -30,6 +30,9 @@ import {
   salvageNameOf,
   salvagedOperation,
 } from './salvage-file.ts';
+import { putOfRenewal } from '../../protocol/renewal.ts';
+import type { RenewedValues } from '../../storage/table/renewed-values.ts';
+import type { PutOperation, RenewOperation } from '../../protocol/operation.ts';
 
 export interface SalvageInput {
   readonly disk: Disk;
@@ -39,6 +42,7 @@ export interface SalvageInput {
   readonly wal: Wal;
   /** The table to which the operations in `wal` are applied. */
   readonly store: Store;
+  readonly renewedValues: Pick<RenewedValues, 'get'>;
   readonly clusterId: string;
   readonly nodeId: string;
   /** The last LSN that this node's log shares with the cluster's log. The later operations are salvaged. */
@@ -155,7 +159,7 @@ async function addRows(
  * @throws ShiplogError `log-damaged` if the table has not yet applied the whole damaged part.
  */
 async function addLog(
-  { wal, corrections = [] }: SalvageInput,
+  { wal, renewedValues, corrections = [] }: SalvageInput,
   lines: SalvageLines,
   afterLsn: number,
   appliedLsn: number,
@@ -163,9 +167,10 @@ async function addLog(
   let readLsn = afterLsn;
   try {
     for await (const batch of wal.readBatches(afterLsn)) {
-      for (const [index, operation] of operationsOf(batch).entries()) {
+      for (const [index, logged] of operationsOf(batch).entries()) {
         const lsn = batch.firstLsn + index;
         if (lsn > afterLsn) {
+          const operation = logged.kind === 'renew' ? putOf(logged, renewedValues) : logged;
           const shown = operation.kind === 'put' ? withShownDeadline(corrections, operation) : operation;
           await lines.addOperation(
             salvagedOperation(
@@ -186,6 +191,13 @@ async function addLog(
     if (nextStartLsn > appliedLsn) throw error;
     return nextStartLsn;
   }
+}
+
+/** @throws ShiplogError `log-damaged` if the table had lost the row when the renewal came. */
+function putOf(renewal: RenewOperation, values: SalvageInput['renewedValues']): PutOperation {
+  const value = values.get(renewal);
+  if (value === undefined) throw new ShiplogError('log-damaged', 'the log renews a key that the table lacks');
+  return putOfRenewal(renewal, value);
 }
 
 function headerOf(

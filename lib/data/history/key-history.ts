@@ -9,17 +9,24 @@ import type { HistoryDone, HistoryRemoval, HistorySet } from '../../protocol/his
 import { boundsOfKey } from '../../protocol/key-range.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { type StoredRow, formatDeadline } from '../../protocol/row.ts';
-import { valueDocumentOf } from '../../protocol/value.ts';
+import { type Value, valueDocumentOf } from '../../protocol/value.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import { storedRowOf } from '../past/archived-past.ts';
 import { type LogSpan, spanWith } from '../past/log-spans.ts';
-import { visitWrites } from '../past/logged-writes.ts';
+import {
+  type LoggedRow,
+  type RenewedRow,
+  lacksValue,
+  visitWrites,
+  withValue,
+} from '../past/logged-writes.ts';
 import type { HistoryListener, HistoryRequest } from '../past/past-api.ts';
 import type { Past } from '../past/past.ts';
+import { hashOfValue } from '../../protocol/renewal.ts';
 
 export interface KeyHistoryParts {
   readonly past: Past;
-  readonly table: Pick<VisibleTable, 'storedRow'>;
+  readonly table: Pick<VisibleTable, 'storedRow' | 'renewedValues'>;
   /** The memory for the values that are found in one stretch of the log. */
   readonly bytesMax: number;
 }
@@ -27,7 +34,7 @@ export interface KeyHistoryParts {
 interface FoundWrite {
   readonly lsn: number;
   /** The row that the write left, or null for a delete. */
-  readonly row: StoredRow | null;
+  readonly row: LoggedRow | null;
   readonly isExpiry: boolean;
   readonly wallMs: number;
 }
@@ -114,9 +121,11 @@ export class KeyHistory {
     const found: FoundWrite[] = [];
     let bytes = 0;
     let restLsn = span.afterLsn;
+    let previous: LoggedRow | null = null;
     for await (const batch of past.batches(span)) {
       visitWrites(batch, { span, bounds }, ({ lsn, isExpiry, row }) => {
-        found.push({ lsn, isExpiry, row: row(), wallMs: batch.wallMs });
+        previous = withValue(row(), previous?.value);
+        found.push({ lsn, isExpiry, row: previous, wallMs: batch.wallMs });
         bytes += bytesOf(found.at(-1)!);
       });
       while (found.length > countMax || (bytes > bytesMax && found.length > 1)) {
@@ -126,8 +135,34 @@ export class KeyHistory {
       }
       this.#listener.onProgress(reached);
     }
-    for (const write of found.reverse()) await this.#emit(this.#entryOf(write));
+    // The renewals before the span's first put all have the same value.
+    const renewed = found.map(({ row }) => row).find(lacksValue);
+    const value = renewed && (await this.#valueOf(renewed));
+    for (const write of found.reverse()) {
+      const row = withValue(write.row, value);
+      if (lacksValue(row)) {
+        const gap = { after: this.#positionOf(span.afterLsn), through: this.#positionOf(write.lsn) };
+        await this.#listener.onEntry({ type: 'gap', ...gap });
+        return span.afterLsn;
+      }
+      await this.#emit(this.#entryOf(write, row));
+    }
     return restLsn;
+  }
+
+  /** Finds a renewal's value. That can fail only in archived log that does not continue a snapshot. */
+  async #valueOf({ renewal, lsn }: RenewedRow): Promise<Value | undefined> {
+    const { past, table } = this.#parts;
+    const kept = table.renewedValues.get(renewal);
+    if (kept !== undefined) return kept;
+    const before = past.snapshots.findLast((each) => each.lsn < lsn);
+    const after = past.snapshots.find((each) => each.lsn >= lsn);
+    for (const snapshot of [before, after]) {
+      for await (const [row] of snapshot?.rows(boundsOfKey(renewal.key)) ?? []) {
+        if (row !== undefined && hashOfValue(row.value) === renewal.valueHash) return storedRowOf(row).value;
+      }
+    }
+    return undefined;
   }
 
   async #emit(entry: HistorySet | HistoryRemoval): Promise<void> {
@@ -136,7 +171,7 @@ export class KeyHistory {
     await this.#listener.onEntry(entry);
   }
 
-  #entryOf({ lsn, row, isExpiry, wallMs }: FoundWrite): HistorySet | HistoryRemoval {
+  #entryOf({ lsn, isExpiry, wallMs }: FoundWrite, row: StoredRow | null): HistorySet | HistoryRemoval {
     const time = this.#parts.past.formatTime(wallMs);
     if (row !== null) return this.#setOf(row, time);
     return { type: isExpiry ? 'expire' : 'delete', position: this.#positionOf(lsn), time };
@@ -156,5 +191,5 @@ export class KeyHistory {
 
 /** Estimates the memory of a value. A character of a string takes up to two bytes. */
 function bytesOf({ row }: FoundWrite): number {
-  return 2 * (row?.value.length ?? 0);
+  return 2 * (row?.value?.length ?? 0);
 }

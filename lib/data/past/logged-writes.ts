@@ -1,9 +1,27 @@
 /** Finds the writes of some keys in a batch of the log, without decoding the other operations. */
 import type { KeyBounds } from '../../protocol/key-range.ts';
-import type { Batch } from '../../protocol/operation.ts';
-import { OperationCursor } from '../../protocol/operation-codec.ts';
+import type { Batch, RenewOperation } from '../../protocol/operation.ts';
+import { OperationCursor, decodeRenewal } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import type { LogSpan } from './log-spans.ts';
+
+/** The row that a renewal leaves. Its value is that of the key's previous row. */
+export interface RenewedRow extends Omit<StoredRow, 'value'> {
+  readonly value?: undefined;
+  readonly renewal: RenewOperation;
+}
+
+export type LoggedRow = StoredRow | RenewedRow;
+
+/** Gives a renewed row its value, if that is known. Returns any other row as it is. */
+export function withValue(row: LoggedRow | null, value: StoredRow['value'] | undefined): LoggedRow | null {
+  if (row === null || row.value !== undefined || value === undefined) return row;
+  return { value, lsn: row.lsn, expiresAtMs: row.expiresAtMs };
+}
+
+export function lacksValue(row: LoggedRow | null | undefined): row is RenewedRow {
+  return row != null && row.value === undefined;
+}
 
 export interface LoggedWrite {
   readonly key: string;
@@ -12,10 +30,10 @@ export interface LoggedWrite {
   /** True if the primary has deleted the key because its deadline had passed. */
   readonly isExpiry: boolean;
   /** Decodes the row that the write leaves, or returns null for a delete. Call it only during the visit. */
-  readonly row: () => StoredRow | null;
+  readonly row: () => LoggedRow | null;
 }
 
-/** Visits the puts and deletes of a batch that lie within `span` and whose keys lie within `bounds`. */
+/** Visits the writes of a batch that lie within `span` and whose keys lie within `bounds`. */
 export function visitWrites(
   { payload, firstLsn }: Batch,
   { span, bounds }: { readonly span: LogSpan; readonly bounds: KeyBounds },
@@ -23,7 +41,10 @@ export function visitWrites(
 ): void {
   const cursor = new OperationCursor(payload);
   let lsn = firstLsn;
-  const row = (): StoredRow | null => {
+  const row = (): LoggedRow | null => {
+    if (cursor.isRenewal) {
+      return { renewal: decodeRenewal(payload, cursor), lsn, expiresAtMs: cursor.expiresAtMs };
+    }
     if (!cursor.isPut) return null;
     return { value: cursor.readValue(), lsn, expiresAtMs: cursor.expiresAtMs };
   };
@@ -31,7 +52,7 @@ export function visitWrites(
     if (lsn <= span.afterLsn || !cursor.isData) continue;
     if (isKeyBelow(payload, cursor, bounds.low) || !isKeyBelow(payload, cursor, bounds.high)) continue;
     const key = payload.toString('utf8', cursor.keyStart, cursor.valueStart);
-    visit({ key, lsn, isDelete: !cursor.isPut, isExpiry: cursor.isExpiry, row });
+    visit({ key, lsn, isDelete: !cursor.isPut && !cursor.isRenewal, isExpiry: cursor.isExpiry, row });
   }
 }
 

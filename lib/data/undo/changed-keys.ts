@@ -5,14 +5,13 @@
  * its highest keys. The undo then takes those in a later slice.
  */
 import { type KeyBounds, boundsOfKey } from '../../protocol/key-range.ts';
-import type { StoredRow } from '../../protocol/row.ts';
 import { type Clock, nextTurn } from '../../env/time/clock.ts';
-import type { LoggedWrite } from '../past/logged-writes.ts';
+import { type LoggedRow, type LoggedWrite, lacksValue, withValue } from '../past/logged-writes.ts';
 
 export interface ChangedKey {
   readonly key: string;
   /** The key's old row, null if it had none, or undefined if the log does not say. */
-  old: StoredRow | null | undefined;
+  old: LoggedRow | null | undefined;
   /** True if the last of the writes that are taken back is a delete. */
   isDeleted: boolean;
   isWrittenLater: boolean;
@@ -72,9 +71,9 @@ export class ChangedKeys {
     this.#bytes += bytesOf(changed);
   }
 
-  setOld(changed: ChangedKey, old: StoredRow | null): void {
+  setOld(changed: ChangedKey, old: LoggedRow | null): void {
     this.#bytes -= bytesOf(changed);
-    changed.old = old;
+    changed.old = withValue(old, changed.old?.value);
     this.#bytes += bytesOf(changed);
   }
 
@@ -96,12 +95,12 @@ export class ChangedKeys {
     }
   }
 
-  /** Returns the narrowest bounds around the keys whose old rows are unknown, if there are such keys. */
+  /** Returns the narrowest bounds around the keys whose old values are unknown, if there are such keys. */
   async boundsOfUnknown(): Promise<KeyBounds | undefined> {
     let lowest: Buffer | undefined;
     let highest: Buffer | undefined;
     await this.#forEach(({ key, old }) => {
-      if (old !== undefined) return;
+      if (old !== undefined && !lacksValue(old)) return;
       const bytes = Buffer.from(key);
       if (lowest === undefined || Buffer.compare(bytes, lowest) < 0) lowest = bytes;
       if (highest === undefined || Buffer.compare(bytes, highest) > 0) highest = bytes;
@@ -121,5 +120,5 @@ export class ChangedKeys {
 
 /** Estimates the memory of an entry. A character of a string takes up to two bytes. */
 function bytesOf({ key, old }: ChangedKey): number {
-  return ENTRY_BYTES + 2 * key.length + (old ? ENTRY_BYTES + 2 * old.value.length : 0);
+  return ENTRY_BYTES + 2 * key.length + (old ? ENTRY_BYTES + 2 * (old.value?.length ?? 0) : 0);
 }

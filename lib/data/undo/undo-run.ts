@@ -8,7 +8,7 @@
  * 2. The log after `until`, and each new commit, tell which of them a client has written since. The table
  *    could not tell, because it keeps no trace of a delete.
  * 3. The log before `to` has the old rows of some keys.
- * 4. The snapshot has those of the others.
+ * 4. The snapshot has those of the others, and the values of keys that this log only renews.
  *
  * If the keys don't fit into memory, the steps are repeated for one slice of the range after another.
  */
@@ -23,7 +23,7 @@ import {
 } from '../../protocol/undo-document.ts';
 import { type PastSnapshot, storedRowOf } from '../past/archived-past.ts';
 import type { LogSpan } from '../past/log-spans.ts';
-import { type LoggedWrite, visitWrites } from '../past/logged-writes.ts';
+import { type LoggedWrite, lacksValue, visitWrites } from '../past/logged-writes.ts';
 import type { RequestedMoment, RunningUndo, UndoRequest } from '../past/past-api.ts';
 import type { Past } from '../past/past.ts';
 import { ChangedKeys } from './changed-keys.ts';
@@ -186,9 +186,12 @@ export class UndoRun implements RunningUndo {
         const found: UndoneKey[] = [];
         for (const row of rows) {
           const changed = keys.get(row.key.toString());
-          if (changed === undefined || changed.old !== undefined) continue;
+          if (changed === undefined) continue;
+          const logged = changed.old;
+          if (logged !== undefined && !lacksValue(logged)) continue;
           inSnapshot.add(changed.key);
-          found.push({ changed, old: storedRowOf(row) });
+          const { lsn, expiresAtMs } = logged ?? row;
+          found.push({ changed, old: { ...storedRowOf(row), lsn, expiresAtMs } });
         }
         await this.#writeAll(found);
       }
@@ -227,6 +230,14 @@ async function unambiguousLsnOf(past: Past, name: string, moment: RequestedMomen
 /** Yields the keys whose old rows came from the log, and those that neither log nor snapshot has. */
 function* othersOf(keys: ChangedKeys, inSnapshot: ReadonlySet<string>): Generator<UndoneKey> {
   for (const changed of keys.values()) {
-    if (!inSnapshot.has(changed.key)) yield { changed, old: changed.old ?? null };
+    const { key, old = null } = changed;
+    if (inSnapshot.has(key)) continue;
+    if (lacksValue(old)) {
+      throw new ShiplogError(
+        'archive-damaged',
+        `the log renews a key at LSN ${old.lsn} that the snapshot lacks`,
+      );
+    }
+    yield { changed, old };
   }
 }

@@ -11,8 +11,8 @@
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { KeyRange, PageRange } from '../../protocol/key-range.ts';
 import { KIB } from '../../base/limits.ts';
-import type { Batch } from '../../protocol/operation.ts';
-import { OperationCursor } from '../../protocol/operation-codec.ts';
+import type { Batch, RenewOperation } from '../../protocol/operation.ts';
+import { OperationCursor, decodeRenewal } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
 import { Notifier } from '../../env/time/notifier.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -20,6 +20,9 @@ import type { TimeOfDay } from '../../storage/table/time-of-day.ts';
 import type { KeyPage } from '../../storage/table/store.ts';
 import type { ChangeFeed, FeedMember } from './change-feed.ts';
 import type { KeySelection } from './key-selection.ts';
+import type { RenewedValues } from '../../storage/table/renewed-values.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { type Value, isBinary } from '../../protocol/value.ts';
 
 /** An event reports either a change of a key, or only a position. */
 export interface WatchEvent {
@@ -45,6 +48,7 @@ export interface WatcherOptions {
   readonly clock: Clock;
   readonly history: () => EpochHistory;
   readonly timeOfDay: Pick<TimeOfDay, 'shownDeadline'>;
+  readonly renewedValues: Pick<RenewedValues, 'get'>;
   readonly selection: KeySelection;
   readonly hasValues: boolean;
   readonly afterLsn: number;
@@ -204,6 +208,17 @@ export class Watcher implements FeedMember {
           expiresAtMs: timeOfDay.shownDeadline(operation.expiresAtMs),
           position: undefined,
         };
+      } else if (operation.isRenewal) {
+        const renewal = decodeRenewal(payload, operation);
+        const value = hasValues ? this.#valueOf(renewal, lsn) : undefined;
+        last = {
+          key,
+          value,
+          isBinary: value !== undefined && isBinary(value),
+          expiresAtMs: timeOfDay.shownDeadline(operation.expiresAtMs),
+          position: undefined,
+        };
+        piece.bytes += renewal.valueBytes;
       } else {
         last = { key, deleted: operation.isExpiry ? 'expired' : 'request', position: undefined };
       }
@@ -214,5 +229,12 @@ export class Watcher implements FeedMember {
     this.#afterLsn = lastLsn;
     if (last !== undefined && this.#firstLsn === undefined) last.position = history().positionOf(lastLsn);
     return true;
+  }
+
+  #valueOf(renewal: RenewOperation, lsn: number): Value {
+    const value = this.#options.renewedValues.get(renewal);
+    if (value !== undefined) return value;
+    this.#options.feed.batches.refuseCompacted(lsn - 1);
+    throw new ShiplogError('store-failed', `the table lacks the value that the log renews at LSN ${lsn}`);
   }
 }

@@ -66,6 +66,7 @@ export class Watches implements NodeWatches {
       clock,
       history: () => engine.history,
       timeOfDay: engine.timeOfDay,
+      renewedValues: engine.table.renewedValues,
       selection: new KeySelection(request),
       hasValues,
       afterLsn,

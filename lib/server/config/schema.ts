@@ -270,6 +270,12 @@ export const OPTIONS = {
     group: 'log',
     description: 'size of a log file',
   }),
+  logTouchedValues: option({
+    type: flag(),
+    fallback: false,
+    group: 'log',
+    description: 'log every touch with its value, for releases before 0.27',
+  }),
   checkpointOperations: option({
     type: integer(1, 10_000_000),
     fallback: 100_000,

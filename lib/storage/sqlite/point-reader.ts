@@ -10,6 +10,7 @@ import { IdempotencyFilter } from './idempotency-filter.ts';
 import type { RowHints } from './row-hints.ts';
 import { IS_TEXT_ROW, ROW_FIELDS, TEXT_ROW_FIELDS } from './row-columns.ts';
 import type { DueKey } from '../table/store.ts';
+import type { Value } from '../../protocol/value.ts';
 
 export interface PointReaderOptions {
   /** A connection from `openPointReader`. The reader closes it. */
@@ -30,6 +31,7 @@ export class PointReader {
    * Looks up an idempotency record. The statement can't be prepared until the table of these records exists.
    */
   #selectRecord: Statement<[Buffer], IdempotencyRecord> | undefined;
+  #selectRenewed: Statement<[string], Value> | undefined;
   #idempotencyFilter: IdempotencyFilter | undefined;
   /**
    * True if `#idempotencyFilter` has been refreshed from the database in the current read transaction. A
@@ -103,6 +105,17 @@ export class PointReader {
     if (!this.#hasFilterRead) (this.#idempotencyFilter ??= new IdempotencyFilter(this.#database)).catchUp();
     this.#hasFilterRead = true;
     return this.#selectRecord.get(requestId);
+  }
+
+  renewedValue(id: string): Value | undefined {
+    this.#beginReads();
+    if (this.#selectRenewed === undefined) {
+      if (this.#isInSchema.get('renewed') === undefined) return undefined;
+      this.#selectRenewed = this.#database
+        .prepare<[string], Value>('SELECT value FROM renewed WHERE id = ?')
+        .pluck();
+    }
+    return this.#selectRenewed.get(id);
   }
 
   /** Ends the read transaction, so that the next read sees what the writer has just applied. */

@@ -5,6 +5,7 @@
  *   applied  one row: the cluster's id, and the log position up to which `kv` has been updated
  *   epochs   the epoch history up to that position
  *   answers  idempotency records (from format 3 on): see idempotency-table.ts
+ *   renewed  the values that the log's renewals leave out (from format 7 on): see renewed-table.ts
  *
  * All tables change in one transaction, so the rows always match the position (compare etcd#13766).
  *
@@ -32,6 +33,7 @@ const FORMAT = {
   withDeadlines: WRITE_KINDS.expiry.level,
   withAnswers: WRITE_KINDS.answers.level,
   withBinaryValues: WRITE_KINDS.binary.level,
+  withRenewals: WRITE_KINDS.renewals.level,
 } as const;
 
 const TABLES = {
@@ -71,6 +73,11 @@ const ANSWERS = `CREATE TABLE answers(
   outcome TEXT NOT NULL,
   wall_ms INTEGER NOT NULL
 ) STRICT`;
+const RENEWED = {
+  renewed: 'CREATE TABLE renewed(id TEXT NOT NULL, last_lsn INTEGER NOT NULL, value ANY NOT NULL) STRICT',
+  renewed_by_id: 'CREATE UNIQUE INDEX renewed_by_id ON renewed(id)',
+  renewed_by_lsn: 'CREATE INDEX renewed_by_lsn ON renewed(last_lsn)',
+} as const;
 
 /** Creates the tables in an empty database, at LSN 0 of the cluster `clusterId`. */
 export function createSchema(database: Database, clusterId: string): void {
@@ -115,6 +122,18 @@ export function allowBinaryValues(database: Database): void {
   database.pragma(`user_version = ${FORMAT.withBinaryValues}`);
 }
 
+/** Creates the table of renewed values, and raises the file's format version. */
+export function allowRenewals(database: Database): void {
+  if (allowsRenewals(database)) return;
+  allowBinaryValues(database);
+  for (const sql of Object.values(RENEWED)) database.exec(sql);
+  database.pragma(`user_version = ${FORMAT.withRenewals}`);
+}
+
+export function allowsRenewals(database: Database): boolean {
+  return formatOf(database) >= FORMAT.withRenewals;
+}
+
 export function allowsBinaryValues(database: Database): boolean {
   return formatOf(database) >= FORMAT.withBinaryValues;
 }
@@ -150,11 +169,11 @@ export function assertSchema(database: Database, path: string): void {
     );
   }
   const format = formatOf(database);
-  if (format < FORMAT.first || format > FORMAT.withBinaryValues) {
+  if (format < FORMAT.first || format > FORMAT.withRenewals) {
     throw new ShiplogError(
       'data-directory-invalid',
-      `${path} has format ${format}, this version of Shiplog reads up to ${FORMAT.withBinaryValues}: ` +
-        (format > FORMAT.withBinaryValues
+      `${path} has format ${format}, this version of Shiplog reads up to ${FORMAT.withRenewals}: ` +
+        (format > FORMAT.withRenewals
           ? 'run the newer Shiplog that wrote it'
           : 'it was never completely written'),
     );
@@ -172,6 +191,7 @@ export function assertSchema(database: Database, path: string): void {
       ...TABLES,
       ...(format >= FORMAT.withDeadlines && DEADLINE_INDEX),
       ...(format >= FORMAT.withAnswers && { answers: ANSWERS }),
+      ...(format >= FORMAT.withRenewals && RENEWED),
     }),
   );
   const foreign = found.find((entry) => expected.get(entry.name) !== entry.sql);

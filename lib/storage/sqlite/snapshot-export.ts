@@ -1,10 +1,10 @@
 /** Writes a consistent copy of the whole database as one plain file. Runs in its own thread. */
-import type { Database } from 'better-sqlite3';
+import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { createHash } from 'node:crypto';
 import { closeSync, existsSync, openSync, readSync, rmSync, statSync } from 'node:fs';
 import { assert } from '../../base/errors.ts';
 import { keepFewPages, openReader } from './sqlite-connection.ts';
-import { givesSpaceBack, readAppliedRecord } from './schema.ts';
+import { allowsRenewals, givesSpaceBack, readAppliedRecord } from './schema.ts';
 import type { ExportResult } from './store-calls.ts';
 
 const PIECE_BYTES = 1024 * 1024;
@@ -13,10 +13,23 @@ const PIECE_BYTES = 1024 * 1024;
 export function exportSnapshot(database: Database, path: string): ExportResult {
   copyDatabase(database, path);
   try {
+    if (allowsRenewals(database)) removeRenewedValues(path);
     return { sizeBytes: statSync(path).size, ...describe(path) };
   } catch (error) {
     removeCopy(path);
     throw error;
+  }
+}
+
+/** A snapshot comes without the log whose renewals need these values, and must not carry deleted data. */
+function removeRenewedValues(path: string): void {
+  const copy = new SqliteDatabase(path, { fileMustExist: true });
+  try {
+    copy.pragma('synchronous = OFF');
+    copy.pragma('secure_delete = FAST');
+    if (allowsRenewals(copy)) copy.exec('DELETE FROM renewed');
+  } finally {
+    copy.close();
   }
 }
 

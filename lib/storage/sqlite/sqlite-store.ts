@@ -48,6 +48,7 @@ import type {
   TableCopy,
   TableDigest,
   TableRewind,
+  RenewedValueChanges,
 } from '../table/store.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 import { ColdReads } from './cold-reads.ts';
@@ -70,6 +71,7 @@ import type {
 import { errorOf, StoreThread } from './store-thread.ts';
 import { removeVacuumFile } from './table-vacuum.ts';
 import type { UsageSlice, UsageSliceRequest } from '../table/usage-slice.ts';
+import type { Value } from '../../protocol/value.ts';
 
 /**
  * Creates an empty database for `clusterId`, and syncs the file. The caller must sync the directory.
@@ -287,13 +289,23 @@ export class SqliteStore implements Store {
     }
   }
 
-  async apply(batches: readonly Batch[]): Promise<void> {
+  renewedValue(id: string): Value | undefined {
+    try {
+      return this.#reader.renewedValue(id);
+    } catch (error) {
+      throw storeError(error, `can't read from ${this.#path}`);
+    }
+  }
+
+  async apply(batches: readonly Batch[], renewed?: RenewedValueChanges): Promise<void> {
     if (batches.length === 0) return;
     assert(!this.#isApplying, 'apply is called again before it returned');
     const { request, next } = joined(this.#applied, batches, (bytes) => this.#sharedBytes(bytes));
     this.#isApplying = true;
     try {
-      const { digest, freeBytes, writtenBytes } = await this.#earlyFlush.during(this.#applyInWriter(request));
+      const { digest, freeBytes, writtenBytes } = await this.#earlyFlush.during(
+        this.#applyInWriter({ ...request, renewed }),
+      );
       this.#reader.noteApplied();
       this.#applied = next;
       this.#freeBytes = freeBytes;

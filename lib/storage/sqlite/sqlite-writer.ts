@@ -24,6 +24,7 @@ import type { ApplyRequest, EmptyWalRequest } from './store-calls.ts';
 import { BYTES_FIELD, KEYED_ROW_FIELDS, parametersOf } from './row-columns.ts';
 import { RowUpserts } from './row-upserts.ts';
 import { PrefixMeters } from './prefix-meters.ts';
+import { changeRenewedValues } from './renewed-table.ts';
 
 /**
  * How long `emptyWal` waits for readers before it gives up. Single-row reads finish well within this time. A
@@ -187,6 +188,7 @@ export class SqliteWriter {
     try {
       this.#advanceTo(request);
       this.#writeRows(request);
+      if (request.renewed !== undefined) changeRenewedValues(this.#database, request.renewed);
       if (request.epochs !== null) replaceEpochs(this.#database, request.epochs);
       this.#database.exec('COMMIT');
       this.#meters.noteCommit();
@@ -311,6 +313,7 @@ export class SqliteWriter {
       operation.goTo(last.offsets[place]!);
       if (!this.#meters.isEmpty) this.#meter(key, operation, isNew ? undefined : rowIds[place]);
       if (!operation.isPut) {
+        assert(!operation.isRenewal, 'a renewal reached the table without its value');
         if (!isNew) this.#deleteRow(rowIds[place]!);
         continue;
       }

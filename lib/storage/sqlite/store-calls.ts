@@ -4,7 +4,14 @@
  */
 import type { Epoch, LogPoint } from '../../protocol/epoch-history.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
-import type { KeyPageRequest, ListedRange, PrefixSizes, RowsCheck, TableRewind } from '../table/store.ts';
+import type {
+  KeyPageRequest,
+  ListedRange,
+  PrefixSizes,
+  RowsCheck,
+  TableRewind,
+  RenewedValueChanges,
+} from '../table/store.ts';
 import type { AppliedRecord } from './applied-record.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 import type { SentKeyPage } from './key-pages.ts';
@@ -137,6 +144,7 @@ export interface ApplyRequest {
   readonly wallMs: number;
   /** The new epoch history, or null if it is unchanged. */
   readonly epochs: readonly Epoch[] | null;
+  readonly renewed?: RenewedValueChanges | undefined;
 }
 
 export interface EmptyWalRequest {

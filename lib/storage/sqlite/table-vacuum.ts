@@ -20,7 +20,9 @@ import {
   allowBinaryValues,
   allowIdempotencyRecords,
   allowDeadlines,
+  allowRenewals,
   allowsBinaryValues,
+  allowsRenewals,
   createSchema,
   formatOf,
   hasIdempotencyRecords,
@@ -30,6 +32,8 @@ import {
 import { SqliteWriter } from './sqlite-writer.ts';
 import type { ApplyRequest } from './store-calls.ts';
 import { KEYED_ROW_FIELDS, prepareRowInsert } from './row-columns.ts';
+import { keepRenewedValues } from './renewed-table.ts';
+import type { RenewedValue } from '../table/store.ts';
 
 /**
  * A vacuum runs in steps, so that it never delays a transaction by more than a few milliseconds. A step ends
@@ -50,6 +54,8 @@ export class TableVacuum {
   readonly #recordsAfter: Statement<[number, number, number], [lsn: number, ...unknown[]]> | undefined;
   readonly #insertRecord: Statement | undefined;
   #copiedRecordLsn = 0;
+  readonly #renewedAfter: Statement<[string], RenewedValue> | undefined;
+  #copiedRenewedId = '';
   #failure: Error | undefined;
 
   constructor(old: Database, hints: RowHints, idempotencyBounds: IdempotencyBounds) {
@@ -80,6 +86,12 @@ export class TableVacuum {
         .raw();
       this.#insertRecord = this.#new.prepare('INSERT OR IGNORE INTO answers VALUES (?, ?, ?, ?, ?)');
     }
+    if (allowsRenewals(old)) {
+      allowRenewals(this.#new);
+      this.#renewedAfter = old.prepare(
+        'SELECT id, last_lsn AS lastLsn, value FROM renewed WHERE id > ? ORDER BY id',
+      );
+    }
     this.#writer = new SqliteWriter(this.#new, hints, { idempotencyBounds });
   }
 
@@ -109,7 +121,11 @@ export class TableVacuum {
       length += row.key.length + row.value.length;
       if (rows === STEP_ROWS_MAX || length >= STEP_LENGTH_MAX) break;
     }
-    const hasMore = rows === STEP_ROWS_MAX || length >= STEP_LENGTH_MAX || this.#copyIdempotencyRecords();
+    const hasMore =
+      rows === STEP_ROWS_MAX ||
+      length >= STEP_LENGTH_MAX ||
+      this.#copyIdempotencyRecords() ||
+      this.#copyRenewedValues();
     this.#new.exec('COMMIT');
     return hasMore;
   }
@@ -120,6 +136,20 @@ export class TableVacuum {
     for (const record of records) this.#insertRecord!.run(...record);
     this.#copiedRecordLsn = records.at(-1)?.[0] ?? this.#beganLsn;
     return records.length === STEP_ROWS_MAX;
+  }
+
+  /** Copies the next slice of renewed values, and returns whether more may remain. */
+  #copyRenewedValues(): boolean {
+    const values: RenewedValue[] = [];
+    let length = 0;
+    for (const renewed of this.#renewedAfter?.iterate(this.#copiedRenewedId) ?? []) {
+      values.push(renewed);
+      this.#copiedRenewedId = renewed.id;
+      length += renewed.value.length;
+      if (length >= STEP_LENGTH_MAX) break;
+    }
+    if (values.length > 0) keepRenewedValues(this.#new, values);
+    return length >= STEP_LENGTH_MAX;
   }
 
   /**

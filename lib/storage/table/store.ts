@@ -177,11 +177,14 @@ export interface Store {
 
   /**
    * Applies whole batches in one transaction, including any change to the epoch history. The batches must be
-   * in LSN order and start directly after `applied`. Calls must not overlap.
+   * in LSN order, start directly after `applied`, and hold no renewals. Calls must not overlap.
    * @throws ShiplogError `store-failed`.
    * @throws DiskFullError, after which the same call may be retried.
    */
-  apply(batches: readonly Batch[]): Promise<void>;
+  apply(batches: readonly Batch[], renewed?: RenewedValueChanges): Promise<void>;
+
+  /** Returns a value that `apply` was given to keep. Snapshots leave these values out. */
+  renewedValue(id: string): Value | undefined;
 
   /** The number of bytes that the last transaction wrote to the disk, if the store can tell. */
   readonly lastWrittenBytes?: number;
@@ -313,4 +316,18 @@ export interface Store {
    * and its caller gets an error.
    */
   close(options?: { readonly isProcessEnding: boolean }): Promise<void>;
+}
+
+/** A value that the log's renewals leave out. See renewed-values.ts. */
+export interface RenewedValue {
+  readonly id: string;
+  readonly value: Value;
+  /** The LSN of the value's last renewal. */
+  readonly lastLsn: number;
+}
+
+export interface RenewedValueChanges {
+  readonly values: readonly RenewedValue[];
+  /** The log up to this LSN is gone, so the store may drop the values that were not renewed after it. */
+  readonly removedThroughLsn: number;
 }

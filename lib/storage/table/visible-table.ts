@@ -28,6 +28,8 @@ import { RowCache } from './row-cache.ts';
 import { StepTimer } from './step-timer.ts';
 import type { Backlog } from '../write-throttle.ts';
 import type { DueKey, Store, TableDigest } from './store.ts';
+import { RenewedValues } from './renewed-values.ts';
+import { WRITE_KINDS } from '../../protocol/write-level.ts';
 
 export interface VisibleTableOptions {
   readonly store: Store;
@@ -79,6 +81,7 @@ const COMMON_END_MS = 1_000;
 export class VisibleTable implements Backlog {
   readonly visible: Watermark;
   readonly applied: Watermark;
+  readonly renewedValues: RenewedValues;
   readonly #options: VisibleTableOptions;
   /**
    * The buffers of operations that the store has not applied yet, oldest first. New batches go into the last
@@ -120,6 +123,7 @@ export class VisibleTable implements Backlog {
   #stoppedAtMs: number | undefined;
   readonly #stopping = new AbortController();
   #failure: Error | undefined;
+  #hasMissedBatch = false;
   /** The error of the last transaction if it failed on a full disk. Otherwise undefined. */
   #fullDisk: ShiplogError | undefined;
   /** Fires when the loop that applies logged operations to SQLite ends. `stop` waits for this. */
@@ -137,6 +141,7 @@ export class VisibleTable implements Backlog {
       () => options.time.nowMs(),
       (rowCount) => options.metrics.rowsEvicted.increment(rowCount),
     );
+    this.renewedValues = new RenewedValues(options.store, (key) => this.storedRow(key));
     this.#transactionTimer = new StepTimer(options.clock);
     this.#writeLevel = options.store.writeLevel;
     this.visible = new Watermark('visible', options.store.applied.lsn);
@@ -284,7 +289,8 @@ export class VisibleTable implements Backlog {
    * the log.
    */
   show(batches: readonly Batch[]): void {
-    for (const batch of batches) {
+    for (const logged of batches) {
+      const batch = this.#expand(logged);
       const isCommonEnd = this.#isCommonEnd(batch);
       if (isCommonEnd) this.#buffersToCommonEnd = this.#pending.length;
       const newest = this.#pending.at(-1)!;
@@ -295,6 +301,20 @@ export class VisibleTable implements Backlog {
     this.#options.time.advanceTo(this.#newestWallMs);
     this.visible.advance(batches.at(-1)!.lastLsn);
     this.#startApplying();
+  }
+
+  /** Gives a batch's renewals their values. If the store can't be read, no later batch may be shown either. */
+  #expand(logged: Batch): Batch {
+    if (this.#hasMissedBatch) throw this.#failure!;
+    try {
+      const batch = this.renewedValues.expand(logged);
+      if (batch !== logged) this.#writeLevel = Math.max(this.#writeLevel, WRITE_KINDS.renewals.level);
+      return batch;
+    } catch (error) {
+      this.#hasMissedBatch = true;
+      this.#fail(error);
+      throw error;
+    }
   }
 
   /**
@@ -442,7 +462,9 @@ export class VisibleTable implements Backlog {
     for (const rows of this.#pending) {
       if (rows.isEmpty || this.#failure !== undefined || clock.monotonicMs() > endMs) return;
       try {
-        await store.apply(rows.unapplied);
+        const batches = rows.unapplied;
+        await store.apply(batches, this.renewedValues.changesThrough(batches.at(-1)?.lastLsn ?? 0));
+        this.renewedValues.noteApplied(store.applied.lsn);
       } catch (error) {
         logger.warn('the table stays behind the log until the next start', { reason: messageOf(error) });
         return;
@@ -459,7 +481,10 @@ export class VisibleTable implements Backlog {
     this.#delay?.cancel();
     this.#delay = undefined;
     this.#isApplying = true;
-    this.#applyAll().catch((error: unknown) => this.#fail(error));
+    this.#applyAll().catch((error: unknown) => {
+      this.#becomeIdle();
+      this.#fail(error);
+    });
   }
 
   /** True if operations are pending and should be applied now, without waiting for more. */
@@ -496,7 +521,6 @@ export class VisibleTable implements Backlog {
    */
   #fail(error: unknown): void {
     this.#failure = error instanceof Error ? error : new Error(messageOf(error));
-    this.#becomeIdle();
     this.#progress.fire();
     this.#options.onFailed(error);
   }
@@ -605,7 +629,8 @@ export class VisibleTable implements Backlog {
         const batches = this.#upToDigest(firstBatches(unapplied, this.#plan.transactionBytesMax));
         const startedMs = clock.monotonicMs();
         this.#transactionTimer.start();
-        await store.apply(batches);
+        await store.apply(batches, this.renewedValues.changesThrough(batches.at(-1)!.lastLsn));
+        this.renewedValues.noteApplied(store.applied.lsn);
         const durationMs = clock.monotonicMs() - startedMs;
         this.#transactionTimer.finish(durationMs);
         this.#fullDisk = undefined;

@@ -21,6 +21,7 @@ import type { Value } from '../../protocol/value.ts';
 import { SegmentReader } from '../wal/segment-reader.ts';
 import type { Segment } from '../wal/segment.ts';
 import type { FindingList } from './finding.ts';
+import type { PutOperation, RenewOperation } from '../../protocol/operation.ts';
 
 /**
  * A long log is verified in several passes, each for about this many operations. A pass needs about 300 MiB
@@ -125,12 +126,13 @@ async function readLastWrites(
           const lsn = record.header.firstLsn + index;
           switch (operation.kind) {
             case 'put':
+            case 'renew':
               if (isInPass(operation.key)) {
                 lastWrites.set(operation.key, {
                   lsn,
                   expiresAtMs: operation.expiresAtMs ?? null,
                   isDelete: false,
-                  valueHash: comparesValues ? hashOf(operation.value) : undefined,
+                  valueHash: comparesValues ? hashOfWritten(operation) : undefined,
                 });
               }
               break;
@@ -224,6 +226,11 @@ function whyNotLast(row: Row, last: LastWrite): string | undefined {
 
 function expiryOf({ expiresAtMs }: Pick<LastWrite, 'expiresAtMs'>): string {
   return expiresAtMs === null ? 'never expires' : `expires at ${formatDeadline(expiresAtMs)}`;
+}
+
+function hashOfWritten(operation: PutOperation | RenewOperation): number {
+  if (operation.kind === 'put') return hashOf(operation.value);
+  return Buffer.from(operation.valueHash, 'hex').readUIntBE(0, VALUE_HASH_BYTES);
 }
 
 function hashOf(value: Value): number {

@@ -13,6 +13,7 @@ import { formatOf } from '../../../lib/storage/sqlite/schema.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { ArchivedLog, failureOf, put, signal, time } from '../archived-log.ts';
 import { EVERY_BYTE } from '../../support/binary-values.ts';
+import { hashOfValue } from '../../../lib/protocol/renewal.ts';
 
 describe('an archive with two epochs and two snapshots', () => {
   let environment: ReturnType<typeof createRealEnvironment>;
@@ -78,6 +79,23 @@ describe('an archive with two epochs and two snapshots', () => {
         .and.eql(shares.toSorted((one, other) => one - other));
       expect(shares.at(-1)).to.equal(1);
       await expectRestored(23);
+    });
+
+    it('takes the values of renewals from the snapshot and from the log', async () => {
+      log.write([{ kind: 'put', key: 'binary', value: EVERY_BYTE }]);
+      const rows = log.rowsAt(log.lsn).filter(({ value }) => value.length > 0);
+      log.write(
+        rows.map(({ key, value }) => ({
+          kind: 'renew',
+          key,
+          valueBytes: Buffer.byteLength(value),
+          valueHash: hashOfValue(value),
+          expiresAtMs: 7,
+        })),
+      );
+      log.putLog(33, log.lsn);
+      await restore();
+      await expectRestored(log.lsn);
     });
 
     it('restores a position inside a frame', async () => {

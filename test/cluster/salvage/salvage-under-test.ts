@@ -82,6 +82,7 @@ export class SalvageUnderTest {
       dataDirectory: DATA_DIRECTORY,
       clusterId: CLUSTER_ID,
       nodeId: NODE_ID,
+      renewedValues: { get: () => undefined },
       forkLsn,
       generation: 'gen-000001',
       writtenAtMs: 1_700_000_000_000,

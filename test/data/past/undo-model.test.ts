@@ -44,7 +44,8 @@ class Model {
         for (const batch of batches) {
           for (const [index, operation] of operationsOf(batch).entries()) {
             const lsn = batch.firstLsn + index;
-            if ('key' in operation) this.#log.set(lsn, { lsn, wallMs: batch.wallMs, operation });
+            if (operation.kind !== 'put' && operation.kind !== 'delete') continue;
+            this.#log.set(lsn, { lsn, wallMs: batch.wallMs, operation });
           }
         }
       });

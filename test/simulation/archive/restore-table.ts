@@ -26,9 +26,9 @@ export async function restoreTable(options: ReaderOptions, moment: Moment): Prom
     for (const [index, operation] of operationsOf(batch).entries()) {
       lsn = batch.firstLsn + index;
       if (operation.kind === 'delete') table.delete(operation.key);
-      if (operation.kind !== 'put') continue;
+      if (operation.kind !== 'put' && operation.kind !== 'renew') continue;
       table.set(operation.key, {
-        value: labelOf(operation.value),
+        value: operation.kind === 'put' ? labelOf(operation.value) : table.get(operation.key)!.value,
         lsn,
         expiresAtMs: operation.expiresAtMs ?? null,
       });

@@ -106,7 +106,7 @@ function judgeInLog(batch: SentBatch, lineages: Lineages): readonly Violation[] 
         'it was to be a frame of ' +
           `${expected.map(({ record }) => textOf(operationOf(record))).join(' ')}, ` +
           'its first operation is in one of ' +
-          `${frame.map(({ operation }) => ('key' in operation ? textOf(operation) : operation.kind)).join(' ')} ` +
+          `${frame.map(({ operation }) => ('key' in operation && operation.kind !== 'renew' ? textOf(operation) : operation.kind)).join(' ')} ` +
           `from LSN ${frame[0]!.lsn} on: ${described(batch)}`,
         ...batch,
       ),
@@ -339,7 +339,9 @@ function operationOf({ key, value }: MutationRecord): DataOperation {
 }
 
 function isOperationOf(record: MutationRecord, operation: LoggedOperation['operation']): boolean {
-  return 'key' in operation && textOf(operation) === textOf(operationOf(record));
+  return (
+    'key' in operation && operation.kind !== 'renew' && textOf(operation) === textOf(operationOf(record))
+  );
 }
 
 function textOf(operation: DataOperation): string {

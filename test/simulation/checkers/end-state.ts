@@ -10,7 +10,13 @@ import { labelOf, valueOfLabel } from '../value-label.ts';
 import { violation } from './describe-record.ts';
 import type { Lineages } from './lineages.ts';
 
-type Table = NodeEnd['table'];
+interface Row {
+  readonly value: string;
+  readonly lsn: number;
+  readonly expiresAtMs?: number | undefined;
+}
+
+type Table = ReadonlyMap<string, Row>;
 
 export function checkEndState(_records: readonly HistoryRecord[], lineages: Lineages): CheckReport {
   const { log, nodes } = lineages.truth;
@@ -33,7 +39,7 @@ export function checkEndState(_records: readonly HistoryRecord[], lineages: Line
 }
 
 function foldLog(lineages: Lineages): { readonly table: Table; readonly violations: Violation[] } {
-  const table = new Map<string, { readonly value: string; readonly lsn: number }>();
+  const table = new Map<string, Row>();
   const violations: Violation[] = [];
   let epochId: string | undefined;
   for (const [index, { lsn, epochId: ownEpochId, operation }] of lineages.truth.log.entries()) {
@@ -58,7 +64,9 @@ function foldLog(lineages: Lineages): { readonly table: Table; readonly violatio
       );
     }
     epochId = ownEpochId;
-    if (operation.kind === 'put') table.set(operation.key, { value: labelOf(operation.value), lsn });
+    if (operation.kind === 'put') {
+      table.set(operation.key, { value: labelOf(operation.value), lsn, expiresAtMs: operation.expiresAtMs });
+    }
     if (operation.kind === 'delete' && !table.delete(operation.key)) {
       violations.push(violation('log-broken', `LSN ${lsn} deletes ${operation.key}, which was not there`));
     }
@@ -144,6 +152,7 @@ function isSame(one: LoggedOperation, other: LoggedOperation): boolean {
 /**
  * SHA-256 over the rows by their keys' bytes: lengths as u32, key, value, LSN as u64, big endian. Written a
  * second time here: a checker that asked the node's own code could not find a mistake in it.
+ * A deadline follows as u64, and sets the highest bit of the LSN.
  */
 export function digestOf(table: Table): string {
   const hash = createHash('sha256');
@@ -151,14 +160,16 @@ export function digestOf(table: Table): string {
     key: Buffer.from(key),
     value: Buffer.from(valueOfLabel(row.value)),
     lsn: row.lsn,
+    expiresAtMs: row.expiresAtMs,
   }));
-  for (const { key, value, lsn } of rows.sort((a, b) => Buffer.compare(a.key, b.key))) {
+  for (const { key, value, lsn, expiresAtMs } of rows.sort((a, b) => Buffer.compare(a.key, b.key))) {
     hash
       .update(uint32(key.length))
       .update(key)
       .update(uint32(value.length))
       .update(value)
-      .update(uint64(lsn));
+      .update(uint64(expiresAtMs === undefined ? lsn : BigInt(lsn) + 2n ** 63n));
+    if (expiresAtMs !== undefined) hash.update(uint64(expiresAtMs));
   }
   return hash.digest('hex');
 }
@@ -169,7 +180,7 @@ function uint32(number: number): Buffer {
   return bytes;
 }
 
-function uint64(number: number): Buffer {
+function uint64(number: number | bigint): Buffer {
   const bytes = Buffer.alloc(8);
   bytes.writeBigUInt64BE(BigInt(number));
   return bytes;

@@ -400,12 +400,12 @@ describe('SqliteStore', () => {
   it('refuses a newer format and says what to do', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const database = new SqliteDatabase(path);
-    database.pragma('user_version = 6');
+    database.pragma('user_version = 8');
     database.close();
     const error = await refusal(path);
     expect(isShiplogError(error, 'data-directory-invalid')).to.equal(true);
     expect(error.message).to.match(
-      /has format 6, this version of Shiplog reads up to 5: run the newer Shiplog/,
+      /has format 8, this version of Shiplog reads up to 7: run the newer Shiplog/,
     );
   });
 

@@ -133,6 +133,25 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       await copy.close();
     });
 
+    it('keeps a renewed value until its last renewal has left the log, but not in a snapshot', async () => {
+      const text = { id: 'text', value: '\ufeff1\0ü', lastLsn: 1 };
+      const values = [text, { id: 'binary', value: EVERY_BYTE, lastLsn: 1 }];
+      const keptIn = (each: Store): unknown[] => values.map(({ id }) => each.renewedValue(id));
+      await store.apply([log.beginEpoch(1)], { values, removedThroughLsn: 0 });
+      await store.close();
+      store = await fixture.open();
+      expect([store.writeLevel, ...keptIn(store)]).to.deep.equal([7, text.value, EVERY_BYTE]);
+      await store.apply([log.write(put('k', 'v'))], {
+        values: [{ ...text, lastLsn: 2 }],
+        removedThroughLsn: 1,
+      });
+      expect(keptIn(store)).to.deep.equal([text.value, undefined]);
+      const copy = await fixture.openSnapshot((await store.exportSnapshot(fixture.newPath())).path);
+      const found = [copy.writeLevel, ...keptIn(copy)];
+      await copy.close();
+      expect(found).to.deep.equal([7, undefined, undefined]);
+    });
+
     it('returns binary values as Buffers on every path, and text that replaces them as text', async () => {
       const bytes = range(128).map((index) => put(`byte ${index}`, Buffer.from([0x80 + index])));
       await store.apply([log.beginEpoch(1), log.write(put('now text', BINARY), put('now binary', 'a'))]);

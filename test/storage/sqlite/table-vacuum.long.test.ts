@@ -124,6 +124,18 @@ describe('a table that an earlier release made', () => {
     ]);
   });
 
+  it('takes renewed values along', async () => {
+    const values = range(3).map((index) => ({
+      id: `${index}`,
+      value: 'x'.repeat(600_000),
+      lastLsn: log.lsn,
+    }));
+    await store.apply([log.write(put('k', 'v'))], { values, removedThroughLsn: 0 });
+    while (await store.vacuum());
+    expect(store.givesSpaceBack).to.equal(true);
+    expect(values.every(({ id, value }) => store.renewedValue(id) === value)).to.equal(true);
+  });
+
   it('takes the answers to requests along', async () => {
     const ids = range(3_000).map((index) => index.toString(16).padStart(32, '0'));
     const write = async (some: readonly string[]): Promise<void> =>

@@ -122,6 +122,7 @@ export function expectSameBatches(batches: readonly Batch[], decoded: DecodedLog
 export function inWordsOfTheSecondDecoder(operation: Operation): DecodedOperation {
   switch (operation.kind) {
     case 'put':
+    case 'renew':
     case 'delete':
     case 'answer':
       return operation;

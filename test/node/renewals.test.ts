@@ -1,0 +1,191 @@
+import { expect } from 'chai';
+import { LIMITS } from '../../lib/base/limits.ts';
+import { executeBatch } from '../../lib/data/write-api.ts';
+import { operationsOf } from '../../lib/protocol/operation-codec.ts';
+import type { Operation } from '../../lib/protocol/operation.ts';
+import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
+import { ForkedPair } from '../cluster/bootstrap/forked-pair.ts';
+import { untilEqual } from '../cluster/failover/three-nodes.ts';
+import { ArchivingCluster, del, engineOf, put } from '../data/past/archiving-cluster.ts';
+import { readSalvage } from '../scenarios/journal.ts';
+import { executeSingle } from '../support/execute.ts';
+import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
+
+const LARGE = 'ü'.repeat(150);
+const TOUCH = { kind: 'touch', key: 'k', expiry: { ttlMs: 86_400_000 } } as const;
+const PERSIST = { ...TOUCH, expiry: undefined };
+
+describe('a touch of a large value', () => {
+  let cluster: MemoryCluster;
+  afterEach(() => cluster.stopAll());
+
+  /** Writes one operation or a batch, and returns what the log has got. */
+  async function write(machine: Machine, ...operations: RequestedOperation[]): Promise<Operation[]> {
+    const logged: Operation[] = [];
+    const stop = engineOf(machine).committer.onCommitted((all) => logged.push(...all.flatMap(operationsOf)));
+    const { writes } = machine.node;
+    const batch = operations.map((operation) => ({ operation, condition: {} }));
+    await cluster.clock.until<unknown>(
+      batch.length === 1 ? executeSingle(writes, operations[0]!, {}) : executeBatch(writes, batch),
+    );
+    stop();
+    return logged;
+  }
+
+  const kindsOf = async (machine: Machine, ...operations: RequestedOperation[]): Promise<string> =>
+    (await write(machine, ...operations)).map(({ kind }) => kind).join(' ');
+
+  async function start(...options: Parameters<typeof ArchivingCluster.start>): Promise<ArchivingCluster> {
+    const started = await ArchivingCluster.start(...options);
+    cluster = started;
+    await started.write(put('k', LARGE));
+    return started;
+  }
+
+  it('leaves the value out, unless that is small or from the same frame', async () => {
+    const { primary, replica } = await start();
+    expect(await kindsOf(primary, TOUCH, PERSIST, put('k', `${LARGE}!`), TOUCH)).to.equal(
+      'renew renew put put',
+    );
+    expect(await kindsOf(primary, PERSIST)).to.equal('renew');
+    await untilEqual(cluster, primary, replica);
+    expect(engineOf(replica).table.get('k')).to.include({ value: `${LARGE}!`, expiresAtMs: null });
+    await write(primary, put('k', 'small'));
+    expect(await kindsOf(primary, TOUCH)).to.equal('put');
+  });
+
+  it('logs the value once more in each epoch and segment, and forgets it with the log', async () => {
+    const pair = await start();
+    await pair.promote();
+    expect(await kindsOf(pair.primary, TOUCH)).to.equal('put');
+    const [renewal] = (await write(pair.primary, TOUCH)).filter((each) => each.kind === 'renew');
+    await pair.outgrowLog();
+    expect(await kindsOf(pair.primary, TOUCH)).to.equal('put');
+    await cluster.clock.advance(2_000);
+    expect(engineOf(pair.primary).table.renewedValues.get(renewal!)).to.equal(undefined);
+  });
+
+  it('logs the value with logTouchedValues', async () => {
+    const { primary } = await start({ node: { logTouchedValues: true } });
+    expect(await kindsOf(primary, TOUCH)).to.equal('put');
+  });
+
+  it('logs the value while a member is older, and refuses that release afterwards', async () => {
+    let level = '6';
+    cluster = new MemoryCluster(
+      1,
+      (node) => (request) =>
+        handlerOf(node)({ ...request, headers: { ...request.headers, 'shiplog-write-level': level } }),
+    );
+    const a = cluster.machine('a');
+    const b = cluster.machine('b', { follow: a.url });
+    await a.start();
+    await write(a, put('k', LARGE));
+    await b.start();
+    await cluster.clock.untilTrue(() => a.node.report.status().members.length === 2);
+    await b.stop();
+    expect(await kindsOf(a, TOUCH)).to.equal('put');
+    level = '7';
+    await b.start();
+    await untilEqual(cluster, a, b);
+    expect(await kindsOf(a, TOUCH)).to.equal('renew');
+    await b.stop();
+    level = '6';
+    await b.start();
+    await cluster.clock.advance(2_000);
+    expect(JSON.stringify(b.node.report.status())).to.include('renewals without their values');
+  });
+
+  it('gives unknown followers time to reconnect before the first renewal', async () => {
+    cluster = new MemoryCluster();
+    const a = cluster.machine('a');
+    await a.start();
+    await write(a, put('k', LARGE));
+    await a.stop();
+    await a.start();
+    expect(await kindsOf(a, TOUCH)).to.equal('put');
+    await cluster.clock.advance(LIMITS.firstRenewalDelayMs);
+    expect(await kindsOf(a, TOUCH)).to.equal('renew');
+  });
+
+  it('shows its value in watch and history after an overwrite, on a node that never had the put', async () => {
+    const pair = await start({ archive: null });
+    const { primary } = pair;
+    await cluster.clock.advance(5_000);
+    const late = cluster.machine('late', { follow: primary.url });
+    await late.start();
+    await untilEqual(cluster, primary, late);
+    const position = primary.node.reads.visiblePosition();
+    expect(engineOf(late).wal.start.lsn).to.equal(position.lsn);
+    expect(await kindsOf(primary, TOUCH, put('k', 'next'))).to.equal('renew put');
+    await untilEqual(cluster, primary, late);
+    await late.stop();
+    await late.start();
+    await untilEqual(cluster, primary, late);
+
+    const watching = new AbortController();
+    const request = { prefixes: [], keys: ['k'], start: position, hasValues: true };
+    const watch = await cluster.clock.until(late.node.watches.open(request, watching.signal));
+    // The first event only confirms the position.
+    await cluster.clock.until(watch.next(1_000));
+    const events = await cluster.clock.until(watch.next(1_000));
+    watching.abort(new Error('enough'));
+    expect(events.map(({ value }) => String(value))).to.deep.equal([LARGE, 'next']);
+    expect(events[0]!.expiresAtMs).to.be.a('number');
+    expect((await pair.history({ key: 'k' }, late)).entries[1]).to.include({ type: 'set', value: LARGE });
+  });
+
+  for (const source of ['log', 'snapshot']) {
+    it(`gets its value from the archived ${source} for history and undo`, async () => {
+      const pair = await start(source === 'log' ? {} : { archive: { retentionMs: 140_000 } });
+      const { primary } = pair;
+      if (source === 'snapshot') await cluster.clock.advance(30_000);
+      expect(await kindsOf(primary, PERSIST, TOUCH)).to.equal('renew renew');
+      const { expiresAtMs } = engineOf(primary).table.get('k')!;
+      const to = pair.now;
+      await pair.write(del('k'));
+      await pair.outgrowLog();
+      await pair.outgrowLog();
+      const { entries } = await pair.history({ key: 'k' });
+      expect(entries.map((each) => ('value' in each ? each.value : each.type))).to.deep.equal([
+        'delete',
+        LARGE,
+        LARGE,
+        LARGE,
+      ]);
+      await pair.undo({ to });
+      expect(engineOf(primary).table.get('k')).to.include({ value: LARGE, expiresAtMs });
+    });
+  }
+
+  it('is salvaged with its value, and survives a crash in the rewind', async () => {
+    const pair = new ForkedPair();
+    const { a, b } = pair;
+    ({ cluster } = pair);
+    await pair.writeShared();
+    await write(a, put('k', LARGE));
+    await untilEqual(cluster, a, b);
+    cluster.network.partition(a.url, b.url);
+    expect(await kindsOf(a, TOUCH)).to.equal('renew');
+    await pair.failOver();
+    expect([await kindsOf(b, TOUCH), await kindsOf(b, PERSIST)]).to.deep.equal(['put', 'renew']);
+
+    const rewind = a.stores.rewind.bind(a.stores);
+    const rewound = Promise.withResolvers<void>();
+    a.stores.rewind = async (...args) => {
+      a.stores.rewind = rewind;
+      rewound.resolve(await rewind(...args));
+      await new Promise(() => {});
+    };
+    cluster.network.heal();
+    await cluster.clock.until(rewound.promise);
+    a.kill();
+    cluster.network.partition(a.url, b.url);
+    await a.start();
+    await cluster.clock.advance(2_000);
+    cluster.network.heal();
+    await pair.expectEqual();
+    expect(pair.asked).not.to.include('/snapshot');
+    expect((await readSalvage(a))[0]!.writes[0]).to.include({ key: 'k', value: LARGE });
+  });
+});
