@@ -44,6 +44,16 @@ const STYLES = [
   { light: '#6f3fb5', dark: '#d2a8ff', shape: 'diamond' },
 ] as const;
 
+/** Draws several charts in one picture, one below the other. */
+export function renderCharts(charts: readonly Chart[]): string {
+  const panels = charts.map(
+    (chart, index) =>
+      `<svg y="${index * HEIGHT}" width="${WIDTH}" height="${HEIGHT}">\n${renderChart(chart)}</svg>\n`,
+  );
+  const viewBox = `0 0 ${WIDTH} ${charts.length * HEIGHT}`;
+  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="${viewBox}">\n${panels.join('')}</svg>\n`;
+}
+
 /**
  * @throws Error for a chart that can't be drawn: nothing to show, too many lines, or zero on a logarithmic
  * axis.

@@ -6,6 +6,7 @@ import { cpuSeconds, proportionalBytes, withChildren } from '../process-figures.
 import { restAfterWrites } from '../rounds.ts';
 import type { Rig } from '../rows/rig.ts';
 import { type Pair, startPeerPair, startPostgresPair, startShiplogPair } from './pairs.ts';
+import { assertSlowSyncs, buildSlowSyncLauncher } from './slow-sync.ts';
 
 export const VALUE_BYTES = 300;
 const KEYS_MAX = 20_000;
@@ -43,19 +44,16 @@ export interface DeployedResult {
   readonly atRest: readonly { readonly label: string; readonly coreShare: number; readonly bytes: number }[];
   /** The samples, in the order of their rounds. */
   readonly samples: readonly Sample[];
+  /** The samples with slower syncs. There are none on a machine without a C compiler. */
+  readonly slowSamples: readonly Sample[];
 }
 
 export async function measureDeployed(rig: Rig): Promise<DeployedResult> {
-  rig.options.onStep('starting the pairs');
-  const pairs = [
-    await startShiplogPair(rig, 'http'),
-    await startShiplogPair(rig, 'https'),
-    await startPeerPair(rig),
-  ];
-  if (isOnPath('postgres')) pairs.push(await startPostgresPair(rig));
-  else rig.options.onStep('leaving out PostgreSQL: postgres is not on the PATH');
+  const pairs = await startPairs(rig);
   const atRest = await measureRest(pairs, 5 * rig.options.seconds);
-  return { atRest, ...(await measureLoads(rig, pairs, LOADS)) };
+  const { keys, samples } = await measureLoads(rig, pairs, LOADS);
+  await rig.stopAll();
+  return { atRest, keys, samples, slowSamples: await measureSlowSyncs(rig) };
 }
 
 /** Fills the stores, which also warms them up, and lets them take turns at each load. */
@@ -63,7 +61,7 @@ export async function measureLoads(
   rig: Rig,
   pairs: readonly Pair[],
   loads: readonly Load[],
-): Promise<Omit<DeployedResult, 'atRest'>> {
+): Promise<Pick<DeployedResult, 'keys' | 'samples'>> {
   const { seconds } = rig.options;
   const keys = Math.min(rig.options.keys, KEYS_MAX);
   for (const { target } of pairs) {
@@ -86,6 +84,28 @@ export async function measureLoads(
     return samples;
   });
   return { keys, samples: rounds.flat() };
+}
+
+async function startPairs(rig: Rig, launcher: readonly string[] = []): Promise<readonly Pair[]> {
+  rig.options.onStep('starting the pairs');
+  const pairs = [
+    await startShiplogPair(rig, 'http', launcher),
+    await startShiplogPair(rig, 'https', launcher),
+    await startPeerPair(rig, launcher),
+  ];
+  if (isOnPath('postgres')) pairs.push(await startPostgresPair(rig, launcher));
+  else rig.options.onStep('leaving out PostgreSQL: postgres is not on the PATH');
+  return pairs;
+}
+
+async function measureSlowSyncs(rig: Rig): Promise<readonly Sample[]> {
+  if (!isOnPath('gcc')) {
+    rig.options.onStep('leaving out the slower disk: gcc is not on the PATH');
+    return [];
+  }
+  const pairs = await startPairs(rig, buildSlowSyncLauncher(rig.directory));
+  for (const pair of pairs) assertSlowSyncs(pair);
+  return (await measureLoads(rig, pairs, WRITER_LOADS)).samples;
 }
 
 async function measureRest(pairs: readonly Pair[], seconds: number): Promise<DeployedResult['atRest']> {

@@ -1,6 +1,9 @@
-/** Starts pairs of servers that sync every write on both machines before they answer it. */
+/**
+ * Starts pairs of servers that sync every write on both machines before they answer it. A `launcher` is a
+ * prefix for each server's command.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { chmodSync, mkdirSync, readFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort } from '../../support/free-port.ts';
 import type { GeneratedLoad } from '../generated-load.ts';
@@ -20,6 +23,7 @@ export interface Pair {
 export async function startShiplogPair(
   rig: Rig,
   scheme: 'http' | 'https',
+  launcher: readonly string[] = [],
 ): Promise<Pair & { readonly replicaUrl: string }> {
   const folder = rig.newPath('cluster');
   const ports = { a: await freePort(), b: await freePort() };
@@ -45,7 +49,7 @@ export async function startShiplogPair(
       ...(scheme === 'https' ? tls : []),
       ...(name === 'b' ? ['--follow', url] : []),
     ];
-    const node = rig.start(command, undefined);
+    const node = rig.start([...launcher, ...command], undefined);
     await node.readyUrl();
     pids.push(node.pid);
   }
@@ -69,12 +73,13 @@ export async function startShiplogPair(
   };
 }
 
-export async function startPeerPair(rig: Rig): Promise<Pair> {
+export async function startPeerPair(rig: Rig, launcher: readonly string[] = []): Promise<Pair> {
   const port = await freePort();
   const command = [...peerCommand(rig.newPath('peer'), port), '--repl-diskless-sync-delay', '0'];
-  const primary = rig.start(command, undefined);
+  const primary = rig.start([...launcher, ...command], undefined);
   await primary.said(PEER_READY);
-  const replica = rig.start(peerCommand(rig.newPath('peer'), await freePort(), port), undefined);
+  const replicaCommand = peerCommand(rig.newPath('peer'), await freePort(), port);
+  const replica = rig.start([...launcher, ...replicaCommand], undefined);
   await replica.said(/Finished with success/i);
   return {
     label: storeLabel('peer'),
@@ -83,11 +88,10 @@ export async function startPeerPair(rig: Rig): Promise<Pair> {
   };
 }
 
-export async function startPostgresPair(rig: Rig): Promise<Pair> {
+export async function startPostgresPair(rig: Rig, launcher: readonly string[] = []): Promise<Pair> {
   // PostgreSQL refuses to run as root.
   const asUser = process.getuid!() === 0 ? ['setpriv', '--reuid', 'nobody'] : [];
-  const folder = join(rig.directory, 'postgres');
-  mkdirSync(folder);
+  const folder = mkdtempSync(join(rig.directory, 'postgres-'));
   chmodSync(rig.directory, 0o711);
   chmodSync(folder, 0o777);
   const run = (...command: string[]): string =>
@@ -95,7 +99,7 @@ export async function startPostgresPair(rig: Rig): Promise<Pair> {
   const start = (name: string, port: number): number => {
     const place = ['-D', join(folder, name), '-h', '127.0.0.1', '-p', String(port), '-k', ''];
     const synchronous = ['--synchronous_standby_names=*', '--synchronous_commit=remote_apply'];
-    return rig.start([...asUser, 'postgres', ...place, ...synchronous], undefined).pid;
+    return rig.start([...asUser, ...launcher, 'postgres', ...place, ...synchronous], undefined).pid;
   };
   const port = await freePort();
   const login = `--dbname=postgresql://postgres@127.0.0.1:${port}`;

@@ -2,12 +2,13 @@ import { MIB } from '../../../lib/base/limits.ts';
 import { ms, table, whole, withRange } from '../markdown.ts';
 import { PEER, storeLabel } from '../peer.ts';
 import { median } from '../statistics.ts';
-import { renderChart } from '../svg-chart.ts';
+import { type Chart, renderCharts } from '../svg-chart.ts';
 import { type DeployedResult, type Load, type Sample, VALUE_BYTES, WRITER_LOADS } from './measure.ts';
+import { SYNC_DELAY_MS } from './slow-sync.ts';
 
 export const CHART_FILE = 'two-disks.svg';
 
-export function renderDeployed({ keys, atRest, samples }: DeployedResult): readonly string[] {
+export function renderDeployed({ keys, atRest, samples, slowSamples }: DeployedResult): readonly string[] {
   const restRows = atRest.map(({ label, coreShare, bytes }) => [
     label,
     `${(100 * coreShare).toFixed(1)} %`,
@@ -23,6 +24,18 @@ export function renderDeployed({ keys, atRest, samples }: DeployedResult): reado
     ...samplesTable(samples, storeLabel('peer')),
     '',
     ...table(['at rest, both servers empty', 'of one core', 'memory (PSS)'], restRows),
+    ...(slowSamples.length > 0 ? renderSlowSyncs(slowSamples) : []),
+  ];
+}
+
+function renderSlowSyncs(samples: readonly Sample[]): readonly string[] {
+  return [
+    '',
+    '### On a slower disk',
+    '',
+    `To imitate a network volume, all servers preload [a library](../test/bench/deployed/slow-sync.c) that sleeps ${SYNC_DELAY_MS} ms before each \`fsync\`, \`fdatasync\` and \`O_DSYNC\` write.`,
+    '',
+    ...samplesTable(samples, storeLabel('peer')),
   ];
 }
 
@@ -45,17 +58,25 @@ export function samplesTable(samples: readonly Sample[], baseLabel: string): rea
   return table(['', 'requests/s', `× ${baseLabel}`, 'p50', 'p99', 'processor time per call'], rows);
 }
 
-export function deployedChart({ atRest, samples }: DeployedResult): string {
-  return renderChart({
-    title: 'Writes that are synced on two servers',
+export function deployedChart({ samples, slowSamples }: DeployedResult): string {
+  const charts = [writersChart('local disk', samples)];
+  if (slowSamples.length > 0)
+    charts.push(writersChart(`each sync delayed by ${SYNC_DELAY_MS} ms`, slowSamples));
+  return renderCharts(charts);
+}
+
+function writersChart(disk: string, samples: readonly Sample[]): Chart {
+  const labels = new Set(samples.map(({ label }) => label));
+  return {
+    title: `Writes that are synced on two servers: ${disk}`,
     note: `Values of ${VALUE_BYTES} bytes. Both servers and the load generator share one machine.`,
     x: { label: 'writers', scale: 'log', ticks: WRITER_LOADS.map(({ connections }) => connections) },
     y: { label: 'writes/s', scale: 'log' },
-    series: atRest.map(({ label }) => ({
+    series: [...labels].map((label) => ({
       name: label,
       points: WRITER_LOADS.map((load) => ({ x: load.connections, y: median(ratesOf(samples, load, label)) })),
     })),
-  });
+  };
 }
 
 export function ratesOf(samples: readonly Sample[], load: Load, label: string): readonly number[] {

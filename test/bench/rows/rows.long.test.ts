@@ -18,7 +18,9 @@ import { writeSessions } from './sustained-load.ts';
 
 /** The lines that each row's report must have, with single spaces. */
 const EXPECTED: Readonly<Record<string, readonly RegExp[]>> = {
-  pair: ['Shiplog with TLS', PEER.name, 'PostgreSQL'].map((store) => new RegExp(`64 writers: ${store}`)),
+  pair: ['Shiplog with TLS', PEER.name, 'PostgreSQL'].map(
+    (store) => new RegExp(`64 writers: ${store}.*On a slower disk.*64 writers: ${store}.*sync delayed`, 's'),
+  ),
   failover: [/stopped cleanly \| \d/, /killed \| \d/, /frozen \| [1-9]/],
   'redis-gateway': [/a lone GET: gateway \| [1-9]/, /× HTTP/, /\d calls\/s/],
   'single-node': [/GET: Shiplog \| [1-9]/, new RegExp(`SET: ${PEER.name}`)],
@@ -62,7 +64,7 @@ describe('npm run bench', () => {
 
   for (const [name, patterns] of Object.entries(EXPECTED)) {
     it(`measures the row ${name}`, async function () {
-      requires(this, 'redis-server', 'postgres', 'openssl');
+      requires(this, 'redis-server', 'postgres', 'openssl', 'gcc');
       expectReport(await runRow(rowsNamed(name)[0]!, options), patterns);
     });
   }
