@@ -6,6 +6,7 @@ import type { RowContext } from './row.ts';
 import { within } from './within.ts';
 
 const HEALED_TIMEOUT_MS = 60_000;
+const POLL_INTERVAL_MS = 100;
 
 export interface ArbitratedCluster {
   readonly cluster: RovingCluster;
@@ -48,17 +49,21 @@ export async function startArbitratedCluster(
  */
 export async function untilHealed({ seats }: RovingCluster): Promise<Seat> {
   let primary: Seat | undefined;
-  const isHealed = await within(HEALED_TIMEOUT_MS, async () => {
-    const statuses = await Promise.all(seats.map(({ process }) => process.status().catch(() => undefined)));
-    const index = statuses.findIndex((status) => status?.state === 'primary');
-    primary = seats[index];
-    const failover = statuses[index]?.failover;
-    return (
-      statuses.filter((status) => status?.state === 'following').length === seats.length - 1 &&
-      statuses.every((status) => status?.failover?.isPossible === true) &&
-      failover?.record?.holders.length === seats.length
-    );
-  });
+  const isHealed = await within(
+    HEALED_TIMEOUT_MS,
+    async () => {
+      const statuses = await Promise.all(seats.map(({ process }) => process.status().catch(() => undefined)));
+      const index = statuses.findIndex((status) => status?.state === 'primary');
+      primary = seats[index];
+      const failover = statuses[index]?.failover;
+      return (
+        statuses.filter((status) => status?.state === 'following').length === seats.length - 1 &&
+        statuses.every((status) => status?.failover?.isPossible === true) &&
+        failover?.record?.holders.length === seats.length
+      );
+    },
+    POLL_INTERVAL_MS,
+  );
   if (isHealed) return primary!;
   throw new Error(`not all nodes were holders within ${HEALED_TIMEOUT_MS} ms: ${await describeSeats(seats)}`);
 }

@@ -17,12 +17,20 @@ export const SYNC_CALLS = 'fdatasync,fsync,pwritev';
 const CALLS = {
   sync: SYNC_CALLS,
   write: 'pwrite64,pwritev,pwritev2',
+  append: 'pwritev',
   open: 'openat',
   rename: 'rename',
   read: 'pread64,preadv,preadv2',
 } as const;
-/** `stop` freezes the whole process as soon as the call has returned. */
-const EFFECTS = { error: 'error=EIO', delay: 'delay_enter=1500000', stop: 'signal=SIGSTOP' } as const;
+const EFFECTS = {
+  error: 'error=EIO',
+  delay: 'delay_enter=1500000',
+  hang: 'delay_enter=60s',
+  'late-EIO': 'delay_enter=1s:error=EIO',
+  'late-ENOSPC': 'delay_enter=1s:error=ENOSPC',
+  /** Freezes the whole process as soon as the call has returned. */
+  stop: 'signal=SIGSTOP',
+} as const;
 const POLL_INTERVAL_MS = 5;
 
 export type CallKind = keyof typeof CALLS;

@@ -10,6 +10,8 @@ import type { SeededRandom } from '../support/seeded-random.ts';
 import { type ExpectedEnd, Tally, aftermathOf, endOf, startOf } from './aftermath.ts';
 import { type CallFault, CallInjection, databaseFilesOf } from './call-fault.ts';
 import type { TortureCluster } from './cluster.ts';
+import { EARLY_IO_ERRORS } from './early/early-disk-errors.ts';
+import { withEarlyRounds } from './early/early-rows.ts';
 import { faultRow } from './fault-row.ts';
 import { logDirectoryOf } from './final-check.ts';
 import type { NodeProcess } from './node-process.ts';
@@ -62,50 +64,53 @@ const ENDS_UNDER_LOAD: ExpectedEnd = { exitCodes: [67, 71], reason: /EIO|disk I\
  */
 const ENDS_AT_START: ExpectedEnd = { exitCodes: [67, 71, 74], reason: /EIO|disk I\/O error|SQLITE_/ };
 
-export const ioError = faultRow({
-  name: 'io-error',
-  summary:
-    'the n-th sync, write, open or rename of a node fails or takes long, then one call of its next start',
-  requirements: ['strace', 'root'],
-  rounds: { full: 120, short: 3 },
-  isOneCluster: true,
-  fault: ({ random, workbench }) => {
-    const offset = random.below(UNDER_LOAD.length);
-    const starts = new FaultyStarts(random, workbench);
-    const aftermaths = new Tally();
-    return {
-      // strace counts for each thread: with one for all files, the n-th call of the log is the only one that
-      // fails.
-      within: (environment) => ({ ...environment, UV_THREADPOOL_SIZE: '1' }),
-      writersGoOn: false,
-      strike: async ({ primary }, round, load) => {
-        const { of, calls, effect, nthMax } = UNDER_LOAD[(round + offset) % UNDER_LOAD.length]!;
-        const fault = { calls, effect, nth: 1 + ((round - 1) % nthMax) };
-        const injection = await CallInjection.attach(
-          primary.pid,
-          fault,
-          of === 'log' ? [] : databaseFilesOf(primary.dataDirectory),
-          workbench,
-        );
-        await injection.struck(STRIKE_TIMEOUT_MS);
-        await injection.detach();
-        // What a failed sync has lost does not come back, although the next one succeeds.
-        const mustEnd = effect === 'error' && calls === 'sync';
-        const aftermath = await (mustEnd
-          ? endOf(primary, ENDS_UNDER_LOAD)
-          : aftermathOf(primary, load, ENDS_UNDER_LOAD));
-        aftermaths.add(`${calls} of the ${of}, ${effect}: ${aftermath}`);
-        if (primary.isRunning) await primary.kill();
-        return 'primary';
-      },
-      repair: async (cluster) => {
-        await starts.next(cluster);
-        await cluster.spawnPrimary().ready();
-      },
-      notes: () => [`under load: ${aftermaths.text}`, ...starts.notes()],
-    };
-  },
-});
+export const ioError = withEarlyRounds(
+  EARLY_IO_ERRORS,
+  faultRow({
+    name: 'io-error',
+    summary:
+      'the n-th sync, write, open or rename of a node fails or takes long, then one call of its next start',
+    requirements: ['strace', 'root'],
+    rounds: { full: 150, short: 3 },
+    isOneCluster: true,
+    fault: ({ random, workbench }) => {
+      const offset = random.below(UNDER_LOAD.length);
+      const starts = new FaultyStarts(random, workbench);
+      const aftermaths = new Tally();
+      return {
+        // strace counts for each thread: with one for all files, the n-th call of the log is the only one that
+        // fails.
+        within: (environment) => ({ ...environment, UV_THREADPOOL_SIZE: '1' }),
+        writersGoOn: false,
+        strike: async ({ primary }, round, load) => {
+          const { of, calls, effect, nthMax } = UNDER_LOAD[(round + offset) % UNDER_LOAD.length]!;
+          const fault = { calls, effect, nth: 1 + ((round - 1) % nthMax) };
+          const injection = await CallInjection.attach(
+            primary.pid,
+            fault,
+            of === 'log' ? [] : databaseFilesOf(primary.dataDirectory),
+            workbench,
+          );
+          await injection.struck(STRIKE_TIMEOUT_MS);
+          await injection.detach();
+          // What a failed sync has lost does not come back, although the next one succeeds.
+          const mustEnd = effect === 'error' && calls === 'sync';
+          const aftermath = await (mustEnd
+            ? endOf(primary, ENDS_UNDER_LOAD)
+            : aftermathOf(primary, load, ENDS_UNDER_LOAD));
+          aftermaths.add(`${calls} of the ${of}, ${effect}: ${aftermath}`);
+          if (primary.isRunning) await primary.kill();
+          return 'primary';
+        },
+        repair: async (cluster) => {
+          await starts.next(cluster);
+          await cluster.spawnPrimary().ready();
+        },
+        notes: () => [`under load: ${aftermaths.text}`, ...starts.notes()],
+      };
+    },
+  }),
+);
 
 /** Goes through all calls that a start makes on the files of the node, a fault for each start. */
 class FaultyStarts {

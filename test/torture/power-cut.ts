@@ -3,6 +3,8 @@ import { Tally } from './aftermath.ts';
 import { type CallKind, CallInjection, databaseFilesOf } from './call-fault.ts';
 import type { Fault } from './campaign.ts';
 import type { TortureCluster } from './cluster.ts';
+import { EARLY_CUTS } from './early/early-cuts.ts';
+import { withEarlyRounds } from './early/early-rows.ts';
 import { type FaultContext, faultRow } from './fault-row.ts';
 import type { NodeProcess } from './node-process.ts';
 import { POWER_REQUIREMENTS, cutPower } from './power.ts';
@@ -39,14 +41,17 @@ const STEPS: readonly {
 const REQUIREMENTS: readonly Requirement[] = [...POWER_REQUIREMENTS, 'strace'];
 const SUMMARY = 'power cut of the primary, of both nodes, or of the replica under load, restart';
 
-export const powerCut = faultRow({
-  name: 'power-cut',
-  summary: SUMMARY,
-  requirements: REQUIREMENTS,
-  rounds: { full: 1_000, short: 0 },
-  fileSystem: 'ext4',
-  fault: cutOnAndOn,
-});
+export const powerCut = withEarlyRounds(
+  EARLY_CUTS,
+  faultRow({
+    name: 'power-cut',
+    summary: SUMMARY,
+    requirements: REQUIREMENTS,
+    rounds: { full: 1_000, short: 0 },
+    fileSystem: 'ext4',
+    fault: cutOnAndOn,
+  }),
+);
 
 export const powerCutXfs = faultRow({
   name: 'power-cut-xfs',

@@ -47,8 +47,10 @@ export interface RovingClusterOptions {
   readonly hasLinks: boolean;
   /** Has each node a disk of its own, that can break? Else they share one. */
   readonly hasDisks?: boolean;
-  /** One node runs on each of these machines. Without them, three nodes run on the loopback. */
+  /** One node runs on each of these machines. Without them, the nodes run on the loopback. */
   readonly machines?: readonly Machine[];
+  /** The default is the number of machines, or else three. */
+  readonly nodeCount?: number;
 }
 
 export class RovingCluster {
@@ -70,10 +72,11 @@ export class RovingCluster {
     hasLinks,
     hasDisks = false,
     machines,
+    nodeCount = machines?.length,
   }: RovingClusterOptions): Promise<RovingCluster> {
     const environment = withCompileCache(nodeEnvironment);
     const places: Omit<Seat, 'process'>[] = [];
-    for (const [index, name] of NAMES.slice(0, machines?.length).entries()) {
+    for (const [index, name] of NAMES.slice(0, nodeCount).entries()) {
       const machine = machines?.[index] ?? null;
       const port = await freePort();
       const link = hasLinks ? await NodeLink.open(await freePort(), port) : null;
@@ -167,7 +170,7 @@ export class RovingCluster {
       primary: primary.seat,
       replicas: this.seats.filter((seat) => seat !== primary.seat),
       visibleLsn: Number(primary.status.positions.visible.split('-')[1]),
-      epochTags: new Map(primary.status.history.map((epoch) => [epoch.number, tagOf(epoch)])),
+      epochTags: epochTagsOf(primary.status),
     };
   }
 
@@ -180,6 +183,10 @@ export class RovingCluster {
   async closeLinks(): Promise<void> {
     for (const { link } of this.seats) await link?.close();
   }
+}
+
+export function epochTagsOf({ history }: StatusShown): ReadonlyMap<number, string> {
+  return new Map(history.map((epoch) => [epoch.number, tagOf(epoch)]));
 }
 
 function tagOf(epoch: { readonly number: number; readonly id: string } | null): string {

@@ -6,7 +6,7 @@
 import { availableParallelism } from 'node:os';
 
 import { SeededRandom } from '../support/seeded-random.ts';
-import type { RoundProgress, Row, RowResult } from './row.ts';
+import { type RoundProgress, type Row, type RowResult, sumOf } from './row.ts';
 import { Workbench } from './workbench.ts';
 
 /** The load on all of them comes from this one process. */
@@ -124,15 +124,9 @@ export function runInTurn<T, R>(
 }
 
 function merged(results: readonly RowResult[]): RowResult {
-  const sum = (count: (result: RowResult) => number): number =>
-    results.reduce((total, result) => total + count(result), 0);
   const isAlone = results.length === 1;
   return {
-    rounds: sum(({ rounds }) => rounds),
-    acknowledged: sum(({ acknowledged }) => acknowledged),
-    refused: sum(({ refused }) => refused),
-    unknown: sum(({ unknown }) => unknown),
-    findings: results.flatMap(({ findings }) => findings),
+    ...sumOf(results),
     notes: results.flatMap(({ notes }, index) =>
       notes.map((note) => (isAlone ? note : `cluster ${index + 1}: ${note}`)),
     ),

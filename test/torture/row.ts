@@ -59,6 +59,19 @@ export interface RowResult {
   readonly notes: readonly string[];
 }
 
+export function sumOf(results: readonly RowResult[]): RowResult {
+  const sum = (count: (result: RowResult) => number): number =>
+    results.reduce((total, result) => total + count(result), 0);
+  return {
+    rounds: sum(({ rounds }) => rounds),
+    acknowledged: sum(({ acknowledged }) => acknowledged),
+    refused: sum(({ refused }) => refused),
+    unknown: sum(({ unknown }) => unknown),
+    findings: results.flatMap(({ findings }) => findings),
+    notes: results.flatMap(({ notes }) => notes),
+  };
+}
+
 /** Acknowledged, but not (any more) there or not certain to be. */
 export function lostOf(findings: readonly Finding[]): number {
   return findings.filter(({ kind }) => kind === 'lost' || kind === 'stale' || kind === 'unsynced').length;

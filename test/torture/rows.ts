@@ -3,6 +3,7 @@ import { chaos, chaosAckStep } from './chaos.ts';
 import { clock } from './clock-jump.ts';
 import { damage } from './damage.ts';
 import { diskFull } from './disk-full.ts';
+import { earlyStreaming } from './early/early-rows.ts';
 import { failoverAck1 } from './failover-ack-1.ts';
 import { failoverAckLocal } from './failover-ack-local.ts';
 import { failoverAckStep } from './failover-ack-step.ts';
@@ -45,6 +46,7 @@ export const ROWS: readonly Row[] = [
   syncOrder,
   ioError,
   diskFull,
+  earlyStreaming,
   shortWrite,
   readOnly,
   tooManyFiles,

@@ -52,7 +52,7 @@ export interface SyncOrder {
   readonly logSyncs: number;
 }
 
-/** Traces one process with all its threads, from the moment that this resolves. */
+/** Traces processes with all their threads, from the moment that this resolves. */
 export class Strace {
   readonly #child: ChildProcess;
   readonly #file: string;
@@ -66,7 +66,7 @@ export class Strace {
   }
 
   /** @throws Error when strace can't trace it. */
-  static async attach(pid: number, workbench: Workbench): Promise<Strace> {
+  static async attach(pids: readonly number[], workbench: Workbench): Promise<Strace> {
     const file = workbench.path('strace.log');
     const calls = [...WRITE_CALLS, ...SYNC_CALLS, 'openat'].join(',');
     const args = [
@@ -79,13 +79,12 @@ export class Strace {
       `trace=${calls}`,
       '-o',
       file,
-      '-p',
-      String(pid),
+      ...pids.flatMap((pid) => ['-p', String(pid)]),
     ];
     const child = spawn('strace', args, { stdio: ['ignore', 'ignore', 'pipe'] });
     workbench.addProcess(child);
-    await attached(child);
-    return new Strace(child, file, openCallsOf(pid));
+    await attached(child, pids.length);
+    return new Strace(child, file, pids.map(openCallsOf).join(''));
   }
 
   /**
@@ -106,7 +105,15 @@ function openCallsOf(pid: number): string {
     )?.[1];
     return (Number.parseInt(flags ?? '0', 8) & constants.O_DSYNC) !== 0;
   };
-  const descriptors = readdirSync(`/proc/${pid}/fdinfo`).filter(isDataSync);
+  const descriptors = readdirSync(`/proc/${pid}/fdinfo`).filter((descriptor) => {
+    try {
+      return isDataSync(descriptor);
+    } catch (error) {
+      // A node with an arbiter opens and closes files all the time.
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
+      throw error;
+    }
+  });
   return descriptors
     .map(
       (each) =>
@@ -199,7 +206,22 @@ export function checkSyncOrder(calls: readonly TracedCall[], writes: readonly An
   return { findings, logSyncs: logSyncs.length };
 }
 
-export async function attached(child: ChildProcess): Promise<void> {
+/** Of a trace of several nodes, returns the calls on one node's files, and all calls on sockets. */
+export function callsConcerning(calls: readonly TracedCall[], dataDirectory: string): readonly TracedCall[] {
+  return calls.filter((call) => isOnSocket(call) || call.args.includes(`${dataDirectory}/`));
+}
+
+/** Counts the writes that the primary sent to a socket before its own write to the log had returned. */
+export function countStreamedEarly(calls: readonly TracedCall[], writes: readonly AnsweredWrite[]): number {
+  return writes.filter(({ key }) => {
+    const carrying = calls.filter(({ args }) => args.includes(key));
+    const sent = carrying.find(isOnSocket);
+    const logged = carrying.find(isOnLog);
+    return sent !== undefined && logged !== undefined && sent.entryLine < logged.returnLine;
+  }).length;
+}
+
+export async function attached(child: ChildProcess, processCount = 1): Promise<void> {
   let said = '';
   await new Promise<void>((resolve, reject) => {
     const timer = setTimeout(
@@ -212,7 +234,7 @@ export async function attached(child: ChildProcess): Promise<void> {
     };
     child.stderr!.setEncoding('utf8').on('data', (chunk: string) => {
       said += chunk;
-      if (said.includes('attached')) settle(resolve);
+      if (said.split('attached').length > processCount) settle(resolve);
     });
     child.once('error', (error) => settle(() => reject(error)));
     child.once('exit', (code) => settle(() => reject(new Error(`strace exited with ${code}: ${said}`))));

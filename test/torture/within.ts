@@ -6,11 +6,12 @@ const POLL_INTERVAL_MS = 25;
 export async function within(
   timeoutMs: number,
   condition: () => boolean | Promise<boolean>,
+  pollIntervalMs = POLL_INTERVAL_MS,
 ): Promise<boolean> {
   const deadlineMs = performance.now() + timeoutMs;
   while (!(await condition())) {
     if (performance.now() > deadlineMs) return false;
-    await sleep(POLL_INTERVAL_MS);
+    await sleep(pollIntervalMs);
   }
   return true;
 }

@@ -1,0 +1,33 @@
+import { expect } from 'chai';
+import { checkEarlyGroup } from './early-group.ts';
+
+describe('checkEarlyGroup', () => {
+  const operation = { key: 'k', value: 'v', position: '1.c04d-7' };
+  const hidden = { operations: [operation], shown: [] };
+  const shown = { ...hidden, shown: [operation] };
+  const gone = { ...operation, position: undefined, outcome: 'unknown', seen: 'absent' } as const;
+  const kept = { ...operation, outcome: 'unknown', seen: 'present' } as const;
+  const kindsOf = (...args: Parameters<typeof checkEarlyGroup>): string[] =>
+    checkEarlyGroup(...args).map(({ kind }) => kind);
+
+  it('accepts a hidden write that is gone, and a shown one that is kept', () => {
+    expect(kindsOf(hidden, [gone])).to.deep.equal([]);
+    expect(kindsOf(shown, [kept])).to.deep.equal([]);
+  });
+
+  it('finds a value that was shown and taken back', () => {
+    expect(kindsOf(shown, [gone])).to.deep.equal(['lost']);
+  });
+
+  it('finds a position with two values', () => {
+    expect(kindsOf(hidden, [gone, { ...kept, value: 'other' }])).to.deep.equal(['misplaced']);
+  });
+
+  it('finds a refused write that the replica had', () => {
+    expect(kindsOf(hidden, [{ ...gone, outcome: 'refused' }])).to.deep.equal(['phantom']);
+  });
+
+  it('finds a 200 for a write that only the replica synced', () => {
+    expect(kindsOf(hidden, [{ ...kept, outcome: 'acknowledged' }])).to.deep.equal(['unsynced']);
+  });
+});
