@@ -11,13 +11,14 @@ import { logDirectoryOf } from './final-check.ts';
 import { attached, detached } from './strace.ts';
 import type { Workbench } from './workbench.ts';
 
-/** The log syncs with each of its writes, which are `pwritev`; those of SQLite are `pwrite64`. */
+/** The log syncs with each of its writes. Those that make a segment grow are `pwritev`, which SQLite never calls. */
 export const SYNC_CALLS = 'fdatasync,fsync,pwritev';
 /** Files are written with an offset, sockets and pipes never are. */
 const CALLS = {
   sync: SYNC_CALLS,
   write: 'pwrite64,pwritev,pwritev2',
-  append: 'pwritev',
+  /** On a segment, this is the write of a group that fits into the allocated space. */
+  overwrite: 'pwrite64',
   open: 'openat',
   rename: 'rename',
   read: 'pread64,preadv,preadv2',

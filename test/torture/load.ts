@@ -9,6 +9,8 @@ const BURST_INTERVAL_MS = 50;
 
 /** The writers of one round, while they run. */
 export class Load {
+  /** A writer waits this long after a failure, so that it doesn't spin while there is no primary. */
+  refusedPauseMs = 20;
   readonly #writers: Promise<void>[] = [];
   readonly #counts: Record<Outcome, number> = {
     acknowledged: 0,

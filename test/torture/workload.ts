@@ -17,8 +17,6 @@ const MIXES = {
   own: { deleteShare: 0.1, ownShare: 0.45 },
   shared: { deleteShare: 0.15, ownShare: 0.5 },
 } as const;
-/** So that writers don't spin while there is no primary. */
-const REFUSED_PAUSE_MS = 20;
 const LOCK_RACE_INTERVAL_MS = 50;
 const SHOWN_TIMEOUT_MS = 30_000;
 const POLL_INTERVAL_MS = 5;
@@ -140,7 +138,7 @@ export class Workload {
       load.count(answer);
       if (answer.outcome !== 'acknowledged' && answer.outcome !== 'absent') {
         if (!isPinned) home = (home + 1) % clients.length;
-        await sleep(REFUSED_PAUSE_MS);
+        await sleep(load.refusedPauseMs);
         continue;
       }
       if (answer.outcome === 'acknowledged' && record.value !== null) {

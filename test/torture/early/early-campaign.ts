@@ -16,10 +16,10 @@ import { type EarlyGroup, checkEarlyGroup } from './early-group.ts';
 import { groupsStreamedEarly, startEarlyPair } from './early-pair.ts';
 
 const ATTEMPTS_MAX = 20;
-const ACKNOWLEDGED_MORE = 64;
+const ACKNOWLEDGED_MORE = 50;
 const TIMEOUT_MS = 60_000;
 /** A light load is enough, because the faults are aimed. */
-const PAUSE_MS_MAX = 200;
+const PAUSE_MS_MAX = 600;
 
 export interface Target extends Pick<RowContext, 'workbench' | 'random'> {
   readonly cluster: RovingCluster;
@@ -64,6 +64,7 @@ export async function runEarlyCampaign(
     mayBeSetAside: false,
     disturb: async ({ round, load }) => {
       load.pace(PAUSE_MS_MAX);
+      load.refusedPauseMs = PAUSE_MS_MAX;
       await strikeUntilHit(round, load);
       await untilHealed(cluster);
       await untilMoreWrites(load);

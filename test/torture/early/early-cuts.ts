@@ -3,7 +3,7 @@ import { CallInjection } from '../call-fault.ts';
 import { cutPower } from '../power.ts';
 import type { Seat } from '../roving-cluster.ts';
 import { type EarlyFault, type Target, untilMoreWrites } from './early-campaign.ts';
-import { findEarlyGroup, logEndOf } from './early-group.ts';
+import { activeSegmentOf, findEarlyGroup, logEndOf } from './early-group.ts';
 
 export const EARLY_CUTS: readonly EarlyFault[] = [
   earlyCut('the primary returns without the replica', 'loses-power', async (target) => {
@@ -33,8 +33,13 @@ function earlyCut(
 ): EarlyFault {
   const strike: EarlyFault['strike'] = async (target) => {
     const { primary, replica, workbench } = target;
-    const fault = { calls: 'append', effect: 'hang', nth: 1 } as const;
-    const injection = await CallInjection.attach(primary.process.pid, fault, [], workbench);
+    const fault = { calls: 'overwrite', effect: 'hang', nth: 1 } as const;
+    const injection = await CallInjection.attach(
+      primary.process.pid,
+      fault,
+      [activeSegmentOf(primary)],
+      workbench,
+    );
     const group = await findEarlyGroup(primary, replica);
     if (group === undefined) {
       await injection.detach();

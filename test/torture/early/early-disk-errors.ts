@@ -4,10 +4,10 @@ import { endOf } from '../aftermath.ts';
 import { CallInjection } from '../call-fault.ts';
 import { within } from '../within.ts';
 import type { EarlyFault } from './early-campaign.ts';
-import { findEarlyGroup } from './early-group.ts';
+import { activeSegmentOf, findEarlyGroup } from './early-group.ts';
 
 const TIMEOUT_MS = 60_000;
-const EXIT_DISK_FAILED = 71;
+const EXIT_DISK_FAILED = 67;
 const HEADROOM_BYTES_MAX = 128 * 1024;
 /** In some rounds, the disk stays full until the primary hands over. */
 const STAYS_FULL_MS_MAX = 4_000;
@@ -35,8 +35,8 @@ export const EARLY_FULL_DISKS: readonly EarlyFault[] = [
 function failedWrite(code: 'EIO' | 'ENOSPC'): EarlyFault {
   const strike: EarlyFault['strike'] = async ({ cluster, primary, replica, workbench }) => {
     const { process: node } = primary;
-    const fault = { calls: 'append', effect: `late-${code}`, nth: 1 } as const;
-    const injection = await CallInjection.attach(node.pid, fault, [], workbench);
+    const fault = { calls: 'overwrite', effect: `late-${code}`, nth: 1 } as const;
+    const injection = await CallInjection.attach(node.pid, fault, [activeSegmentOf(primary)], workbench);
     const group = await findEarlyGroup(primary, replica);
     if (group !== undefined) await endOf(node, { exitCodes: [EXIT_DISK_FAILED], reason: new RegExp(code) });
     await Promise.all([node.isRunning ? node.kill() : undefined, injection.detach()]);

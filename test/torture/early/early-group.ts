@@ -1,5 +1,7 @@
 /** Finds a group that the replica has in its log while the primary's write of it is held up, and judges it. */
-import { decodeLog } from '../../support/second-decoder.ts';
+import { readFileSync, readdirSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { decodeFiles, decodeLog } from '../../support/second-decoder.ts';
 import { logDirectoryOf } from '../final-check.ts';
 import type { Finding } from '../history-check.ts';
 import type { WriteRecord } from '../history.ts';
@@ -34,10 +36,18 @@ export async function findEarlyGroup(primary: Seat, replica: Seat): Promise<Earl
   return { afterLsn, operations, shown: operations.filter((_, index) => areShown[index]) };
 }
 
+export function activeSegmentOf({ dataDirectory }: Seat): string {
+  const directory = logDirectoryOf(dataDirectory);
+  const names = readdirSync(directory).filter((name) => name.endsWith('.wal'));
+  return join(directory, names.toSorted().at(-1)!);
+}
+
 /** Returns the last LSN in the node's files, whether it is synced or not. */
-export function logEndOf({ dataDirectory }: Seat): number {
-  const { frames, segments } = decodeLog(logDirectoryOf(dataDirectory), { fromLsn: Infinity });
-  return frames.at(-1)?.lastLsn ?? (segments.at(-1)?.firstLsn ?? Number.NaN) - 1;
+export function logEndOf(seat: Seat): number {
+  const path = activeSegmentOf(seat);
+  const name = basename(path);
+  const { frames } = decodeFiles(new Map([[name, readFileSync(path)]]));
+  return frames.at(-1)?.lastLsn ?? Number.parseInt(name, 10) - 1;
 }
 
 /** Judges a group that the primary never synced. The writes must have been settled by their fates. */
