@@ -60,8 +60,9 @@ export function samplesTable(samples: readonly Sample[], baseLabel: string): rea
 
 export function deployedChart({ samples, slowSamples }: DeployedResult): string {
   const charts = [writersChart('local disk', samples)];
-  if (slowSamples.length > 0)
+  if (slowSamples.length > 0) {
     charts.push(writersChart(`each sync delayed by ${SYNC_DELAY_MS} ms`, slowSamples));
+  }
   return renderCharts(charts);
 }
 
