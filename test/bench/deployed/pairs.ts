@@ -89,6 +89,7 @@ export async function startPeerPair(rig: Rig, launcher: readonly string[] = []):
 }
 
 export async function startPostgresPair(rig: Rig, launcher: readonly string[] = []): Promise<Pair> {
+  assertOnePostgresVersion();
   // PostgreSQL refuses to run as root.
   const asUser = process.getuid!() === 0 ? ['setpriv', '--reuid', 'nobody'] : [];
   const folder = mkdtempSync(join(rig.directory, 'postgres-'));
@@ -114,6 +115,16 @@ export async function startPostgresPair(rig: Rig, launcher: readonly string[] = 
     pids: [primaryPid, standbyPid],
     target: { url: `http://127.0.0.1:${port}`, protocol: 'postgres' },
   };
+}
+
+/** A newer pg_basebackup writes settings with which the standby never connects, and the first write hangs. */
+function assertOnePostgresVersion(): void {
+  const [server, backup] = ['postgres', 'pg_basebackup'].map(
+    (program) => /\d+/.exec(execFileSync(program, ['--version'], { encoding: 'utf8' }))?.[0],
+  );
+  if (server !== backup) {
+    throw new Error(`the PATH has postgres ${server} and pg_basebackup ${backup}, expected the same version`);
+  }
 }
 
 function untilPrints([program, ...args]: readonly string[], pattern: RegExp): Promise<void> {
