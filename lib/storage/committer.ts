@@ -9,6 +9,7 @@ import type { EpochHistory } from '../protocol/epoch-history.ts';
 import { type ShiplogError, assert, isShiplogError, isDiskFull } from '../base/errors.ts';
 import type { Batch } from '../protocol/operation.ts';
 import { OperationCursor, operationCount } from '../protocol/operation-codec.ts';
+import { renewedBytesOf } from '../protocol/renewal.ts';
 import type { Metrics } from '../env/observe/metrics.ts';
 import type { Checkpointer } from './table/checkpointer.ts';
 import type { VisibleTable } from './table/visible-table.ts';
@@ -143,11 +144,15 @@ export class Committer {
   }
 }
 
+/** Includes the values that renewals leave out, because those enter SQLite's backlog too. */
 function payloadBytesOf(sources: readonly FrameSource[]): number {
   let bytes = 0;
   for (const source of sources) {
-    if (source.type === 'frame') bytes += source.bytes.length;
-    else for (const payload of source.payloads) bytes += payload.length;
+    if (source.type === 'frame') {
+      bytes += source.bytes.length + renewedBytesOf(source.bytes.subarray(-source.header.payloadBytes));
+    } else {
+      for (const payload of source.payloads) bytes += payload.length + renewedBytesOf(payload);
+    }
   }
   return bytes;
 }

@@ -1,9 +1,11 @@
 import { expect } from 'chai';
+import { spy } from 'sinon';
 import { LIMITS } from '../../lib/base/limits.ts';
 import { executeBatch } from '../../lib/data/write-api.ts';
 import { operationsOf } from '../../lib/protocol/operation-codec.ts';
 import type { Operation } from '../../lib/protocol/operation.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
+import { WriteThrottle } from '../../lib/storage/write-throttle.ts';
 import { ForkedPair } from '../cluster/bootstrap/forked-pair.ts';
 import { untilEqual } from '../cluster/failover/three-nodes.ts';
 import { ArchivingCluster, del, engineOf, put } from '../data/past/archiving-cluster.ts';
@@ -63,6 +65,19 @@ describe('a touch of a large value', () => {
     expect(await kindsOf(pair.primary, TOUCH)).to.equal('put');
     await cluster.clock.advance(2_000);
     expect(engineOf(pair.primary).table.renewedValues.get(renewal!)).to.equal(undefined);
+  });
+
+  it('counts with its value against the write rate of primary and replica', async () => {
+    const { primary, replica } = await start();
+    await untilEqual(cluster, primary, replica);
+    const admit = spy(WriteThrottle.prototype, 'admit');
+    try {
+      expect(await kindsOf(primary, TOUCH)).to.equal('renew');
+      await untilEqual(cluster, primary, replica);
+    } finally {
+      admit.restore();
+    }
+    expect(admit.args.filter(([bytes]) => bytes > Buffer.byteLength(LARGE))).to.have.length(2);
   });
 
   it('logs the value with logTouchedValues', async () => {
