@@ -84,7 +84,7 @@ describe('the touches of the client', () => {
   });
 
   it('are split if their values are too large for one batch', async () => {
-    const keys = await stored('large', 6, 'x'.repeat(MIB));
+    const keys = await stored('large', 6, 'x'.repeat(4.5 * MIB));
     expect(await touchAll(keys)).to.deep.equal(keys.map(() => true));
     expect(routes).to.deep.equal(['batch', 'batch', 'batch']);
     await expectExpiring(keys);

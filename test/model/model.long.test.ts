@@ -10,7 +10,7 @@ describe('the model of the failover', function () {
     requires(this, 'spin', 'gcc');
   });
 
-  for (const search of SEARCHES.filter(({ isOnDemand }) => !isSlow)) {
+  for (const search of SEARCHES.filter(({ isOnDemand }) => !isOnDemand)) {
     it(`finds ${search.harm ?? 'no harm'}: ${search.story}`, async () => {
       const { harm } = await runSearch(search);
       expect(harm, `npm run model -- --trace ${search.name}`).to.equal(search.harm);

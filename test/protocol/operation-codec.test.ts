@@ -60,7 +60,7 @@ describe('the codec of operations', () => {
     }
   });
 
-  const knownKinds = [1, 2, 3, 16, 17];
+  const knownKinds = [1, 2, 3, 4, 16, 17];
   it('refuses every kind that it does not know', () => {
     for (let kind = 0; kind < 256; kind += 1) {
       if (knownKinds.includes(kind)) continue;

@@ -133,8 +133,8 @@ export class Connection implements MemoryHolder {
     this.resume();
     if (!this.#isServing) return this.#finish();
     this.#parts.clock.setTimer(AFTER_CLOSE_MS, () => {
-      if (this.#isServing)
-        this.#parts.warn('dropped the commands of a client that left without waiting for them');
+      if (!this.#isServing) return;
+      this.#parts.warn('dropped the commands of a client that left without waiting for them');
       this.#hangUp();
     });
   }

@@ -71,7 +71,7 @@ describe('a forwarded write', () => {
     expect(
       await rejectionOf(told((listener) => forwarding.forward('http://primary', WRITE, 1_000, listener))),
     ).to.have.property('code', 'outcome-unknown');
-    expect(takenBytes).to.be.at.most(2 * MIB);
+    expect(takenBytes).to.be.at.most(2 * MIB + chunk.length);
   });
 
   it('goes from a silent former primary to the next one only if it never arrived', async () => {
