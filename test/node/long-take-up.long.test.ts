@@ -57,7 +57,8 @@ async function waitingForRoom(upstream: 'primary' | 'replica'): Promise<{
   };
   await newcomer.start();
   await cluster.clock.advance(1_000);
-  await primary.fill(Math.ceil(LIMITS.unappliedBytesMax / 1_000_000) + 32, 'large', 1_000_000);
+  const replayedBytesMax = LIMITS.unappliedBytesMax + LIMITS.groupBytesMax + LIMITS.framePayloadBytesMax;
+  await primary.fill(Math.ceil(replayedBytesMax / 1_000_000) + 10, 'large', 1_000_000);
   await cluster.clock.advance(2_000);
   let isFull = true;
   newcomer.stores.wrap = (store) => {

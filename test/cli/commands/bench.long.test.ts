@@ -238,6 +238,7 @@ describe('shiplog bench', () => {
 
   it('says how far it came where the node goes away in the middle, and exits with 4', async () => {
     const node = await start('mortal');
+    const before = await operationsWritten(node);
     const child = spawnShiplog([
       'bench',
       node.url,
@@ -257,7 +258,7 @@ describe('shiplog bench', () => {
     const output = Promise.all([text(child.stdout), text(child.stderr)]);
     // A connection sends its next write when it has an answer: more writes than connections mean that one was
     // answered.
-    while ((await operationsWritten(node)) <= 3) await new Promise((wake) => setTimeout(wake, 20));
+    while ((await operationsWritten(node)) <= before + 3) await new Promise((wake) => setTimeout(wake, 20));
     await node.kill();
     const [stdout, stderr] = await output;
     expect((await exited)[0]).to.equal(4);
