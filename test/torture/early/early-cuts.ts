@@ -54,7 +54,7 @@ function earlyCut(
     for (const { disk } of victims) await disk!.mountAgain();
     const isHit = logEndOf(primary) <= group.afterLsn;
     await repair(target);
-    return isHit ? group : 'missed';
+    return isHit ? { ...group, mayBeRemoved: replicaFate === 'runs' } : 'missed';
   };
   return { name, strike };
 }

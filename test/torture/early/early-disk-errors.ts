@@ -42,7 +42,7 @@ function failedWrite(code: 'EIO' | 'ENOSPC'): EarlyFault {
     await Promise.all([node.isRunning ? node.kill() : undefined, injection.detach()]);
     cluster.restart(primary);
     await primary.process.ready();
-    return group ?? 'missed';
+    return group === undefined ? 'missed' : { ...group, mayBeRemoved: true };
   };
   return { name: `a streamed write fails with ${code}`, strike };
 }

@@ -23,6 +23,13 @@ describe('checkEarlyGroup', () => {
     expect(kindsOf(hidden, [gone, { ...kept, value: 'other' }])).to.deep.equal(['misplaced']);
   });
 
+  it('frees the position of a removed write only if no client has learned of it', () => {
+    const rival = { ...kept, value: 'other' };
+    expect(kindsOf({ ...hidden, mayBeRemoved: true }, [gone, rival])).to.deep.equal([]);
+    expect(kindsOf({ ...hidden, mayBeRemoved: true }, [kept, rival])).to.deep.equal(['misplaced']);
+    expect(kindsOf({ ...shown, mayBeRemoved: true }, [gone, rival])).to.include('misplaced');
+  });
+
   it('finds a refused write that the replica had', () => {
     expect(kindsOf(hidden, [{ ...gone, outcome: 'refused' }])).to.deep.equal(['phantom']);
   });

@@ -20,6 +20,8 @@ export interface EarlyGroup {
   readonly operations: readonly LoggedOperation[];
   /** The operations whose values the replica showed to a reader. */
   readonly shown: readonly LoggedOperation[];
+  /** True if the replica ran on, and so could remove the group when its stream ended. */
+  readonly mayBeRemoved?: boolean;
 }
 
 /** Returns undefined if the replica gets nothing. A group that makes its segment grow does not go early. */
@@ -52,7 +54,7 @@ export function logEndOf(seat: Seat): number {
 
 /** Judges a group that the primary never synced. The writes must have been settled by their fates. */
 export function checkEarlyGroup(
-  { operations, shown }: Omit<EarlyGroup, 'afterLsn'>,
+  { operations, shown, mayBeRemoved = false }: Omit<EarlyGroup, 'afterLsn'>,
   writes: readonly Pick<WriteRecord, 'key' | 'value' | 'position' | 'outcome' | 'seen'>[],
 ): readonly Finding[] {
   const findings: Finding[] = [];
@@ -60,7 +62,10 @@ export function checkEarlyGroup(
     const { key, value, position } = operation;
     const write = writes.find((each) => each.key === key && each.value === value);
     const rival = writes.find((each) => each.position === position && each !== write);
-    if (rival !== undefined) {
+    // The LSNs of a removed group are free again, provided that no client has learned of it.
+    const hasSurvived = value !== null && write?.seen === 'present';
+    const hasGotOut = hasSurvived || shown.includes(operation) || write?.position === position;
+    if (rival !== undefined && (hasGotOut || !mayBeRemoved)) {
       findings.push({ kind: 'misplaced', key, detail: `${position} was given out again, to ${rival.key}` });
     }
     if (write?.outcome === 'refused') {
