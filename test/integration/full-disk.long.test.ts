@@ -6,8 +6,8 @@ import { isAtLeast } from '../../lib/storage/sqlite/sqlite-connection.ts';
 import { eventually } from '../support/cluster.ts';
 import { requires, skipNaming } from '../support/requires.ts';
 import { ServeProcess } from '../support/serve-process.ts';
-import { LOOP_DISK_REQUIREMENTS, LoopDisk } from '../torture/loop-disk.ts';
-import { Workbench } from '../torture/workbench.ts';
+import { LOOP_DISK_REQUIREMENTS, LoopDisk } from '../torture/rig/loop-disk.ts';
+import { Workbench } from '../torture/rig/workbench.ts';
 
 const VALUE_BYTES = 500_000;
 /** A disk of 120 MB must hold more than this many values. */

@@ -13,7 +13,7 @@ const LONGEST = [
   'test/cluster/failover/any-step.long.test.ts',
   'test/bench/rows/rows.long.test.ts',
   'test/simulation/campaign.long.test.ts',
-  'test/torture/instrument.long.test.ts',
+  'test/torture/checks/instrument.long.test.ts',
   'test/http/connection/differential.long.test.ts',
 ];
 /** Files of one batch share the time that a process takes to load and to compile `lib/`. */

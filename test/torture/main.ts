@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 
 import { missingOf } from '../support/requires.ts';
-import { withFigures } from './figures.ts';
-import { ProgressReport, isClean, renderDetails, renderTable } from './report.ts';
-import { JOBS_DEFAULT, type RowReport, SHORT_ROWS_AT_ONCE, runInTurn, runRow } from './row-run.ts';
-import type { Row } from './row.ts';
-import { ROWS } from './rows.ts';
+import { withFigures } from './runner/figures.ts';
+import { ProgressReport, isClean, renderDetails, renderTable } from './runner/report.ts';
+import { JOBS_DEFAULT, type RowReport, SHORT_ROWS_AT_ONCE, runInTurn, runRow } from './runner/row-run.ts';
+import type { Row } from './runner/row.ts';
+import { ROWS } from './rows/rows.ts';
 
 const FIGURES = new URL('../../docs/reliability.md', import.meta.url);
 

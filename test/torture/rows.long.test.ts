@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 
 import { missingOf, requires } from '../support/requires.ts';
-import { JOBS_DEFAULT, type RowReport, SHORT_ROWS_AT_ONCE, runInTurn, runRow } from './row-run.ts';
-import type { Row } from './row.ts';
-import { ROWS } from './rows.ts';
+import { JOBS_DEFAULT, type RowReport, SHORT_ROWS_AT_ONCE, runInTurn, runRow } from './runner/row-run.ts';
+import type { Row } from './runner/row.ts';
+import { ROWS } from './rows/rows.ts';
 
 /** About ten times what a row takes on two cores. */
 const ROW_TIMEOUT_MS = 900_000;

@@ -6,7 +6,7 @@
  * by itself or fails a probe, that is a fault, and `throwIfFaulty` reports it.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RoutedNetwork } from '../../torture/routed-network.ts';
+import type { RoutedNetwork } from '../../torture/rig/routed-network.ts';
 import { type EndpointSlice, type List, type Pod, pathIn } from './api-objects.ts';
 import { PodWorker, type PodWorkerOptions } from './pod-worker.ts';
 import { backendsOf, hostsOf } from './service-endpoints.ts';

@@ -4,7 +4,7 @@ import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { KubernetesServer } from '../../support/kubernetes-server.ts';
-import type { Machine } from '../../torture/routed-network.ts';
+import type { Machine } from '../../torture/rig/routed-network.ts';
 import { type Container, type Pod, pathIn, unsupported } from './api-objects.ts';
 import { ContainerProcess, type Mount } from './container-process.ts';
 import { type ProbeTarget, verdictsOf } from './probe.ts';

@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { PROJECT } from '../../package/user-machine.ts';
 import type { Requirement } from '../../support/requires.ts';
-import { NetworkNamespace } from '../../torture/network-namespace.ts';
-import { Workbench } from '../../torture/workbench.ts';
+import { NetworkNamespace } from '../../torture/rig/network-namespace.ts';
+import { Workbench } from '../../torture/rig/workbench.ts';
 
 export const SITE_REQUIREMENTS: readonly Requirement[] = [
   'root',

@@ -7,7 +7,7 @@ import { DiskFullError } from '../../../lib/base/errors.ts';
 import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { LogWriter, put, row } from '../../support/log-writer.ts';
 import { requires } from '../../support/requires.ts';
-import { attached, detached } from '../../torture/strace.ts';
+import { attached, detached } from '../../torture/rig/strace.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
 describe('a table that can not be written', () => {

@@ -5,13 +5,13 @@
  *
  * A fault that misses its moment strikes again, so a round that counts has hit it.
  */
-import { Tally } from '../aftermath.ts';
-import { untilHealed } from '../arbitrated-cluster.ts';
-import type { Load } from '../load.ts';
-import { runRovingCampaign } from '../roving-campaign.ts';
-import type { RovingCluster, Seat } from '../roving-cluster.ts';
-import type { RowContext, RowResult } from '../row.ts';
-import { within } from '../within.ts';
+import { Tally } from '../checks/aftermath.ts';
+import { untilHealed } from '../rig/arbitrated-cluster.ts';
+import type { Load } from '../clients/load.ts';
+import { runRovingCampaign } from '../runner/roving-campaign.ts';
+import type { RovingCluster, Seat } from '../rig/roving-cluster.ts';
+import type { RowContext, RowResult } from '../runner/row.ts';
+import { within } from '../rig/within.ts';
 import { type EarlyGroup, checkEarlyGroup } from './early-group.ts';
 import { groupsStreamedEarly, startEarlyPair } from './early-pair.ts';
 

@@ -1,7 +1,7 @@
 /** Power cuts of a primary that has streamed a group, while strace holds up its own write of that group. */
-import { CallInjection } from '../call-fault.ts';
-import { cutPower } from '../power.ts';
-import type { Seat } from '../roving-cluster.ts';
+import { CallInjection } from '../faults/call-fault.ts';
+import { cutPower } from '../faults/power.ts';
+import type { Seat } from '../rig/roving-cluster.ts';
 import { type EarlyFault, type Target, untilMoreWrites } from './early-campaign.ts';
 import { activeSegmentOf, findEarlyGroup, logEndOf } from './early-group.ts';
 

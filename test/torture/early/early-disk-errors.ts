@@ -1,8 +1,8 @@
 /** Failed writes and full disks on a primary that streams early. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { endOf } from '../aftermath.ts';
-import { CallInjection } from '../call-fault.ts';
-import { within } from '../within.ts';
+import { endOf } from '../checks/aftermath.ts';
+import { CallInjection } from '../faults/call-fault.ts';
+import { within } from '../rig/within.ts';
 import type { EarlyFault } from './early-campaign.ts';
 import { activeSegmentOf, findEarlyGroup } from './early-group.ts';
 

@@ -2,12 +2,12 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { decodeFiles, decodeLog } from '../../support/second-decoder.ts';
-import { logDirectoryOf } from '../final-check.ts';
-import type { Finding } from '../history-check.ts';
-import type { WriteRecord } from '../history.ts';
-import { type LoggedOperation, operationsOf } from '../logged-operation.ts';
-import { type Seat, epochTagsOf } from '../roving-cluster.ts';
-import { within } from '../within.ts';
+import { logDirectoryOf } from '../checks/final-check.ts';
+import type { Finding } from '../checks/history-check.ts';
+import type { WriteRecord } from '../clients/history.ts';
+import { type LoggedOperation, operationsOf } from '../checks/logged-operation.ts';
+import { type Seat, epochTagsOf } from '../rig/roving-cluster.ts';
+import { within } from '../rig/within.ts';
 
 const ARRIVAL_TIMEOUT_MS = 600;
 const POLL_INTERVAL_MS = 100;

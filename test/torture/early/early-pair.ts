@@ -1,6 +1,6 @@
 /** A pair whose primary streams each group early, while it still syncs it. That takes an arbiter. */
-import { RovingCluster, type Seat } from '../roving-cluster.ts';
-import type { RowContext } from '../row.ts';
+import { RovingCluster, type Seat } from '../rig/roving-cluster.ts';
+import type { RowContext } from '../runner/row.ts';
 
 export function startEarlyPair(
   { workbench, nodeEnvironment }: RowContext,

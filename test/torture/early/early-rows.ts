@@ -1,8 +1,8 @@
 /** Puts the faults of a pair that streams early into rows. */
 import type { Requirement } from '../../support/requires.ts';
-import type { FaultRow } from '../fault-row.ts';
-import { POWER_REQUIREMENTS } from '../power.ts';
-import { type Row, sumOf } from '../row.ts';
+import type { FaultRow } from '../runner/fault-row.ts';
+import { POWER_REQUIREMENTS } from '../faults/power.ts';
+import { type Row, sumOf } from '../runner/row.ts';
 import { type EarlyFault, runEarlyCampaign } from './early-campaign.ts';
 import { EARLY_CUTS } from './early-cuts.ts';
 import { EARLY_FULL_DISKS, EARLY_IO_ERRORS } from './early-disk-errors.ts';

@@ -1,5 +1,5 @@
-import type { ArbitratedCluster } from '../arbitrated-cluster.ts';
-import { type PrimaryFault, addressOf, primaryFaults } from '../primary-faults.ts';
+import type { ArbitratedCluster } from '../rig/arbitrated-cluster.ts';
+import { type PrimaryFault, addressOf, primaryFaults } from '../faults/primary-faults.ts';
 
 export const GATEWAY_TIMEOUT_MS = 4_000;
 /** A short fault is long enough for a takeover. A long one also outlasts the gateways' timeout. */

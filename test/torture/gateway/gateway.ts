@@ -10,11 +10,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 
 import { spawnGateway } from '../../redis/gateway-process.ts';
-import { startArbitratedCluster, untilHealed } from '../arbitrated-cluster.ts';
-import type { Finding } from '../history-check.ts';
-import type { RovingCluster } from '../roving-cluster.ts';
-import type { RoundProgress, Row, RowContext, RowResult } from '../row.ts';
-import type { Workbench } from '../workbench.ts';
+import { startArbitratedCluster, untilHealed } from '../rig/arbitrated-cluster.ts';
+import type { Finding } from '../checks/history-check.ts';
+import type { RovingCluster } from '../rig/roving-cluster.ts';
+import type { RoundProgress, Row, RowContext, RowResult } from '../runner/row.ts';
+import type { Workbench } from '../rig/workbench.ts';
 import { GATEWAY_TIMEOUT_MS, type TimedFault, gatewayFaults } from './faults.ts';
 import { type Outcome, type Write, checkKey } from './key-check.ts';
 import { RedisLoad } from './redis-load.ts';

@@ -1,5 +1,5 @@
 /** Judges the final value of a key that one client wrote, call after call, through one gateway. */
-import type { Finding } from '../history-check.ts';
+import type { Finding } from '../checks/history-check.ts';
 
 /** A write is `unknown` if the gateway said so or closed the connection, and `abandoned` if its client hung up. */
 export type Outcome = 'acknowledged' | 'refused' | 'unknown' | 'abandoned';

@@ -1,7 +1,7 @@
 /** The clients of one round: on each gateway, patient ones and ones that hang up. */
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import type { Finding } from '../history-check.ts';
-import { within } from '../within.ts';
+import type { Finding } from '../checks/history-check.ts';
+import { within } from '../rig/within.ts';
 import { BareCaller, type Caller, IoredisCaller } from './callers.ts';
 import { FORMS } from './forms.ts';
 import type { Write } from './key-check.ts';

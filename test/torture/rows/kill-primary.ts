@@ -1,0 +1,16 @@
+import { faultRow } from '../runner/fault-row.ts';
+
+export const killPrimary = faultRow({
+  name: 'kill-primary',
+  summary: 'kill -9 of the primary under load, restart',
+  requirements: [],
+  rounds: { full: 1_000, short: 0 },
+  fault: () => ({
+    writersGoOn: false,
+    strike: async ({ primary }) => {
+      await primary.kill();
+      return 'primary';
+    },
+    repair: (cluster) => cluster.spawnPrimary().ready(),
+  }),
+});

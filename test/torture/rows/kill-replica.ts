@@ -1,0 +1,16 @@
+import { faultRow } from '../runner/fault-row.ts';
+
+export const killReplica = faultRow({
+  name: 'kill-replica',
+  summary: 'kill -9 of the replica under load, restart while writes go on',
+  requirements: [],
+  rounds: { full: 500, short: 0 },
+  fault: () => ({
+    writersGoOn: true,
+    strike: async ({ replica }) => {
+      await replica.kill();
+      return 'replica';
+    },
+    repair: (cluster) => cluster.spawnReplica().ready(),
+  }),
+});

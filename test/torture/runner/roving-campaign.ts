@@ -1,0 +1,154 @@
+/**
+ * Rounds on a cluster whose primary changes. The same cluster lives through all of them:
+ *
+ *   load → something breaks and is mended → all come to rest → judge
+ *
+ * and at the end everything once more, from every side.
+ */
+import type { Finding } from '../checks/history-check.ts';
+import { History, type Outcome, type WriteRecord } from '../clients/history.ts';
+import { LOCK_PREFIX } from '../checks/lock-check.ts';
+import { Workload } from '../clients/workload.ts';
+import type { RowContext, RowResult } from './row.ts';
+import { type JudgedRound, RovingCheck } from '../checks/roving-check.ts';
+import type { SettledCluster, RovingCluster } from '../rig/roving-cluster.ts';
+import type { SureReads } from '../clients/sure-reads.ts';
+import type { Load } from '../clients/load.ts';
+
+const SUCCEEDED_SHARE_MIN = 0.8;
+
+export interface RovingRound {
+  readonly round: number;
+  readonly settled: SettledCluster;
+  readonly load: Load;
+  readonly workload: Workload;
+  readonly history: History;
+}
+
+export interface RovingCampaign {
+  /** What each write asks for. */
+  readonly ack: '1' | 'local' | 'step';
+  /** May writes that were acknowledged be left behind, as long as a salvage file has them? */
+  readonly mayBeSetAside: boolean;
+  /** See `WorkloadOptions`. */
+  readonly mayBeAlone?: boolean;
+  /** See `RovingCheckOptions`. */
+  readonly unrecordedKeys?: readonly string[];
+  /**
+   * Breaks something while the load goes on, and mends it.
+   * @returns when it struck, if the writes before that have to have succeeded.
+   */
+  readonly disturb: (round: RovingRound) => Promise<{ readonly strikeMs: number } | void>;
+  /** After each put that was acknowledged; the writer waits for it. */
+  readonly onAcknowledged?: (write: WriteRecord) => Promise<void>;
+  /** Reads the puts that were acknowledged from nodes in step. A round lasts until it has enough answers. */
+  readonly sureReads?: SureReads;
+  /** Something else to break, when all has come to rest and before it is judged. */
+  readonly beforeJudging?: (cluster: RovingCluster) => void;
+  /**
+   * What else has to hold after a round without a finding.
+   * @throws Error where the round proves nothing.
+   */
+  readonly judge?: (round: number, judged: JudgedRound, history: History) => readonly Finding[];
+  readonly notes: (setAside: Pick<JudgedRound, 'setAside' | 'acknowledgedSetAside'>) => readonly string[];
+}
+
+export function runRovingCampaign(
+  context: RowContext,
+  cluster: RovingCluster,
+  campaign: RovingCampaign,
+): Promise<RowResult> {
+  return new RovingRun(context, cluster, campaign).run();
+}
+
+class RovingRun {
+  readonly #context: RowContext;
+  readonly #cluster: RovingCluster;
+  readonly #campaign: RovingCampaign;
+  readonly #history = new History(() => performance.now());
+  readonly #setAside = { setAside: 0, acknowledgedSetAside: 0 };
+
+  constructor(context: RowContext, cluster: RovingCluster, campaign: RovingCampaign) {
+    this.#context = context;
+    this.#cluster = cluster;
+    this.#campaign = campaign;
+  }
+
+  async run(): Promise<RowResult> {
+    const { random, firstRound, rounds, onRound } = this.#context;
+    const { ack, mayBeSetAside, mayBeAlone = false, onAcknowledged, beforeJudging, judge } = this.#campaign;
+    const { unrecordedKeys = [], sureReads } = this.#campaign;
+    const history = this.#history;
+    let settled = await this.#cluster.settled();
+    const check = new RovingCheck({ history, random, mayBeSetAside, unrecordedKeys }, settled.visibleLsn);
+    const workload = new Workload({
+      urls: this.#cluster.urls,
+      ack,
+      mayBeAlone,
+      history,
+      random,
+      onAcknowledged: async (write) => {
+        await onAcknowledged?.(write);
+        await sureReads?.follow(write, this.#cluster.urls);
+      },
+    });
+
+    for (let round = firstRound; round < firstRound + rounds; round += 1) {
+      await this.#disturb({ round, settled, workload, history, load: workload.start(round) });
+      settled = await this.#cluster.settled();
+      beforeJudging?.(this.#cluster);
+      const judged = await check.judgeRound(round, this.#cluster, settled);
+      this.#setAside.setAside += judged.setAside;
+      this.#setAside.acknowledgedSetAside += judged.acknowledgedSetAside;
+      onRound({ round, ...countsOf(history.records.filter((write) => write.round === round)) });
+      const findings =
+        judged.findings.length > 0
+          ? judged.findings
+          : [...(judge?.(round, judged, history) ?? []), ...(sureReads?.endRound() ?? [])];
+      if (findings.length > 0) return this.#result(round - firstRound + 1, findings);
+    }
+    return this.#result(rounds, await check.finish(this.#cluster, settled));
+  }
+
+  async #disturb(round: RovingRound): Promise<void> {
+    let struck: { readonly strikeMs: number } | void;
+    try {
+      struck = await this.#campaign.disturb(round);
+      await this.#campaign.sureReads?.untilEnough();
+    } finally {
+      await round.load.stop();
+    }
+    if (struck !== undefined) this.#requireLoad(round, struck.strikeMs);
+  }
+
+  /** A fault that strikes a cluster which is broken already proves nothing. */
+  #requireLoad({ round, load }: RovingRound, strikeMs: number): void {
+    // All attempts at a lock but one are refused in a healthy cluster, too.
+    const undisturbed = this.#history.records.filter(
+      (write) => write.round === round && write.endMs < strikeMs && !write.key.startsWith(LOCK_PREFIX),
+    );
+    const succeeded = undisturbed.filter(({ outcome }) => outcome === 'acknowledged' || outcome === 'absent');
+    if (succeeded.length < undisturbed.length * SUCCEEDED_SHARE_MIN) {
+      throw new Error(
+        `round ${round}: ${succeeded.length} of ${undisturbed.length} writes succeeded before the ` +
+          `fault, expected ${SUCCEEDED_SHARE_MIN * 100} %: ${JSON.stringify(load.counts)}`,
+      );
+    }
+  }
+
+  #result(rounds: number, findings: readonly Finding[]): RowResult {
+    return {
+      rounds,
+      ...countsOf(this.#history.records),
+      findings,
+      notes: this.#campaign.notes(this.#setAside),
+    };
+  }
+}
+
+function countsOf(
+  writes: readonly WriteRecord[],
+): Readonly<Record<'acknowledged' | 'refused' | 'unknown', number>> {
+  const count = (outcome: Outcome): number => writes.filter((write) => write.outcome === outcome).length;
+  return { acknowledged: count('acknowledged'), refused: count('refused'), unknown: count('unknown') };
+}
