@@ -140,7 +140,7 @@ export class Engine implements HotReads {
       logger,
       metrics,
       checkpointedLsn: wal.checkpointedLsn,
-      uncheckpointedBytes: () => wal.bytesAfter(wal.checkpointedLsn),
+      uncheckpointedBytes: () => wal.bytesAfter(wal.checkpointedLsn) + this.table.renewedValues.backlog.bytes,
       isUnderLoad: () => this.table.isUnderLoad,
       freeBytes: this.#freeBytes,
       operations: checkpointOperations,
@@ -320,6 +320,7 @@ export class Engine implements HotReads {
 
   #checkpointed(point: LogPoint): void {
     this.wal.setCheckpointed(point);
+    this.table.renewedValues.backlog.noteCheckpointed(point.lsn);
     this.#removeRewindIfCheckpointed();
     this.#retain();
   }

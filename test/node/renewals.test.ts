@@ -5,6 +5,7 @@ import { executeBatch } from '../../lib/data/write-api.ts';
 import { operationsOf } from '../../lib/protocol/operation-codec.ts';
 import type { Operation } from '../../lib/protocol/operation.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
+import { Checkpointer } from '../../lib/storage/table/checkpointer.ts';
 import { WriteThrottle } from '../../lib/storage/write-throttle.ts';
 import { ForkedPair } from '../cluster/bootstrap/forked-pair.ts';
 import { untilEqual } from '../cluster/failover/three-nodes.ts';
@@ -78,6 +79,28 @@ describe('a touch of a large value', () => {
       admit.restore();
     }
     expect(admit.args.filter(([bytes]) => bytes > Buffer.byteLength(LARGE))).to.have.length(2);
+  });
+
+  it('counts with its value against the limit of a replay, until a checkpoint covers it', async () => {
+    cluster = new MemoryCluster();
+    const a = cluster.machine('a', { checkpointIntervalMs: 60_000 });
+    await a.start();
+    const noteApplied = spy(Checkpointer.prototype, 'noteApplied');
+    try {
+      await write(a, put('k', LARGE));
+      expect(await kindsOf(a, TOUCH, PERSIST)).to.equal('renew renew');
+      await cluster.clock.advance(2_000);
+    } finally {
+      noteApplied.restore();
+    }
+    const checkpointer = noteApplied.lastCall.thisValue as Checkpointer;
+    const { wal } = engineOf(a);
+    const unloggedBytes = (): number =>
+      LIMITS.uncheckpointedBytesMax - checkpointer.headroomBytes - wal.bytesAfter(wal.checkpointedLsn);
+    expect(unloggedBytes()).to.equal(2 * Buffer.byteLength(LARGE));
+    checkpointer.request();
+    await cluster.clock.advance(1_000);
+    expect(unloggedBytes()).to.equal(0);
   });
 
   it('logs the value with logTouchedValues', async () => {
@@ -170,6 +193,25 @@ describe('a touch of a large value', () => {
       ]);
       await pair.undo({ to });
       expect(engineOf(primary).table.get('k')).to.include({ value: LARGE, expiresAtMs });
+    });
+  }
+
+  for (const [source, later, expected] of [
+    ['the table', [], [LARGE, 'gap']],
+    ['a later put', [TOUCH, del('k')], ['delete', LARGE, LARGE, 'gap']],
+  ] as const) {
+    it(`gets its value for history from ${source} if the archive has lost the first put`, async () => {
+      const pair = await start();
+      const { objects } = pair.objectStore;
+      await cluster.clock.advance(2_000);
+      const lost = [...objects.keys()].filter((name) => name.includes('/log/'));
+      expect(await kindsOf(pair.primary, TOUCH)).to.equal('renew');
+      await pair.outgrowLog();
+      for (const operation of later) await pair.write(operation);
+      await pair.outgrowLog();
+      for (const name of lost) objects.delete(name);
+      const { entries } = await pair.history({ key: 'k' });
+      expect(entries.map((each) => ('value' in each ? each.value : each.type))).to.deep.equal(expected);
     });
   }
 

@@ -150,19 +150,35 @@ export class KeyHistory {
     return restLsn;
   }
 
-  /** Finds a renewal's value. That can fail only in archived log that does not continue a snapshot. */
+  /** Finds a renewal's value. That fails if its put is gone, and the key changed before another copy was made. */
   async #valueOf({ renewal, lsn }: RenewedRow): Promise<Value | undefined> {
-    const { past, table } = this.#parts;
-    const kept = table.renewedValues.get(renewal);
+    const kept = this.#parts.table.renewedValues.get(renewal);
     if (kept !== undefined) return kept;
+    for await (const value of this.#valuesAround(lsn)) {
+      if (value !== undefined && hashOfValue(value) === renewal.valueHash) return value;
+    }
+    return undefined;
+  }
+
+  /** Yields the key's values in the table, in the snapshots around `lsn`, and in the log up to the later one. */
+  async *#valuesAround(lsn: number): AsyncGenerator<Value | undefined> {
+    const { past, table } = this.#parts;
+    const { key } = this.#request;
+    const bounds = boundsOfKey(key);
+    yield table.storedRow(key)?.value;
     const before = past.snapshots.findLast((each) => each.lsn < lsn);
     const after = past.snapshots.find((each) => each.lsn >= lsn);
     for (const snapshot of [before, after]) {
-      for await (const [row] of snapshot?.rows(boundsOfKey(renewal.key)) ?? []) {
-        if (row !== undefined && hashOfValue(row.value) === renewal.valueHash) return storedRowOf(row).value;
-      }
+      for await (const [row] of snapshot?.rows(bounds) ?? []) yield row && storedRowOf(row).value;
     }
-    return undefined;
+    const { throughLsn } = spanWith(past.spans, lsn)!;
+    const span = { afterLsn: lsn, throughLsn: Math.min(throughLsn, after?.lsn ?? Infinity) };
+    for await (const batch of past.batches(span)) {
+      const values: (Value | undefined)[] = [];
+      visitWrites(batch, { span, bounds }, ({ row }) => values.push(row()?.value));
+      yield* values;
+      this.#listener.onProgress(past.positionOf(lsn));
+    }
   }
 
   async #emit(entry: HistorySet | HistoryRemoval): Promise<void> {

@@ -21,7 +21,7 @@ export interface CheckpointerOptions {
   readonly metrics: Metrics;
   /** The LSN up to which the store is already durable when the checkpointer is created. */
   readonly checkpointedLsn: number;
-  /** Bytes of log that no checkpoint has covered yet. */
+  /** Bytes of log that no checkpoint has covered yet, including the values that renewals leave out. */
   readonly uncheckpointedBytes: () => number;
   /** Returns whether many writes are waiting for the store's next transaction. Default: false. */
   readonly isUnderLoad?: () => boolean;

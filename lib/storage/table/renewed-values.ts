@@ -9,6 +9,7 @@ import type { Batch, DataOperation, RenewOperation } from '../../protocol/operat
 import { putOfRenewal, replaceRenewals } from '../../protocol/renewal.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import type { Value } from '../../protocol/value.ts';
+import { RenewalBacklog } from './renewal-backlog.ts';
 import type { RenewedValue, RenewedValueChanges, Store } from './store.ts';
 
 interface UnstoredValue extends RenewedValue {
@@ -17,6 +18,7 @@ interface UnstoredValue extends RenewedValue {
 }
 
 export class RenewedValues {
+  readonly backlog = new RenewalBacklog();
   readonly #store: Pick<Store, 'renewedValue'>;
   readonly #rowOf: (key: string) => StoredRow | undefined;
   readonly #unstored = new Map<string, UnstoredValue>();
@@ -51,6 +53,7 @@ export class RenewedValues {
     if (value === undefined) return { kind: 'delete', key: renewal.key };
     const id = idOf(renewal);
     this.#unstored.set(id, { id, value, firstLsn: this.#unstored.get(id)?.firstLsn ?? lsn, lastLsn: lsn });
+    this.backlog.add(lsn, renewal.valueBytes);
     return putOfRenewal(renewal, value);
   };
 
