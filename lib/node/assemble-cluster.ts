@@ -128,7 +128,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     followsPrimary: () => directory.identity.followsPrimary,
     listener: () => upstreamEvents,
     onMinAppliedLsn: () => minAppliedChanges.fire(),
-    onSinkFailed: (error) => role.fail(error),
+    onFailed: (error) => role.fail(error),
   });
   const acknowledgements: Acknowledgements = new Acknowledgements(
     acknowledgementRules({

@@ -230,6 +230,7 @@ export class OpenGeneration {
       // Without an arbiter, the bound is of no use to followers. The primary may break it for a write that
       // they have long received, by answering it as `alone`, and a failover need not keep such a write.
       ackBound: () => (node.arbiter === undefined ? undefined : this.engine.ackBound.current),
+      onFailed: this.#options.onFailed,
       onSweep: () => this.#compareClocks(),
       visibleWriteLevel: () => Math.max(this.engine.table.writeLevel, this.engine.wal.writeLevel),
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),

@@ -9,7 +9,7 @@
  * generation is complete and CURRENT points to it.
  */
 import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch-history.ts';
-import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, isFailedAssertion, isShiplogError, messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
@@ -101,6 +101,7 @@ export class Bootstrap {
         return await this.#attempt();
       } catch (error) {
         if (this.#stopping.signal.aborted) return undefined;
+        if (isFailedAssertion(error)) throw error;
         if (isShiplogError(error, 'other-cluster') || isShiplogError(error, 'history-diverged')) throw error;
         // Record the failure, unless it is a timeout. Before a download times out, it has already reported
         // why each of its attempts failed, and that reason is more useful.

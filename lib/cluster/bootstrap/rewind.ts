@@ -16,7 +16,13 @@
  * Those in the downloaded log follow a put of their own epoch, so that epoch must begin after the fork.
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
-import { type ErrorCode, ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import {
+  type ErrorCode,
+  ShiplogError,
+  isFailedAssertion,
+  isShiplogError,
+  messageOf,
+} from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { deadlineAfter, sleep } from '../../env/time/clock.ts';
@@ -135,6 +141,7 @@ export class Rewind {
         return rows;
       } catch (error) {
         if (signal.aborted) break;
+        if (isFailedAssertion(error)) throw error;
         const code = isShiplogError(error) ? error.code : undefined;
         if (code !== undefined && !PASSING_CODES.includes(code)) failureCount += 1;
         if (code !== undefined && (FINAL_CODES.includes(code) || failureCount >= FAILURES_MAX)) {

@@ -86,7 +86,7 @@ export class StoredStream {
       onMembers: () => {},
       onHeartbeat: options.onHeartbeat,
       onRefused: options.onRefused,
-      onSinkFailed: options.onFailed,
+      onFailed: options.onFailed,
     });
     receiver.start();
     return new StoredStream(wal, receiver);

@@ -2,7 +2,7 @@
  * Follows one upstream node through `GET /wal`. Each connection is handled by a `StreamSession`. When a
  * connection breaks, the receiver reconnects and continues exactly where its own log ends.
  */
-import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, isFailedAssertion, isShiplogError, messageOf } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { isLoopback } from '../../protocol/node-url.ts';
@@ -43,8 +43,8 @@ export interface LogReceiverOptions extends StreamSessionOptions {
    * lasted for seconds.
    */
   readonly onRefused: (error: ShiplogError) => void;
-  /** Is called after the receiver has stopped because this node failed to store the received frames. */
-  readonly onSinkFailed: (error: unknown) => void;
+  /** Is called after the receiver has stopped because it could not store frames, or an assertion failed. */
+  readonly onFailed: (error: unknown) => void;
 }
 
 export interface ReceiverStatus {
@@ -221,7 +221,8 @@ export class LogReceiver {
         await this.#followOnce();
       } catch (error) {
         if (this.#stopping.signal.aborted) return;
-        if (error instanceof SinkFailure) return this.#options.onSinkFailed(error.cause);
+        if (error instanceof SinkFailure) return this.#options.onFailed(error.cause);
+        if (isFailedAssertion(error)) return this.#options.onFailed(error);
         this.#isReplaced = isShiplogError(error, 'other-cluster') && this.#options.isProven?.() === true;
         if (!this.#isReplaced && isShiplogError(error) && this.#isFinal(error)) {
           return this.#options.onRefused(error);
@@ -298,8 +299,9 @@ export class LogReceiver {
       );
       await this.#session.run();
     } catch (error) {
+      if (error instanceof SinkFailure || isFailedAssertion(error)) throw error;
       // If this node aborted the connection, the abort reason is more informative than the transport error.
-      throw connection.signal.aborted && !(error instanceof SinkFailure) ? connection.signal.reason : error;
+      throw connection.signal.aborted ? connection.signal.reason : error;
     } finally {
       silence.cancel();
       this.#hasBeenSteady ||= silence.wasSteady;

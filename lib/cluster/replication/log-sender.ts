@@ -5,7 +5,7 @@
  * The HTTP layer pulls each stream as fast as the socket accepts data. A slow follower therefore costs only
  * one buffered chunk, plus the log that is retained for it.
  */
-import { ShiplogError, assert, isShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, assert, isFailedAssertion, isShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { type TransportRequest, type TransportResponse, bodyOf } from '../../env/network/transport.ts';
@@ -58,6 +58,8 @@ export interface LogSenderOptions extends ServedLog {
   readonly mayStreamEarly?: (nodeId: string) => boolean;
   /** Resolves once this node has applied its log through `lsn`. */
   readonly untilVisible: (lsn: number, signal: AbortSignal) => Promise<void>;
+  /** Is called if an assertion fails in a stream. */
+  readonly onFailed: (error: unknown) => void;
 }
 
 const HEADERS = { 'content-type': 'application/vnd.shiplog.wal', 'cache-control': 'no-store' } as const;
@@ -340,6 +342,7 @@ export class LogSender implements LogHolder {
         yield encodeControl({ kind: 'end', reason: messageOf(stream.ending.signal.reason) });
       }
     } catch (error) {
+      if (isFailedAssertion(error)) this.#options.onFailed(error);
       logger.warn('a stream ended', { nodeId: stream.nodeId, reason: messageOf(error) });
       throw error;
     } finally {

@@ -36,7 +36,7 @@ export interface UpstreamLinkOptions {
   readonly followsPrimary: () => boolean;
   readonly listener: () => UpstreamListener;
   readonly onMinAppliedLsn: () => void;
-  readonly onSinkFailed: (error: unknown) => void;
+  readonly onFailed: (error: unknown) => void;
 }
 
 /** A failover is expected to be over this long after `failoverAfterMs`. */
@@ -65,7 +65,7 @@ export class UpstreamLink {
   /** Opens a stream from `url`, unless a stream is already open or connecting. */
   start(url: string, engine: Engine): void {
     if (this.#receiver !== undefined) return;
-    const { node, nodeId, members, followsPrimary, listener, onSinkFailed } = this.#options;
+    const { node, nodeId, members, followsPrimary, listener, onFailed } = this.#options;
     const { environment, logger, metrics, name, advertiseUrl } = node;
     this.#receiver = new LogReceiver({
       ...environment,
@@ -98,7 +98,7 @@ export class UpstreamLink {
         this.#receiver = undefined;
         listener().onRefused(error);
       },
-      onSinkFailed,
+      onFailed,
     });
     this.#receiver.start();
   }

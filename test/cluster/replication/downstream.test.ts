@@ -44,6 +44,7 @@ async function downstreamUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = f
     visibleWriteLevel: () => 1,
     ackBound: () => promised.bound,
     untilVisible: () => Promise.resolve(),
+    onFailed: () => {},
     onConfirmed: () => {
       confirmations += 1;
     },

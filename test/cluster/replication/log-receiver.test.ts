@@ -118,7 +118,7 @@ describe('LogReceiver', () => {
       advertiseUrl: 'http://receiver',
       onMembers: () => {},
       onRefused: () => {},
-      onSinkFailed: () => {},
+      onFailed: () => {},
     });
   }
 
