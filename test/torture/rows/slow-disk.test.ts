@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { constants, fsyncSync, writeSync } from 'node:fs';
 import { open } from 'node:fs/promises';
-import { requires } from '../support/requires.ts';
+import { requires } from '../../support/requires.ts';
 import { slowDown } from './slow-disk.ts';
-import { Workbench } from './workbench.ts';
+import { Workbench } from '../rig/workbench.ts';
 
 describe('the slow disk', () => {
   it("delays writes like the log's, and only the syncs of other threads", async function () {
