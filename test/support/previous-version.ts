@@ -10,12 +10,15 @@ export interface Release {
   readonly commit: string;
 }
 
-/** That CHANGELOG.md names with their commits, since clones may lack tags; the newest first. */
+const RELEASE_HEADING = /^## (\d+\.\d+\.\d+) .*\(commit ([0-9a-f]{7,40})\)$/gm;
+/** The releases before 0.18 share one entry, which lists them in a table. */
+const RELEASE_ROW = /^\| (\d+\.\d+\.\d+) \| ([0-9a-f]{7,40}) \|/gm;
+
+/** Returns the releases, newest first. Their commits come from CHANGELOG.md, since a clone may lack tags. */
 export function releases(): readonly Release[] {
-  const headings = readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8').matchAll(
-    /^## (\d+\.\d+\.\d+) .*\(commit ([0-9a-f]{7,40})\)$/gm,
-  );
-  return Array.from(headings, ([, version, commit]) => ({ version: version!, commit: commit! }));
+  const changelog = readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8');
+  const matches = [...changelog.matchAll(RELEASE_HEADING), ...changelog.matchAll(RELEASE_ROW)];
+  return matches.map(([, version, commit]) => ({ version: version!, commit: commit! }));
 }
 
 /** False in a shallow clone, and where the sources came without git. */
