@@ -1,9 +1,11 @@
 /**
- * Knows whether this process is proven: whether its disk has been shown to be neither rolled back nor a clone.
- * Only a proven process vouches for others, swaps the record by itself, or archives.
+ * Tracks whether this process is proven, which means that its disk is known to be neither rolled back nor a
+ * clone. Only a proven process may prove other nodes, swap the arbiter's record without an operator, or archive.
  *
- * A replica becomes proven in step with a proven primary. A process that wants to lead before that asks
- * `planProof`. An operator's promotion counts as a proof too.
+ * A process becomes proven in one of three ways:
+ * - It is a replica, and gets in step with a proven primary.
+ * - It is about to become the primary, and `planProof` accepts its peers' states or the result of a trial.
+ * - An operator promotes it.
  */
 import { Broadcast } from '../../../base/async/broadcast.ts';
 import { messageOf } from '../../../base/errors.ts';
@@ -22,7 +24,7 @@ import type { MemberReports } from '../member-reports.ts';
 import { Challenger, type ChallengerParts } from './challenger.ts';
 import { type Finding, type ProofPlan, planProof } from './proof-plan.ts';
 
-/** A trial ends if no plan has asked for it for this long. */
+/** A trial ends if `planProof` has not asked for it for this long. */
 const TRIAL_IDLE_MS = 10_000;
 
 export interface ProofParts extends ChallengerParts {
@@ -40,10 +42,14 @@ export interface ProofParts extends ChallengerParts {
   readonly stopping: AbortSignal;
 }
 
-/** A challenge and a look at the archive, which run side by side. */
+/**
+ * A trial runs two checks at once. A challenge in the arbiter lets other nodes object to this process, and the
+ * archive shows whether this node's log lacks writes.
+ */
 interface Trial {
   readonly challenger: Challenger;
   readonly beganMs: number;
+  /** The time at which `planProof` last asked for this trial. */
   wantedMs: number;
   archive: Finding;
 }
@@ -77,7 +83,7 @@ export class Proof {
     return this.#plan?.kind === 'proven' ? undefined : this.#plan?.reason;
   }
 
-  /** Says what has shown that this process must not lead, if anything has. */
+  /** Says why this process must not be the primary. It is undefined unless its proof was refuted. */
   get refutation(): string | undefined {
     return this.#plan?.kind === 'refuted' ? this.#plan.reason : undefined;
   }
@@ -86,10 +92,11 @@ export class Proof {
     return this.#trial !== undefined;
   }
 
-  /** Notes the node's state. Call it several times a second, and whenever the role changes. */
+  /** Updates the proof from the node's state. Call it several times a second, and when the role changes. */
   sample(): void {
     const { facts, register, step } = this.#parts;
-    // If this node's id returns to the record while the node is away, a clone of its machine has earned that.
+    // A replica loses its proof when the record drops it from the holders. A clone with the same node id could
+    // become a holder next. This process would then find its id in the record, but lack acknowledged writes.
     const isDropped = register.known?.holders.includes(facts.nodeId) === false;
     if (register.known !== this.#sampledRecord && isDropped && !commitsWrites(facts.state)) {
       this.#isProven = false;
@@ -106,7 +113,7 @@ export class Proof {
     return !hearsPrimary && this.#nowMs() - wantedMs <= TRIAL_IDLE_MS;
   }
 
-  /** Takes this process as proven from now on. */
+  /** Marks this process as proven, and ends its trial. */
   accept(): void {
     if (this.#isProven) return;
     this.#isProven = true;
@@ -149,7 +156,7 @@ export class Proof {
     this.changes.fire();
   }
 
-  // ——— the duties of a trial, each of which returns the time until it is due again ———
+  // The control loop calls the next two methods during a trial. Each returns the time until its next call.
 
   challenge(): Promise<number> | number {
     return this.#trial?.challenger.advance() ?? 0;
