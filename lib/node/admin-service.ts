@@ -119,7 +119,7 @@ export class AdminService implements AdminApi {
     return arbitration.setPaused(isPaused);
   }
 
-  async handOver(): Promise<void> {
-    await this.#parts.arbitration?.handOver.beforeStop();
+  async resign(): Promise<void> {
+    await this.#parts.arbitration?.resignation.beforeStop();
   }
 }

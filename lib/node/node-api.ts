@@ -78,7 +78,7 @@ export interface AdminApi {
    * It resolves within a few seconds, also if no replica has taken over, and never rejects. It does nothing
    * on a replica, on a node without an arbiter, or while automatic failover is paused.
    */
-  handOver(): Promise<void>;
+  resign(): Promise<void>;
 }
 
 /** Reports the node's status, health and metrics. */

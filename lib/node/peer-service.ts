@@ -4,7 +4,7 @@ import type { Position } from '../protocol/position.ts';
 import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';
 import type { Clock } from '../env/time/clock.ts';
 import { type SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
-import { SUCCEED_ROUTE } from '../cluster/arbitration/hand-over.ts';
+import { SUCCEED_ROUTE } from '../cluster/arbitration/resignation.ts';
 import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import { ROWS_PATH, SharedRowsRoute } from '../cluster/bootstrap/shared-rows.ts';
 import { serveDigest } from '../cluster/replication/digest-route.ts';
@@ -70,7 +70,7 @@ export class PeerService implements PeerApi {
     if (path === ROWS_PATH) return this.#sharedRows.serve(request);
     if (path === EPOCH_PATH) return serveEpoch(request, this.#parts.readGate.readableEngine());
     const { arbitration } = this.#parts;
-    if (path === SUCCEED_ROUTE && arbitration !== undefined) return arbitration.handOver.serve(request);
+    if (path === SUCCEED_ROUTE && arbitration !== undefined) return arbitration.resignation.serve(request);
     const answer = path === undefined ? undefined : await this.#parts.failover.servePeer(path, request);
     if (answer !== undefined) return answer;
     throw new ShiplogError('no-such-route', `there is nothing at ${path}`);

@@ -60,7 +60,7 @@ export interface ServeOptions {
  * A stopping node waits at most this long for a replica to take over. Together with `LIMITS.cleanStopMs`,
  * this stays below the 15 s after which the systemd unit kills the node.
  */
-const HAND_OVER_MS_MAX = 4_000;
+const RESIGNATION_MS_MAX = 4_000;
 
 export async function serveNode(context: ServeContext, options: ServeOptions): Promise<void> {
   const { environment, terminal } = context;
@@ -125,9 +125,9 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
       const end = await Promise.race([stopRequest, signals.killed, node.failed]);
       if (typeof end !== 'string') throw end;
       logger.info('stopping', { because: end });
-      // Only SIGTERM hands over. Ctrl-C and the end of the parent process stop all nodes of a local cluster
-      // at once, so no replica would be left to take over.
-      if (end === 'SIGTERM') await handOver(context, node);
+      // A primary resigns only at SIGTERM. Ctrl-C and the end of the parent process stop all nodes of a local
+      // cluster at once, so no replica would be left to take over.
+      if (end === 'SIGTERM') await resign(context, node);
     }
   } catch (error) {
     for (const line of messageOf(error).split('\n')) logger.error(line);
@@ -152,9 +152,9 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
   await stopAll(context, options, { systemd, reloaders, node, nodeLogger, failedWith });
 }
 
-async function handOver({ environment: { clock } }: ServeContext, node: ServedNode): Promise<void> {
-  const deadline = deadlineAfter(clock, HAND_OVER_MS_MAX, () => new Error('the hand-over takes too long'));
-  await unlessAborted(node.handOver(), deadline.signal);
+async function resign({ environment: { clock } }: ServeContext, node: ServedNode): Promise<void> {
+  const deadline = deadlineAfter(clock, RESIGNATION_MS_MAX, () => new Error('the hand-over takes too long'));
+  await unlessAborted(node.resign(), deadline.signal);
   deadline.cancel();
 }
 

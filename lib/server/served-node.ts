@@ -20,7 +20,7 @@ export interface ServedNode {
    * Lets a replica become the primary, if this node is a primary with an arbiter. The node keeps running.
    * Never rejects.
    */
-  handOver(): Promise<void>;
+  resign(): Promise<void>;
   /**
    * Finishes the requests in flight, syncs the log and closes the node. Resolves when all of that is done.
    */

@@ -172,7 +172,7 @@ export async function startServedNode({
     url: localUrl,
     role: node.role,
     failed: node.failed,
-    handOver: () => node.admin.handOver(),
+    resign: () => node.admin.resign(),
     proveAlive: () => node.proveAlive(),
     applyConfig: (changed) => {
       live = { ...live, ...liveOptions(changed) };

@@ -425,7 +425,7 @@ export class FakeNode implements NodeApi {
     return Promise.reject(new ShiplogError('bad-request', 'this node has no arbiter'));
   }
 
-  handOver(): Promise<void> {
+  resign(): Promise<void> {
     return Promise.resolve();
   }
 

@@ -38,7 +38,7 @@ describe('serveNode', () => {
       applyConfig: (config) => applied.push(config),
       applyTokens: (tokens) => appliedTokens.push(tokens),
       applyTls: (credentials) => appliedTls.push(credentials),
-      handOver: async () => void calls.push('hand over'),
+      resign: async () => void calls.push('resign'),
       stop: async () => void calls.push('stop'),
       failed: failed.promise,
       proveAlive: () => Promise.resolve(),
@@ -71,15 +71,15 @@ describe('serveNode', () => {
     expect(context.said.stdout).to.equal('n1 listens at http://127.0.0.1:4455\n');
     context.signal();
     await serving;
-    expect(calls).to.deep.equal(['start', 'hand over', 'stop']);
+    expect(calls).to.deep.equal(['start', 'resign', 'stop']);
     expect(context.exitCode).to.equal(undefined);
   });
 
-  it('stops a node whose hand-over hangs', async () => {
+  it('stops a node whose resignation hangs', async () => {
     const { clock } = context.environment;
     const setTimer = clock.setTimer.bind(clock);
-    const handOver = (): Promise<void> => new Promise(() => {});
-    const serving = serve({}, { start: async (given) => ({ ...(await start(given)), handOver }) });
+    const resign = (): Promise<void> => new Promise(() => {});
+    const serving = serve({}, { start: async (given) => ({ ...(await start(given)), resign }) });
     await until(isReady);
     clock.setTimer = (delayMs, callback) => setTimer(delayMs < 5_000 ? 1 : delayMs, callback);
     context.signal();

@@ -385,7 +385,7 @@ export class SimulatedMachine {
     if (node === undefined || process === undefined) return this.crash('kill');
     this.#world.trace.event(this.name, 'stops');
     if (this.#world.arbiter !== undefined) {
-      await Promise.race([node.admin.handOver(), process.ended]);
+      await Promise.race([node.admin.resign(), process.ended]);
       // The process may have crashed meanwhile, or a second signal may have stopped it.
       if (this.node !== node) return;
     }

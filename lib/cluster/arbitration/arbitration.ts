@@ -5,7 +5,7 @@
  *   RecordRegister    reads and swaps the record
  *   RecordKeeper      on the primary: keeps the record's holders true, and decides for whom writes wait
  *   Takeover          on a replica: replaces a silent primary
- *   HandOver          on the primary: gives the role to a holder, before a stop or when it is sick
+ *   Resignation       on the primary: gives the role to a holder, before a stop or when it is sick
  *   proof/            keeps a process from leading whose disk is a clone or was rolled back
  *   EpochClaims       on any node: puts an epoch into the record before the node opens it
  *   ArbiterCheck      tries whether the arbiter takes this node's writes
@@ -47,7 +47,7 @@ import { ArbiterCheck } from './arbiter-check.ts';
 import { AwaitedHolders } from './awaited-holders.ts';
 import { DiskWatch, type DiskWatchParts, TICK_MS } from './disk-watch.ts';
 import { FailoverMonitor } from './failover-monitor.ts';
-import { HandOver } from './hand-over.ts';
+import { Resignation } from './resignation.ts';
 import { MemberReports } from './member-reports.ts';
 import { failureAmong } from './obstacle-remedies.ts';
 import { switchPause } from './pause-switch.ts';
@@ -88,7 +88,7 @@ export class Arbitration {
   readonly proof: Proof;
   readonly restart: PrimaryRestart;
   readonly objector: Objector;
-  readonly handOver: HandOver;
+  readonly resignation: Resignation;
   readonly arbiterCheck: ArbiterCheck;
   readonly witnessCheck: WitnessCheck;
   /** Fires when something has happened that a duty may have to act on. */
@@ -148,7 +148,7 @@ export class Arbitration {
     this.proof = proof;
     this.restart = new PrimaryRestart({ ...parts, keeper });
     this.objector = new Objector(parts);
-    this.handOver = new HandOver({ ...parts, claims });
+    this.resignation = new Resignation({ ...parts, claims });
     this.#takeover = takeover;
     this.arbiterCheck = new ArbiterCheck(parts);
     this.witnessCheck = new WitnessCheck(parts);
@@ -238,7 +238,7 @@ export class Arbitration {
 
   /** True if this node can't even end its epoch, so that only a takeover helps. */
   get #isGivingUp(): boolean {
-    return this.#disk.isHung || this.handOver.isSilent;
+    return this.#disk.isHung || this.resignation.isSilent;
   }
 
   /** Takes note of a state that a peer has sent or answered. */

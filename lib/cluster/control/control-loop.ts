@@ -132,7 +132,7 @@ export class ControlLoop {
       case 'take-over':
         return arbitration!.takeOver();
       case 'hand-over':
-        return arbitration!.handOver.becauseOf(arbitration!.ailment!);
+        return arbitration!.resignation.becauseOf(arbitration!.ailment!);
       case 'prove':
         return arbitration!.restart.prove();
       case 'challenge':

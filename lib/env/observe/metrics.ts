@@ -64,7 +64,7 @@ export interface RequestCounts {
    * For each reason, how often Shiplog's own fast HTTP parser passed a connection to Koa. The reasons are
    * safe to use as metric labels, because there are only a few of them.
    */
-  readonly handOvers: ReadonlyMap<string, number>;
+  readonly fallbacks: ReadonlyMap<string, number>;
   /** How many connections were refused because of a connection limit or a lack of file descriptors. */
   readonly refusedConnections: number;
 }

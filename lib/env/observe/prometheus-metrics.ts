@@ -300,7 +300,7 @@ function requestCounters(registry: Registry): (counts: RequestCounts) => void {
     labelNames: ['path'],
     registers,
   });
-  const handOvers = new Counter({
+  const fallbacks = new Counter({
     name: 'shiplog_http_handovers_total',
     help: 'How often a connection left the fast path for a request that Koa answers, by what that was.',
     labelNames: ['reason'],
@@ -314,11 +314,11 @@ function requestCounters(registry: Registry): (counts: RequestCounts) => void {
     registers,
   });
   return (counts) => {
-    for (const each of [requests, handOvers, refusedConnections]) each.reset();
+    for (const each of [requests, fallbacks, refusedConnections]) each.reset();
     refusedConnections.inc(counts.refusedConnections);
     requests.inc({ path: 'fast' }, counts.fastRequests);
     requests.inc({ path: 'koa' }, counts.koaRequests);
-    for (const [reason, count] of counts.handOvers) handOvers.inc({ reason }, count);
+    for (const [reason, count] of counts.fallbacks) fallbacks.inc({ reason }, count);
   };
 }
 

@@ -19,12 +19,12 @@ import type { DataRequest, Requester } from '../data/data-request.ts';
 import type { GatheredReads } from '../data/gathered-reads.ts';
 import { type KnownHeads, RequestReader } from '../request/request-reader.ts';
 import type { FastPathHost } from './fast-path-host.ts';
-import type { HandOverReason } from './hand-over-reasons.ts';
+import type { FallbackReason } from './fallback-reasons.ts';
 import { destroyAfter } from './lingering-close.ts';
 import type { InputBuffer } from './node-insides.ts';
 
 export const PENDING_MAX = 256;
-/** If a request head arrives in more chunks than this, the connection is handed over to node:http. */
+/** If a request head arrives in more chunks than this, the connection is passed to node:http. */
 const HEAD_CHUNKS_MAX = 16;
 /**
  * The extra time that an idle connection stays open after the timeout in the Keep-Alive header. A request
@@ -48,10 +48,10 @@ export interface ConnectionOwner {
   noteRequest(): void;
   noteAnswer(): void;
   noteGone(connection: FastConnection, pending: number): void;
-  handOver(
+  fallBack(
     connection: FastConnection,
     socket: Socket,
-    state: { reason: HandOverReason; rest: Buffer; hasEnded: boolean },
+    state: { reason: FallbackReason; rest: Buffer; hasEnded: boolean },
   ): void;
 }
 
@@ -87,7 +87,7 @@ export class FastConnection implements Requester {
   readonly #largeAnswers: BodyReservation[] = [];
   #isProceedPlanned = false;
   /** If set, the connection goes to node:http for this reason, once all earlier requests are answered. */
-  #handOverReason: HandOverReason | undefined;
+  #fallbackReason: FallbackReason | undefined;
   /** The connection has stopped reading, and ends when all received requests are answered. */
   #isClosing = false;
   /** The connection has accepted its last request, and drops any further input. */
@@ -135,7 +135,7 @@ export class FastConnection implements Requester {
   /**
    * Checks the connection's timeouts. `FastPath` calls this periodically. Activity is noticed only during
    * these calls, so a timeout may fire late, but never early.
-   * @returns true if the connection was closed or handed over to node:http.
+   * @returns true if the connection was closed or passed to node:http.
    */
   tick(nowMs: number): boolean {
     const isPartial = this.#wantedBytes !== undefined;
@@ -150,7 +150,7 @@ export class FastConnection implements Requester {
     if (isStuck) {
       // The client has stalled in the middle of a request. Hand the connection to node:http, so that the
       // usual timeouts for heads and bodies apply.
-      this.#requestHandOver('slow');
+      this.#requestFallback('slow');
       return true;
     }
     if (isPartial || nowMs - this.#idleSinceMs < this.#timeoutMs) return false;
@@ -162,10 +162,10 @@ export class FastConnection implements Requester {
   close(): void {
     this.#isClosing = true;
     this.#socket.pause();
-    // If responses are still waiting to be sent, hand the connection over to node:http. Those responses
+    // If responses are still waiting to be sent, pass the connection to node:http. Those responses
     // already say `Connection: keep-alive`, so the client may send more requests. node:http answers any such
     // requests and then closes the connection.
-    if (this.#outlet.isBusy && !this.#isDiscardingInput) this.#requestHandOver('closing');
+    if (this.#outlet.isBusy && !this.#isDiscardingInput) this.#requestFallback('closing');
     else this.#proceed();
   }
 
@@ -206,7 +206,7 @@ export class FastConnection implements Requester {
     const bytes = this.#rest.length === 0 ? chunk : this.#joined(chunk);
     const rest = this.#mayTake() ? this.#takeRequests(bytes) : bytes;
     this.#keep(rest, bytes !== chunk);
-    if (this.#hasBlockedInput() || this.#handOverReason !== undefined) this.#proceed();
+    if (this.#hasBlockedInput() || this.#fallbackReason !== undefined) this.#proceed();
   };
 
   /**
@@ -247,7 +247,7 @@ export class FastConnection implements Requester {
     this.#proceed();
     this.#hasEnded = true;
     this.#notifyGone();
-    if (this.#rest.length > 0) this.#requestHandOver('half-closed');
+    if (this.#rest.length > 0) this.#requestFallback('half-closed');
     else this.close();
   };
 
@@ -300,8 +300,8 @@ export class FastConnection implements Requester {
     this.#socket.setTimeout(isEnabled ? this.#host.limits.answerIdleMs : 0);
   }
 
-  #requestHandOver(reason: HandOverReason): void {
-    this.#handOverReason ??= reason;
+  #requestFallback(reason: FallbackReason): void {
+    this.#fallbackReason ??= reason;
     this.#proceed();
   }
 
@@ -313,11 +313,11 @@ export class FastConnection implements Requester {
     if (this.#isGone || this.#isEnding || this.#socket.destroyed) return;
     this.#path.reads.execute();
     if (this.#hasBlockedInput() && this.#mayTake()) this.#keep(this.#takeRequests(this.#rest), true);
-    if (this.#isClosing || this.#handOverReason !== undefined) this.#path.answers.flush();
-    if (this.#isClosing && !this.#isBusy() && this.#rest.length > 0) this.#handOverReason ??= 'closing';
-    if (this.#handOverReason !== undefined) {
+    if (this.#isClosing || this.#fallbackReason !== undefined) this.#path.answers.flush();
+    if (this.#isClosing && !this.#isBusy() && this.#rest.length > 0) this.#fallbackReason ??= 'closing';
+    if (this.#fallbackReason !== undefined) {
       if (this.#isBusy() || this.#outlet.isBusy) this.#socket.pause();
-      else this.#handOver(this.#handOverReason);
+      else this.#fallBack(this.#fallbackReason);
     } else if (this.#isClosing) {
       if (!this.#isBusy()) this.#end();
     } else if (this.#outlet.isBusy || this.#hasBlockedInput()) {
@@ -342,7 +342,7 @@ export class FastConnection implements Requester {
   }
 
   #mayTake(): boolean {
-    return this.#handOverReason === undefined && this.#pending.length < PENDING_MAX && !this.#outlet.isBusy;
+    return this.#fallbackReason === undefined && this.#pending.length < PENDING_MAX && !this.#outlet.isBusy;
   }
 
   /** Accepts as many requests as possible, and returns the unconsumed bytes. */
@@ -367,11 +367,11 @@ export class FastConnection implements Requester {
     const request = this.#reader.next(bytes, index);
     if (request === 'partial') {
       this.#wantedBytes = 0;
-      if (this.#restChunks > HEAD_CHUNKS_MAX) this.#handOverReason = 'slow';
+      if (this.#restChunks > HEAD_CHUNKS_MAX) this.#fallbackReason = 'slow';
       return undefined;
     }
     if (typeof request === 'string') {
-      this.#handOverReason = request;
+      this.#fallbackReason = request;
       return undefined;
     }
     const { calls, isFull } = this.#host;
@@ -379,11 +379,11 @@ export class FastConnection implements Requester {
     // exception is a run of unconditional `/set` requests, which commit in order anyway.
     if (this.#isBusy() && !(this.#pending.at(-1)!.isQueued && calls.mayQueue(request))) return undefined;
     const isWhole = request.end <= bytes.length;
-    this.#handOverReason = isFull() ? 'overload' : this.#reserve(request) ? undefined : 'memory';
+    this.#fallbackReason = isFull() ? 'overload' : this.#reserve(request) ? undefined : 'memory';
     // If the body is still arriving and the request looks likely to be refused, pass the connection to
     // node:http. It can send the refusal without waiting for the rest of the body.
-    if (!isWhole && !calls.takesBody(request)) this.#handOverReason ??= 'refused';
-    if (this.#handOverReason !== undefined) return undefined;
+    if (!isWhole && !calls.takesBody(request)) this.#fallbackReason ??= 'refused';
+    if (this.#fallbackReason !== undefined) return undefined;
     if (!isWhole) {
       this.#wantedBytes = request.end - index;
       return undefined;
@@ -466,14 +466,14 @@ export class FastConnection implements Requester {
     for (const memory of this.#largeAnswers.splice(0)) memory.release();
   }
 
-  #handOver(reason: HandOverReason): void {
+  #fallBack(reason: FallbackReason): void {
     this.#isGone = true;
     this.#releaseBody(this.#reservedFor);
     this.#releaseLargeAnswers();
     this.#setWriteTimeout(false);
     this.#endInput();
     for (const [event, listener] of this.#listeners()) this.#socket.off(event, listener);
-    this.#path.handOver(this, this.#socket, { reason, rest: this.#rest, hasEnded: this.#hasEnded });
+    this.#path.fallBack(this, this.#socket, { reason, rest: this.#rest, hasEnded: this.#hasEnded });
   }
 }
 

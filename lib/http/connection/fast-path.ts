@@ -14,7 +14,7 @@ import { GatheredReads } from '../data/gathered-reads.ts';
 import type { KnownHeads } from '../request/request-reader.ts';
 import { type ConnectionOwner, FastConnection } from './fast-connection.ts';
 import type { FastPathHost } from './fast-path-host.ts';
-import { HAND_OVER_REASONS, type HandOverReason } from './hand-over-reasons.ts';
+import { FALLBACK_REASONS, type FallbackReason } from './fallback-reasons.ts';
 import { InputBuffer, lend } from './node-insides.ts';
 
 export class FastPath implements ConnectionOwner {
@@ -26,7 +26,7 @@ export class FastPath implements ConnectionOwner {
   /** Reusable buffers for requests that arrive in several chunks. */
   readonly spare = new SpareMemory(8 * MIB);
   readonly heads: KnownHeads = new Map();
-  readonly handOvers = new Map<HandOverReason, number>(HAND_OVER_REASONS.map((reason) => [reason, 0]));
+  readonly fallbacks = new Map<FallbackReason, number>(FALLBACK_REASONS.map((reason) => [reason, 0]));
   readonly #connections = new Set<FastConnection>();
   /**
    * The sockets that node:http is serving for now. Each maps to a function that tries to detach the socket
@@ -114,12 +114,12 @@ export class FastPath implements ConnectionOwner {
    * Passes a connection to node:http, until `takeBack` is called. `rest` holds the bytes that the fast path
    * has received but not consumed.
    */
-  handOver(
+  fallBack(
     connection: FastConnection,
     socket: Socket,
-    { reason, rest, hasEnded }: { reason: HandOverReason; rest: Buffer; hasEnded: boolean },
+    { reason, rest, hasEnded }: { reason: FallbackReason; rest: Buffer; hasEnded: boolean },
   ): void {
-    this.handOvers.set(reason, this.handOvers.get(reason)! + 1);
+    this.fallbacks.set(reason, this.fallbacks.get(reason)! + 1);
     socket.pause();
     if (!hasEnded && rest.length > 0) socket.unshift(rest);
     this.#lent.set(socket, lend(socket, this.host.accept));

@@ -166,7 +166,7 @@ export class HttpListener {
     return {
       fastRequests: this.#fast?.requestCount ?? 0,
       koaRequests: this.#handledCount,
-      handOvers: this.#fast?.handOvers ?? new Map(),
+      fallbacks: this.#fast?.fallbacks ?? new Map(),
       refusedConnections: this.#caps.refusedCount,
     };
   }

@@ -149,12 +149,12 @@ describe('the pause of automatic failover', () => {
   });
 });
 
-describe('the handover before a stop', () => {
+describe('the resignation before a stop', () => {
   it('makes a holder the primary at once', async () => {
     const { cluster, a, b, c } = await ArbitratedCluster.of(3);
     cluster.network.latencyMs = () => 1;
     const startMs = cluster.clock.monotonicMs();
-    await cluster.clock.until(a.node.admin.handOver());
+    await cluster.clock.until(a.node.admin.resign());
     expect(stateOf(a)).to.equal('following');
     // The memory network drops the last messages of a node that stops in one go.
     a.node.beginStop();
@@ -168,12 +168,12 @@ describe('the handover before a stop', () => {
     const { cluster, a } = await ArbitratedCluster.of(2);
     cluster.arbiter.fault = 'silent';
     const startMs = cluster.clock.monotonicMs();
-    await cluster.clock.until(a.node.admin.handOver());
+    await cluster.clock.until(a.node.admin.resign());
     expect(cluster.clock.monotonicMs() - startMs).to.be.below(5_000);
     await cluster.expectPrimariesToStay('a');
     cluster.heal();
     await setPaused(cluster, a, true);
-    await cluster.clock.until(a.node.admin.handOver());
+    await cluster.clock.until(a.node.admin.resign());
     expect(cluster.primaries).to.deep.equal(['a']);
   });
 });

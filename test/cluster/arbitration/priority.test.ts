@@ -23,7 +23,7 @@ describe('failoverPriority', () => {
 
     it(`makes a primary that stops hand over to ${favourite} if it has the highest`, async () => {
       const { cluster, a } = await clusterOf({ b: 1, c: 1, [favourite]: 2 });
-      await cluster.clock.until(a.node.admin.handOver());
+      await cluster.clock.until(a.node.admin.resign());
       expect(cluster.primaries).to.deep.equal([favourite]);
     });
   }
@@ -42,7 +42,7 @@ describe('failoverPriority', () => {
   it('of 0 keeps a holder from taking over, which the status says, but not from a plain promotion', async () => {
     const { cluster, a, b } = await clusterOf({ b: 0 });
     for (const machine of [a, b]) expect(reasonsOf(machine)).to.include('failoverPriority of 0');
-    await cluster.clock.until(a.node.admin.handOver());
+    await cluster.clock.until(a.node.admin.resign());
     a.kill();
     await cluster.expectPrimariesToStay();
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });

@@ -47,7 +47,7 @@ const sicknessOf = (machine: Machine): string | undefined =>
   machine.node.report.status().failover!.sickness?.kind;
 
 describe('a sick primary', () => {
-  it('hands over if its disk is slow, and then does not slow its successor down', async () => {
+  it('resigns if its disk is slow, and then does not slow its successor down', async () => {
     const { cluster, b, diskA } = await pairWithSickDisks();
     diskA.syncMs = 700;
     await writeFor(cluster, 30_000);
@@ -80,7 +80,7 @@ describe('a sick primary', () => {
     expect(await cluster.untilWritesAreBack(b)).to.be.below(6_000);
   });
 
-  it('hands over if it alone has lost the arbiter, and one of two replicas dies', async () => {
+  it('resigns if it alone has lost the arbiter, and one of two replicas dies', async () => {
     const { cluster, b, c } = await ArbitratedCluster.of(3);
     cluster.arbiter.faults.set('a', 'silent');
     c.losePower();
@@ -123,7 +123,7 @@ describe('a sick primary', () => {
     ]);
   });
 
-  it('gets the role back by no handover for some minutes, but at once by a takeover', async () => {
+  it('gets the role back by no resignation for some minutes, but at once by a takeover', async () => {
     const { cluster, a, b, diskA, diskB } = await pairWithSickDisks();
     diskA.syncMs = 700;
     await writeFor(cluster, 20_000);
@@ -141,7 +141,7 @@ describe('an arbiter that takes no writes', () => {
     const { cluster, a, b } = await ArbitratedCluster.of(2);
     cluster.arbiter.fault = 'read-only';
     expect(await promote(cluster, b)).to.include({ type: 'refused' });
-    await cluster.clock.until(a.node.admin.handOver());
+    await cluster.clock.until(a.node.admin.resign());
     await a.stop();
     await a.start();
     await cluster.expectWritten(a, 'key');

@@ -138,12 +138,12 @@ describe('createMetrics', () => {
     }
   });
 
-  it('shows requests by who answered them, hand-overs by reason, and refused connections, each time as they are', async () => {
+  it('shows requests by who answered them, fallbacks by reason, and refused connections, each time as they are', async () => {
     const metrics = create();
     const counts = {
       fastRequests: 7,
       koaRequests: 2,
-      handOvers: new Map([
+      fallbacks: new Map([
         ['field', 1],
         ['target', 0],
       ]),

@@ -6,11 +6,11 @@ import { compareFastPath } from './differential.ts';
 const REQUESTS_MIN = 6_000;
 
 describe('the fast path, asked thousands of times', () => {
-  it('answers as the application does, whatever the reason for which it hands over', async function () {
+  it('answers as the application does, whatever the reason for which it falls back', async function () {
     requires(this, 'openssl');
     const { requests, odd, sums } = await compareFastPath(3_000);
     console.log(
-      `      handed over: ${[...sums.handOvers].map(([reason, count]) => `${reason} ${count}`).join(', ')}`,
+      `      passed to node:http: ${[...sums.fallbacks].map(([reason, count]) => `${reason} ${count}`).join(', ')}`,
     );
     console.log(
       `      statuses: ${[...sums.statuses]
@@ -23,7 +23,7 @@ describe('the fast path, asked thousands of times', () => {
     expect(sums.fast).to.be.greaterThan(requests * 0.25);
     expect(sums.hotReads, 'answered from memory').to.be.greaterThan(requests * 0.03);
     for (const reason of [...FOREIGN_REASONS, 'refused', 'memory', 'half-closed'] as const) {
-      expect(sums.handOvers.get(reason), `handed over: ${reason}`).to.be.greaterThan(3);
+      expect(sums.fallbacks.get(reason), `passed to node:http: ${reason}`).to.be.greaterThan(3);
     }
     for (const status of [100, 200, 307, 400, 401, 403, 404, 405, 412, 413, 415, 500, 503, 507]) {
       expect(sums.statuses.get(status), `answered ${status}`).to.be.greaterThan(0);

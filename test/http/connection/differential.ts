@@ -218,7 +218,7 @@ function areParts(one: readonly string[], other: readonly string[]): boolean {
 }
 
 /**
- * An answer before the body has been parsed ends the connection. What was handed over is parsed as a whole
+ * An answer before the body has been parsed ends the connection. What was passed to node:http is parsed as a whole
  * first: there, such an answer may leave the connection open.
  */
 function keepsConnection(fast: string, plainly: string): boolean {
@@ -427,7 +427,7 @@ interface Sums {
   readonly hotReads: number;
   readonly retries: number;
   readonly kept: number;
-  readonly handOvers: ReadonlyMap<string, number>;
+  readonly fallbacks: ReadonlyMap<string, number>;
   readonly statuses: ReadonlyMap<number, number>;
 }
 
@@ -437,17 +437,17 @@ function sumOf(lanes: readonly Lane[]): Sums {
     hotReads: 0,
     retries: 0,
     kept: 0,
-    handOvers: new Map<string, number>(),
+    fallbacks: new Map<string, number>(),
     statuses: new Map<number, number>(),
   };
   for (const { fastServer, hotReads, statuses, retries, keptCount } of lanes) {
-    const { fastRequests, handOvers } = fastServer.listener.counts;
+    const { fastRequests, fallbacks } = fastServer.listener.counts;
     sums.fast += fastRequests;
     sums.hotReads += hotReads;
     sums.retries += retries;
     sums.kept += keptCount;
-    for (const [reason, count] of handOvers) {
-      sums.handOvers.set(reason, (sums.handOvers.get(reason) ?? 0) + count);
+    for (const [reason, count] of fallbacks) {
+      sums.fallbacks.set(reason, (sums.fallbacks.get(reason) ?? 0) + count);
     }
     for (const [status, count] of statuses) {
       sums.statuses.set(status, (sums.statuses.get(status) ?? 0) + count);

@@ -5,7 +5,7 @@ import { BodyBudget } from '../../../lib/base/body-budget.ts';
 import { ERROR_KINDS, type ErrorCode, ShiplogError } from '../../../lib/base/errors.ts';
 import { KIB } from '../../../lib/base/limits.ts';
 import { PENDING_MAX } from '../../../lib/http/connection/fast-connection.ts';
-import type { HandOverReason } from '../../../lib/http/connection/hand-over-reasons.ts';
+import type { FallbackReason } from '../../../lib/http/connection/fallback-reasons.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { until } from '../../support/until.ts';
 import type { RawClient } from '../raw-client.ts';
@@ -78,7 +78,7 @@ describe('a connection on the fast path', () => {
         await client.send(GET);
         expect((await client.answer())!.body).to.equal('x');
         expect(server.listener.counts).to.include({ fastRequests: 3 * round, koaRequests: round });
-        expect(handOvers('target')).to.equal(round);
+        expect(fallbacks('target')).to.equal(round);
       }
     });
 
@@ -95,7 +95,7 @@ describe('a connection on the fast path', () => {
       expect(server.listener.counts).to.include({ fastRequests: 1, koaRequests: 4 });
     });
 
-    it('and hands over a body of megabytes whole', async () => {
+    it('and passes on a body of megabytes whole', async () => {
       await start();
       const value = 'm'.repeat(3_000_000);
       await client.send(
@@ -104,7 +104,7 @@ describe('a connection on the fast path', () => {
       expect((await client.answer())!.body).to.equal('v');
       expect((await client.answer())!.body).to.equal('OK');
       expect(server.node.rows.get('large')!.value).to.equal(value);
-      expect(handOvers('large-body')).to.equal(1);
+      expect(fallbacks('large-body')).to.equal(1);
     });
   });
 
@@ -212,14 +212,14 @@ describe('a connection on the fast path', () => {
     socket.destroy();
   });
 
-  it('hands over what comes in ever more pieces', async () => {
+  it('passes on what comes in ever more pieces', async () => {
     await start();
     for (const byte of GET) {
       await client.send(byte);
       await turns(2);
     }
     expect((await client.answer())!.body).to.equal('v');
-    expect(handOvers('slow')).to.equal(1);
+    expect(fallbacks('slow')).to.equal(1);
   });
 
   it('leaves it to others to refuse when too many requests wait', async () => {
@@ -230,7 +230,7 @@ describe('a connection on the fast path', () => {
     const late = await server.open();
     await late.send(GET);
     rawProblemOf(await late.answer(), 503, 'overloaded');
-    expect(handOvers('overload')).to.equal(1);
+    expect(fallbacks('overload')).to.equal(1);
     late.close();
     release();
     expect((await client.answer())!.body).to.equal('OK');
@@ -273,7 +273,7 @@ describe('a connection on the fast path', () => {
     const second = await server.open();
     await second.send(beginning);
     rawProblemOf(await second.answer(), 503, 'overloaded');
-    expect(handOvers('memory')).to.equal(1);
+    expect(fallbacks('memory')).to.equal(1);
     second.close();
     await client.send('b'.repeat(699));
     expect((await client.answer())!.body).to.equal('OK');
@@ -348,7 +348,7 @@ describe('a connection on the fast path', () => {
     expect(server.listener.counts.koaRequests).to.equal(0);
   });
 
-  describe('ends or is handed over in time', () => {
+  describe('ends or is passed to node:http in time', () => {
     let clock: FakeClock;
 
     beforeEach(async () => {
@@ -397,9 +397,9 @@ describe('a connection on the fast path', () => {
         await client.send(beginning);
         await turns(3);
         pass(1_000);
-        expect(handOvers('slow')).to.equal(0);
+        expect(fallbacks('slow')).to.equal(0);
         pass(2_000);
-        expect(handOvers('slow')).to.equal(1);
+        expect(fallbacks('slow')).to.equal(1);
         await client.send(rest);
         expect((await client.answer())!.status).to.equal(200);
         expect(server.listener.counts).to.include({ fastRequests: 1, koaRequests: 1 });
@@ -444,14 +444,14 @@ describe('a connection on the fast path', () => {
       expect(await client.ended()).to.equal('');
       await partial.send(GET.slice(20));
       expect((await partial.answer())!.headers['connection']).to.equal('close');
-      expect(handOvers('closing')).to.equal(1);
+      expect(fallbacks('closing')).to.equal(1);
       release();
       expect((await busy.answer())!.body).to.equal('OK');
       await closed;
       for (const each of [busy, partial]) each.close();
     });
 
-    it('is not handed over behind a request that said it is the last', async () => {
+    it('is not passed to node:http behind a request that said it is the last', async () => {
       await start();
       server.node.rows.set('k', { value: 'v'.repeat(16_000_000), position: server.node.visiblePosition() });
       client.socket.pause();
@@ -462,7 +462,7 @@ describe('a connection on the fast path', () => {
       client.socket.resume();
       expect((await client.answer())!.body).to.have.length(16_000_000);
       await closed;
-      expect(handOvers('closing')).to.equal(0);
+      expect(fallbacks('closing')).to.equal(0);
     });
 
     it('is cut after the grace', async () => {
@@ -476,8 +476,8 @@ describe('a connection on the fast path', () => {
     });
   });
 
-  function handOvers(reason: HandOverReason): number {
-    return server.listener.counts.handOvers.get(reason)!;
+  function fallbacks(reason: FallbackReason): number {
+    return server.listener.counts.fallbacks.get(reason)!;
   }
 
   /** Makes writes wait; the result lets them go. */

@@ -191,7 +191,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     story: 'a sickness that comes with the role makes the nodes swap back and forth',
     edits: [
       {
-        file: 'cluster/arbitration/handover-plan.ts',
+        file: 'cluster/arbitration/resignation-plan.ts',
         from: "cause === 'sickness' && isCoolingDown",
         to: 'false',
       },

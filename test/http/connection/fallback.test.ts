@@ -1,5 +1,5 @@
 /**
- * A connection that was handed over is one of node:http's like any other, although the system went on reading
+ * A connection that was passed to node:http is one of node:http's like any other, although the system went on reading
  * into the memory that all connections of the fast path share.
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
@@ -12,7 +12,7 @@ import { TestServer, rawProblemOf } from '../test-server.ts';
 
 const HOST = 'Host: localhost\r\n';
 
-describe('a connection that was handed over', () => {
+describe('a connection that was passed to node:http', () => {
   let server: TestServer;
   let client: RawClient;
   /** The server's end. */
@@ -123,7 +123,7 @@ describe('a connection that was handed over', () => {
       );
       expect(rawProblemOf(await client.answer(), 400, 'bad-request')['detail']).to.include('EOF');
       expect(await client.ended()).to.equal('');
-      expect(server.listener.counts.handOvers.get('half-closed')).to.equal(1);
+      expect(server.listener.counts.fallbacks.get('half-closed')).to.equal(1);
     });
   }
 

@@ -1,9 +1,9 @@
-/** Chooses the replica to which a primary hands its role. This module is pure. */
+/** Chooses the successor of a primary that resigns. This module is pure. */
 import { isSuccessor } from '../record/failover-report.ts';
 import { isClearlyFit } from '../record/fitness.ts';
 import type { ReplicaFacts } from './holder-plan.ts';
 
-export interface HandoverFacts {
+export interface ResignationFacts {
   /** `stop`: the primary is about to stop. `sickness`: it can't do its work. */
   readonly cause: 'stop' | 'sickness';
   readonly isPaused: boolean;
@@ -16,12 +16,12 @@ export interface HandoverFacts {
  * Returns the successor, or undefined if the primary keeps its role. The successor gets the whole log in any
  * case, so fitness and priority come before the length of its log.
  */
-export function planHandover({
+export function planResignation({
   cause,
   isPaused,
   isCoolingDown,
   replicas,
-}: HandoverFacts): ReplicaFacts | undefined {
+}: ResignationFacts): ReplicaFacts | undefined {
   if (isPaused || (cause === 'sickness' && isCoolingDown)) return undefined;
   const able = replicas.filter(({ hasLease, report }) => hasLease && isSuccessor(report));
   const fit = able.filter(({ report }) => report!.reading === 'current' && isClearlyFit(report!.fitness));

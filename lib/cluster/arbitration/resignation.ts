@@ -1,6 +1,6 @@
 /**
- * Lets a primary hand its role to a holder: before it stops, so that writes need not wait for a timeout, and
- * when it can't do its work.
+ * A primary resigns by asking a holder to begin a switchover. It does so before it stops, so that writes need
+ * not wait for a timeout, and when it can't do its work.
  */
 import { isShiplogError } from '../../base/coded-error.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -19,7 +19,7 @@ import { AILMENTS, type Ailment, isClearlyFit } from '../record/fitness.ts';
 import type { StepReadsApi } from '../step/step-reads-api.ts';
 import type { AssertRule } from '../takeover-rules.ts';
 import { TICK_MS } from './disk-watch.ts';
-import { type HandoverFacts, planHandover } from './handover-plan.ts';
+import { type ResignationFacts, planResignation } from './resignation-plan.ts';
 import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
 
 /** The primary asks a holder on this route to promote itself by a switchover. */
@@ -34,12 +34,12 @@ const IN_STEP_TIMEOUT_MS = 1_000;
 /** A sick primary may need several slow writes to end its epoch. */
 const SICK_SWITCHOVER_TIMEOUT_MS = 20_000;
 const RETRY_MS = 5_000;
-/** After a handover because of a sickness, neither of the two nodes begins another one for this long. */
+/** After a resignation because of a sickness, neither of the two nodes begins another one for this long. */
 const COOLDOWN_MS = 180_000;
 /** A primary that can't end its epoch is silent for `failoverAfterMs` and this much more. */
 const TAKEOVER_MS = 6_000;
 
-export interface HandOverParts extends ReplicaSurveyParts, PromotionParts {
+export interface ResignationParts extends ReplicaSurveyParts, PromotionParts {
   readonly assertRule: AssertRule;
   readonly node: Pick<ClusterOptions, 'name' | 'failoverAfterMs'>;
   readonly facts: NodeFacts;
@@ -47,13 +47,13 @@ export interface HandOverParts extends ReplicaSurveyParts, PromotionParts {
   readonly file: Pick<FailoverFile, 'pause'>;
 }
 
-export class HandOver {
-  readonly #parts: HandOverParts;
+export class Resignation {
+  readonly #parts: ResignationParts;
   readonly #failure: LogOnce;
   #cooldownEndMs = Number.NEGATIVE_INFINITY;
   #silence: { readonly epochId: string | null; readonly endMs: number } | undefined;
 
-  constructor(parts: HandOverParts) {
+  constructor(parts: ResignationParts) {
     this.#parts = parts;
     this.#failure = new LogOnce(parts.logger, 'the handover did not succeed');
   }
@@ -83,7 +83,7 @@ export class HandOver {
     await step.untilSure(IN_STEP_TIMEOUT_MS).catch(() => {});
   }
 
-  /** Hands over if a holder is clearly fitter. Returns the time until the next call is due. */
+  /** Resigns if a holder is clearly fitter. Returns the time until the next call is due. */
   async becauseOf(ailment: Ailment): Promise<number> {
     const { node, logger, facts } = this.#parts;
     const successor = this.#choose('sickness');
@@ -130,10 +130,10 @@ export class HandOver {
     throw new ShiplogError(outcome.code === 'disk-full' ? 'disk-full' : 'promotion-refused', outcome.message);
   }
 
-  #choose(cause: HandoverFacts['cause']): Member | undefined {
+  #choose(cause: ResignationFacts['cause']): Member | undefined {
     const { facts, members, file, assertRule } = this.#parts;
     if (facts.state !== 'primary') return undefined;
-    const chosen = planHandover({
+    const chosen = planResignation({
       cause,
       isPaused: file.pause.isPaused,
       isCoolingDown: this.#nowMs() < this.#cooldownEndMs,
@@ -148,7 +148,7 @@ export class HandOver {
     return members.all.find(({ nodeId }) => nodeId === chosen?.nodeId);
   }
 
-  async #ask({ nodeId, url }: Member, cause: HandoverFacts['cause'], timeoutMs: number): Promise<void> {
+  async #ask({ nodeId, url }: Member, cause: ResignationFacts['cause'], timeoutMs: number): Promise<void> {
     const { environment, facts } = this.#parts;
     const content = { clusterId: facts.clusterId, nodeId, cause };
     await new PeerCalls(environment).ask(url, SUCCEED_ROUTE, content, timeoutMs);

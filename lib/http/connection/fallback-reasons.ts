@@ -20,5 +20,5 @@ const OWN_REASONS = [
   'closing',
 ] as const;
 
-export const HAND_OVER_REASONS = [...FOREIGN_REASONS, ...OWN_REASONS] as const;
-export type HandOverReason = ForeignReason | (typeof OWN_REASONS)[number];
+export const FALLBACK_REASONS = [...FOREIGN_REASONS, ...OWN_REASONS] as const;
+export type FallbackReason = ForeignReason | (typeof OWN_REASONS)[number];
