@@ -72,6 +72,16 @@ local function describeError(problem)
   return message:match('%Z*') .. ' script: on @user_script:' .. currentLine() .. '.'
 end
 
+-- The collector may drop a compiled script, so that this table takes no memory from a running one.
+local compiledScripts = setmetatable({}, {__mode = 'v'})
+
+local function compile(source)
+  local script, syntaxError = compiledScripts[source], nil
+  if not script then script, syntaxError = loadstring(source, '@user_script') end
+  compiledScripts[source] = script
+  return script, syntaxError
+end
+
 function __run_script()
   for name, restore in pairs(restorers) do
     restore()
@@ -79,7 +89,7 @@ function __run_script()
   end
   respVersion = 2
   math.randomseed(table.remove(ARGV))
-  local script, syntaxError = loadstring(table.remove(ARGV), '@user_script')
+  local script, syntaxError = compile(table.remove(ARGV))
   if not script then return {{'error', 'ERR Error compiling script (new function): ' .. syntaxError}} end
   local isOk, result = rawXpcall(function() return appendReply({}, script(), 1) end, describeError)
   if isOk then return result end
