@@ -32,6 +32,7 @@ export class ArbiterCheck {
   readonly #reads: LastingFailure;
   readonly #writes: LastTrial;
   #errorCount = 0;
+  #passedMs = Number.NEGATIVE_INFINITY;
   #writeFailure: string | undefined;
 
   constructor(parts: ArbiterCheckParts) {
@@ -55,6 +56,11 @@ export class ArbiterCheck {
   /** Says why the arbiter refuses this node's writes, or is undefined if it took the last one. */
   get writeFailure(): string | undefined {
     return this.#writeFailure;
+  }
+
+  /** The monotonic time at which the arbiter last took a trial's write. */
+  get passedMs(): number {
+    return this.#passedMs;
   }
 
   sample(): Check {
@@ -82,6 +88,7 @@ export class ArbiterCheck {
 
   #pass(): number {
     this.#errorCount = 0;
+    this.#passedMs = this.#parts.environment.clock.monotonicMs();
     this.#writeFailure = undefined;
     this.#writes.pass();
     return INTERVAL_MS;

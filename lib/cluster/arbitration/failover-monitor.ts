@@ -31,7 +31,7 @@ export interface FailoverMonitorParts extends ReplicaSurveyParts {
   readonly facts: NodeFacts;
   readonly file: FailoverFile;
   readonly register: RecordRegister;
-  readonly arbiterCheck: Pick<ArbiterCheck, 'writeFailure'>;
+  readonly arbiterCheck: Pick<ArbiterCheck, 'writeFailure' | 'passedMs'>;
   readonly keeper: Pick<RecordKeeper, 'waitReason'>;
   readonly takeover: Pick<Takeover, 'barrier'>;
   readonly proof: Pick<Proof, 'isProven' | 'reason'>;
@@ -54,8 +54,10 @@ export class FailoverMonitor {
   status(): FailoverStatus {
     const { arbiterUrl, file, register, arbiterCheck } = this.#parts;
     const { reading, known } = register;
-    const swapFailure = register.swapFailure ?? arbiterCheck.writeFailure;
     const view = this.#view();
+    // A replica whose primary has returned never repeats its swap, so only a trial can show a mended arbiter.
+    const sinceMs = view.role === 'replica' ? arbiterCheck.passedMs : Number.NEGATIVE_INFINITY;
+    const swapFailure = register.swapFailureSince(sinceMs) ?? arbiterCheck.writeFailure;
     const ailment = this.#parts.ailment();
     const obstacles = findObstacles({ reading, known, swapFailure, pause: file.pause, view });
     return {

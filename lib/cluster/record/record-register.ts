@@ -32,6 +32,12 @@ export interface RecordRegisterOptions {
   readonly stopping: AbortSignal;
 }
 
+interface FailedSwap {
+  readonly version: string | null;
+  readonly reason: string;
+  readonly atMs: number;
+}
+
 export class RecordRegister {
   readonly #options: RecordRegisterOptions;
   #reading: Reading = { kind: 'down', reason: 'this node has not read it yet' };
@@ -42,7 +48,7 @@ export class RecordRegister {
   #hasReadRecord = false;
   #isVerified = false;
   #isRefreshing = false;
-  #failedSwap: { readonly version: string | null; readonly reason: string } | undefined;
+  #failedSwap: FailedSwap | undefined;
   /** Calls run one at a time, so that an older answer never replaces a newer one. */
   #calls: Promise<unknown> = Promise.resolve();
 
@@ -68,6 +74,11 @@ export class RecordRegister {
   /** Says why the last swap failed, as long as the record has not changed since. */
   get swapFailure(): string | undefined {
     return this.#failedSwap?.reason;
+  }
+
+  /** Works like `swapFailure`, but ignores a swap that failed before this monotonic time. */
+  swapFailureSince(sinceMs: number): string | undefined {
+    return this.#failedSwap && this.#failedSwap.atMs >= sinceMs ? this.#failedSwap.reason : undefined;
   }
 
   /** True if a swap would probably not succeed at the moment. */
@@ -102,7 +113,7 @@ export class RecordRegister {
     replicas: readonly string[],
   ): Promise<FailoverRecord | undefined> {
     return this.#inTurn(async () => {
-      const { arbiter, file } = this.#options;
+      const { arbiter, environment, file } = this.#options;
       const record = this.#nextRecord(judged, epoch, replicas);
       try {
         const result = await this.#call(CALL_TIMEOUT_MS, (signal) =>
@@ -115,7 +126,8 @@ export class RecordRegister {
         }
       } catch (error) {
         if (error instanceof UnfitArbiterError) this.#isVerified = false;
-        this.#failedSwap = { version: judged.version, reason: messageOf(error) };
+        const atMs = environment.clock.monotonicMs();
+        this.#failedSwap = { version: judged.version, reason: messageOf(error), atMs };
       }
       // The swap may have happened although its answer was lost. The nonce shows that.
       const reading = await this.#read();
