@@ -16,6 +16,23 @@ describe("the holders in the arbiter's record", () => {
     expect(cluster.arbiter.history).to.have.length(swapCount);
   });
 
+  it('stop reporting a failed takeover once the primary is back and the arbiter takes writes', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(2);
+    const { sequence } = cluster.record;
+    // A primary that can't read the record begins no swap, which it would repeat later.
+    cluster.arbiter.faults.set('a', 'silent');
+    await cluster.clock.advance(6_000);
+    cluster.isolate(a);
+    cluster.arbiter.fault = 'swaps-delayed';
+    await cluster.until(() => reasonsOf(b).includes('stores nothing'));
+    cluster.network.heal();
+    await cluster.clock.advance(10_000);
+    cluster.heal();
+    await cluster.clock.advance(30_000);
+    expect(cluster.record.sequence).to.equal(sequence);
+    expect(obstaclesOf(b)).to.deep.equal([]);
+  });
+
   it('shrink to the primary if the link is cut, which then is in step by itself', async () => {
     const { cluster, a, b } = await ArbitratedCluster.of(2);
     cluster.network.partition(a.url, b.url);
