@@ -76,9 +76,10 @@ export class Scene {
     return this.world.probe(machine, 'step', RECOVERY_MS);
   }
 
-  /** Promotes a machine without force. */
+  /** Promotes a machine without force. The operator repeats a command that has died, perhaps before it was sent. */
   async promote(machine: SimulatedMachine): Promise<void> {
-    await this.#operators.promote(machine, PLAIN);
+    const end = await this.#operators.promote(machine, PLAIN);
+    if (end === undefined) await this.#operators.promote(machine, PLAIN);
   }
 
   async untilHealthy(): Promise<void> {
