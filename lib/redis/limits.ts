@@ -16,6 +16,8 @@ export const GATEWAY_LIMITS = {
   readBytesMax: 64 * MIB,
   /** The default limit for the commands and replies of all connections together. */
   memoryBytes: 256 * MIB,
+  /** The default limit for the stored form of a hash, set or sorted set. */
+  collectionBytes: MIB,
   patternBytesMax: KIB,
   cursorsMax: 10_000,
   scriptBytesMax: MIB,

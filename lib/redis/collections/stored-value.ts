@@ -1,0 +1,125 @@
+/** Converts between the values that Redis clients see and those that nodes store, as FORMAT.md describes. */
+import { isUtf8 } from 'node:buffer';
+import {
+  COLLECTION_MARK,
+  type CollectionType,
+  collectionTypeOf,
+  headOf,
+} from '../../protocol/collection-mark.ts';
+import { type Bytes, ReplyError, bytesOfText } from '../resp/reply.ts';
+
+/** What each type keeps for a member: a field's value, nothing, or a score. */
+interface Contents {
+  readonly hash: Bytes;
+  readonly set: true;
+  readonly zset: number;
+}
+
+export type Members<Type extends CollectionType = CollectionType> = Map<Bytes, Contents[Type]>;
+
+export interface Collection {
+  readonly type: CollectionType;
+  readonly members: Members;
+}
+
+const STRING_HEAD = headOf('string');
+const NOT_ASCII = /[\x80-\uffff]/;
+const SHOWN_KEY_BYTES_MAX = 200;
+
+export function wrongType(): ReplyError {
+  return new ReplyError('WRONGTYPE Operation against a key holding the wrong kind of value');
+}
+
+/** Quotes the start of a key for a message, with the escapes of redis-cli. */
+export function quotedKey(key: Bytes): string {
+  const escape = (byte: string): string => `\\x${Buffer.from(byte, 'latin1').toString('hex')}`;
+  return `'${key.slice(0, SHOWN_KEY_BYTES_MAX).replaceAll(/[^ -~]/g, escape)}'`;
+}
+
+export function typeOf(stored: Bytes): CollectionType | 'string' {
+  return stored.startsWith(COLLECTION_MARK) ? (collectionTypeOf(stored) ?? 'string') : 'string';
+}
+
+export function encodeString(value: Bytes): Bytes {
+  return value.startsWith(COLLECTION_MARK) ? STRING_HEAD + value : value;
+}
+
+/** @throws ReplyError if the value is a collection. */
+export function decodeString(stored: Bytes): Bytes {
+  if (typeOf(stored) !== 'string') throw wrongType();
+  return stored.startsWith(STRING_HEAD) ? stored.slice(STRING_HEAD.length) : stored;
+}
+
+export function encodeCollection({ type, members }: Collection): Bytes {
+  const lines: Bytes[] = [];
+  for (const [member, content] of members) {
+    if (content === true) lines.push(encodeBytes(member));
+    else {
+      const encoded = typeof content === 'string' ? encodeBytes(content) : encodeScore(content);
+      lines.push(`[${encodeBytes(member)},${encoded}]`);
+    }
+  }
+  return `${headOf(type)}[\n${lines.join(',\n')}\n]}`;
+}
+
+/** @throws ReplyError if the value has another type, or is damaged. */
+export function decodeCollection(key: Bytes, type: CollectionType, stored: Bytes): Collection {
+  if (typeOf(stored) !== type) throw wrongType();
+  try {
+    const text = textOf(stored).trimEnd();
+    const entries: unknown = JSON.parse(text.slice(headOf(type).length, -1));
+    expectForm(text.endsWith('}') && Array.isArray(entries) && entries.length > 0);
+    const members: Members = new Map(entries.map((entry) => decodeEntry(type, entry)));
+    expectForm(members.size === entries.length);
+    return { type, members };
+  } catch (cause) {
+    if (!(cause instanceof SyntaxError)) throw cause;
+    throw new ReplyError(`ERR the ${type} ${quotedKey(key)} is damaged: undo its last write, or delete it`, {
+      cause,
+    });
+  }
+}
+
+/** JSON leaves the bytes above 127 as they are, so UTF-8 stays UTF-8. */
+function encodeBytes(bytes: Bytes): Bytes {
+  if (!NOT_ASCII.test(bytes)) return JSON.stringify(bytes);
+  const buffer = Buffer.from(bytes, 'latin1');
+  return JSON.stringify(isUtf8(buffer) ? bytes : { base64: buffer.toString('base64') });
+}
+
+function encodeScore(score: number): string {
+  if (Number.isFinite(score)) return String(score);
+  return score > 0 ? '"inf"' : '"-inf"';
+}
+
+function textOf(stored: Bytes): string {
+  if (!NOT_ASCII.test(stored)) return stored;
+  const buffer = Buffer.from(stored, 'latin1');
+  expectForm(isUtf8(buffer));
+  return buffer.toString();
+}
+
+function decodeEntry(type: CollectionType, entry: unknown): [Bytes, Contents[CollectionType]] {
+  if (type === 'set') return [decodeBytes(entry), true];
+  expectForm(Array.isArray(entry) && entry.length === 2);
+  return [decodeBytes(entry[0]), type === 'hash' ? decodeBytes(entry[1]) : decodeScore(entry[1])];
+}
+
+function decodeBytes(encoded: unknown): Bytes {
+  if (typeof encoded === 'string') return NOT_ASCII.test(encoded) ? bytesOfText(encoded) : encoded;
+  const base64 = (encoded as { readonly base64?: unknown } | null)?.base64;
+  expectForm(typeof base64 === 'string');
+  const buffer = Buffer.from(base64, 'base64');
+  expectForm(buffer.toString('base64') === base64);
+  return buffer.toString('latin1');
+}
+
+function decodeScore(encoded: unknown): number {
+  if (typeof encoded === 'number') return encoded;
+  expectForm(encoded === 'inf' || encoded === '-inf');
+  return encoded === 'inf' ? Infinity : -Infinity;
+}
+
+function expectForm(isRight: boolean): asserts isRight {
+  if (!isRight) throw new SyntaxError('the value does not have the form of a collection');
+}
