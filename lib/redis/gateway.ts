@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import { type Client, type ConnectOptions, connect } from '../client/index.ts';
 import type { Environment } from '../env/environment.ts';
 import { nextTurn } from '../env/time/clock.ts';
+import { SizeLimit } from './collections/size-limit.ts';
 import { COMMANDS } from './command-table.ts';
 import { Connection, type ConnectionParts } from './connection/connection.ts';
 import { MemoryBudget } from './connection/memory-budget.ts';
@@ -39,6 +40,8 @@ export interface GatewayOptions extends GatewaySettings {
   readonly timeoutMs: number;
   /** The limit for the commands and replies of all connections together. */
   readonly memoryBytesMax?: number | undefined;
+  /** The limit for the stored form of a hash, set or sorted set. */
+  readonly collectionBytesMax?: number | undefined;
   readonly log: GatewayLog;
 }
 
@@ -126,6 +129,7 @@ export class Gateway {
     version,
     timeoutMs,
     memoryBytesMax,
+    collectionBytesMax = GATEWAY_LIMITS.collectionBytes,
     log,
   }: GatewayOptions): ConnectionParts {
     const { clock, random } = environment;
@@ -134,7 +138,9 @@ export class Gateway {
     const closed = this.#closed.signal;
     const cluster = new Cluster(this.#client, `${prefix}0/`, { clock, log, stats, timeoutMs, closed });
     const cursors = new ScanCursors(cluster, prefix, warn);
-    const common = { clock, random, stats, warn, scriptThread: new ScriptThread(clock) };
+    // These warnings name keys, so they have their own allowance, and can't crowd out the others.
+    const sizeLimit = new SizeLimit(collectionBytesMax, stats, throttledWarnings(clock, log));
+    const common = { clock, random, stats, warn, sizeLimit, scriptThread: new ScriptThread(clock) };
     const databases = Array.from(
       { length: GATEWAY_LIMITS.databaseCount },
       (_, index) => new Database(cluster, `${prefix}${index}/`),

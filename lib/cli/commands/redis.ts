@@ -1,7 +1,7 @@
 /** `shiplog redis` runs a gateway for programs that speak Redis' protocol. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
-import { MIB } from '../../base/limits.ts';
+import { KIB, LIMITS, MIB } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../../redis/limits.ts';
 import { formatDuration, formatSize, size } from '../../server/config/option-types.ts';
 import {
@@ -27,6 +27,7 @@ const NEEDED_FLAGS = [
 ] as const;
 /** Buffers can reach 1.5 times the budget, and have to fit into the heap of 1 GiB that `bin/shiplog` allows. */
 const MEMORY_SIZE = size(32 * MIB, 512 * MIB);
+const COLLECTION_SIZE = size(KIB, LIMITS.valueBytesMax);
 const PREFIX_BYTES_MAX = 512;
 
 export function addRedisCommand(program: Command, context: CommandContext): void {
@@ -36,7 +37,7 @@ export function addRedisCommand(program: Command, context: CommandContext): void
     .summary("serve a cluster's keys to Redis clients")
     .description(
       "Runs a gateway that speaks Redis' protocol, until it is stopped. It has strings, deadlines, counters, " +
-        'transactions and Lua, and follows failovers. Run one beside each application.',
+        'small hashes and sets, transactions and Lua, and follows failovers. Run one beside each application.',
     )
     .addOption(new Option('--url <urls>', urlHelp).env('SHIPLOG_URL').argParser(parseUrlList))
     .option('--url-file <file>', 'file with the URLs of all nodes, instead of --url')
@@ -70,8 +71,13 @@ export function addRedisCommand(program: Command, context: CommandContext): void
     )
     .addOption(
       new Option('--memory <size>', 'budget for the commands and replies of all clients')
-        .argParser(parseMemory)
+        .argParser((text) => parseSize(MEMORY_SIZE, text))
         .default(GATEWAY_LIMITS.memoryBytes, formatSize(GATEWAY_LIMITS.memoryBytes)),
+    )
+    .addOption(
+      new Option('--collection-size <size>', 'limit for a hash, set or sorted set')
+        .argParser((text) => parseSize(COLLECTION_SIZE, text))
+        .default(GATEWAY_LIMITS.collectionBytes, formatSize(GATEWAY_LIMITS.collectionBytes)),
     )
     .option('--metrics-port <port>', 'serve /metrics and /healthz on this port', integerIn(1, 65_535))
     .option('--metrics-host <address>', 'address of that port (default: as --host)')
@@ -116,8 +122,8 @@ function parseMode(text: string): number {
   throw new InvalidArgumentError('Expected three octal digits, such as 660.');
 }
 
-function parseMemory(text: string): number {
-  const bytes = MEMORY_SIZE(text);
+function parseSize(parse: ReturnType<typeof size>, text: string): number {
+  const bytes = parse(text);
   if (typeof bytes === 'number') return bytes;
   throw new InvalidArgumentError(`Expected ${bytes.expected}.`);
 }

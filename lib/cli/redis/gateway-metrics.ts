@@ -28,6 +28,16 @@ export function gatewayMetrics(figures: GatewayFigures): readonly MetricReading[
       perCommand(({ durationMs }) => durationMs / 1_000),
     ),
     metric('error_replies_total', 'Error replies of any kind.', figures.errorReplies),
+    metric(
+      'large_collection_writes_total',
+      'Writes that left a collection above half of its limit.',
+      figures.largeCollectionWrites,
+    ),
+    metric(
+      'refused_collection_writes_total',
+      'Writes that would have taken a collection beyond its limit.',
+      figures.refusedCollectionWrites,
+    ),
     metric('hits_total', 'Keys that reads found.', figures.hits),
     metric('misses_total', 'Keys that reads did not find.', figures.misses),
     metric('connections', 'Open connections.', figures.connections),

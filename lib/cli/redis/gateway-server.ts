@@ -20,7 +20,7 @@ export const GATEWAY_DEFAULTS = {
 
 export interface GatewayServerOptions extends Pick<
   GatewayOptions,
-  'prefix' | 'timeoutMs' | 'memoryBytesMax'
+  'prefix' | 'timeoutMs' | 'memoryBytesMax' | 'collectionBytesMax'
 > {
   readonly settings: LoadedSettings;
   readonly addresses: readonly ListenAddress[];

@@ -25,6 +25,7 @@ export interface GatewayFlags {
   readonly prefix: string;
   readonly timeout: string;
   readonly memory: number;
+  readonly collectionSize: number;
   readonly metricsHost?: string;
   readonly metricsPort?: number;
 }
@@ -43,6 +44,7 @@ export async function runGateway(context: CommandContext, flags: GatewayFlags): 
     prefix: flags.prefix,
     timeoutMs: msOf(flags.timeout),
     memoryBytesMax: flags.memory,
+    collectionBytesMax: flags.collectionSize,
   });
   files.watch(environment, {
     onChange: (settings, source) => {

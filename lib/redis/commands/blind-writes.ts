@@ -3,6 +3,7 @@
  * Each function returns undefined for an unusual argument, and so leaves the command to a view.
  */
 import type { BatchWritten } from '../../client/index.ts';
+import { encodeString } from '../collections/stored-value.ts';
 import { type Bytes, OK, type Reply } from '../resp/reply.ts';
 
 export type BlindWrite = { readonly key: Bytes } & (
@@ -18,7 +19,8 @@ const UNITS: Readonly<Record<string, string>> = { EX: 's', PX: 'ms' };
 
 export function blindSet(key: Bytes, value: Bytes, options: readonly Bytes[]): BlindWrite[] | undefined {
   const ttl = options.length === 2 ? ttlOf(options[0]!, options[1]!) : undefined;
-  return options.length === 0 || ttl !== undefined ? [{ kind: 'set', key, value, ttl }] : undefined;
+  if (options.length > 0 && ttl === undefined) return undefined;
+  return [{ kind: 'set', key, value: encodeString(value), ttl }];
 }
 
 export function blindTouch(key: Bytes, unit: Bytes, amount: Bytes): BlindWrite[] | undefined {

@@ -39,6 +39,8 @@ export type Arguments = readonly [Bytes, Bytes, Bytes, ...Bytes[]];
 export interface DataCommand extends CommandSpec {
   /** @throws ReplyError before it has changed the view. */
   readonly run: (view: View, args: Arguments, name: string) => Reply;
+  /** True if the reply depends only on the value of the first key: not on its deadline, the time or chance. */
+  readonly readsOneValue?: true;
   /** Returns writes that do the same as `run` without a read, if these arguments allow that. */
   readonly blind?: (args: Arguments) => readonly BlindWrite[] | undefined;
 }
@@ -97,9 +99,9 @@ export function isInt64(value: bigint): boolean {
   return BigInt.asIntN(64, value) === value;
 }
 
-export function parseInteger(text: Bytes): bigint {
+export function parseInteger(text: Bytes, message = 'ERR value is not an integer or out of range'): bigint {
   if (/^(?:0|-?[1-9]\d{0,18})$/.test(text) && isInt64(BigInt(text))) return BigInt(text);
-  throw new ReplyError('ERR value is not an integer or out of range');
+  throw new ReplyError(message);
 }
 
 export function invalidExpireTime(name: string): ReplyError {

@@ -37,29 +37,33 @@ export const COUNTER_COMMANDS: DataCommands = {
 
 function add(view: View, key: Bytes, amount: bigint): Reply {
   if (!isInt64(amount)) throw new ReplyError('ERR decrement would overflow');
-  const sum = parseInteger(view.get(key)?.value ?? '0') + amount;
-  if (!isInt64(sum)) throw new ReplyError('ERR increment or decrement would overflow');
-  view.replaceValue(key, String(sum));
+  const sum = checkedSum(parseInteger(view.getString(key) ?? '0'), amount);
+  view.replaceString(key, String(sum));
   return sum;
 }
 
+export function checkedSum(number: bigint, amount: bigint): bigint {
+  if (!isInt64(number + amount)) throw new ReplyError('ERR increment or decrement would overflow');
+  return number + amount;
+}
+
 function addDecimal(view: View, [key, amount]: Arguments): Reply {
-  const sum = formatDecimal(parseDecimal(view.get(key)?.value ?? '0') + parseDecimal(amount));
-  view.replaceValue(key, sum);
+  const sum = formatDecimal(parseDecimal(view.getString(key) ?? '0') + parseDecimal(amount));
+  view.replaceString(key, sum);
   return sum;
 }
 
 /** Returns the number in units of the last decimal place. */
-function parseDecimal(text: Bytes): bigint {
+export function parseDecimal(text: Bytes, message = 'ERR value is not a valid float'): bigint {
   const match = DECIMAL.exec(text);
-  if (match === null) throw new ReplyError('ERR value is not a valid float');
+  if (match === null) throw new ReplyError(message);
   const [, sign, whole, fraction = '', exponent = '0'] = match;
   const digits = BigInt(`${sign}${whole}${fraction}`);
   const shift = BigInt(DECIMAL_PLACES - fraction.length + Number(exponent));
   return shift < 0 ? digits / 10n ** -shift : digits * 10n ** shift;
 }
 
-function formatDecimal(units: bigint): Bytes {
+export function formatDecimal(units: bigint): Bytes {
   if (units < 0) return `-${formatDecimal(-units)}`;
   const digits = String(units).padStart(DECIMAL_PLACES + 1, '0');
   const fraction = `.${digits.slice(-DECIMAL_PLACES)}`.replace(/\.?0*$/, '');

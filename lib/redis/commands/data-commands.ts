@@ -1,4 +1,7 @@
 /** The commands that run on a view. Each serves a lone call, MULTI and Lua alike. */
+import { HASH_COMMANDS } from '../collections/hashes.ts';
+import { SET_COMMANDS } from '../collections/sets.ts';
+import { SORTED_SET_COMMANDS } from '../collections/sorted-sets.ts';
 import type { Words } from '../resp/command-parser.ts';
 import { OK, type Reply, ReplyError } from '../resp/reply.ts';
 import {
@@ -26,11 +29,16 @@ const EVAL: DataCommand = {
   keys: keysOfScript,
   run: evaluateScript,
 };
+const EVAL_RO: DataCommand = { ...EVAL, flags: ['readonly', 'script_runner', 'noscript'] };
+const NO_SCRIPT: Reply = { error: 'NOSCRIPT No matching script.' };
 
 export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
   Object.entries<DataCommand>({
     ...STRING_COMMANDS,
     ...COUNTER_COMMANDS,
+    ...HASH_COMMANDS,
+    ...SET_COMMANDS,
+    ...SORTED_SET_COMMANDS,
     ...KEY_COMMANDS,
     ...LISTING_COMMANDS,
     ping: PING,
@@ -43,8 +51,10 @@ export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
     },
     unwatch: UNWATCH,
     eval: EVAL,
+    eval_ro: EVAL_RO,
     // A connection turns EVALSHA into EVAL if the gateway knows the script.
-    evalsha: { ...EVAL, run: () => ({ error: 'NOSCRIPT No matching script.' }) },
+    evalsha: { ...EVAL, run: () => NO_SCRIPT },
+    evalsha_ro: { ...EVAL_RO, run: () => NO_SCRIPT },
   }),
 );
 
@@ -56,7 +66,7 @@ export function dataCommandOf(words: Words): DataCommand {
 /** Runs a known command whose arity is right. */
 export function runCommand(view: View, words: Words): Reply {
   const command = dataCommandOf(words);
-  if (command.flags.includes('readonly')) {
+  if (command.flags.includes('readonly') && !command.flags.includes('script_runner')) {
     for (const key of keysOf(command, words)) view.counts[view.has(key) ? 'hits' : 'misses'] += 1;
   }
   try {
@@ -76,9 +86,14 @@ function keysOfScript([, count, ...rest]: Words): Words {
   return rest.slice(0, Number(count));
 }
 
-function evaluateScript(view: View, [source, count, ...rest]: Arguments): Reply {
+function evaluateScript(view: View, [source, count, ...rest]: Arguments, name: string): Reply {
   const keyCount = Number(parseInteger(count));
   if (keyCount > rest.length) throw new ReplyError("ERR Number of keys can't be greater than number of args");
   if (keyCount < 0) throw new ReplyError("ERR Number of keys can't be negative");
-  return view.runScript({ source, keys: rest.slice(0, keyCount), args: rest.slice(keyCount) });
+  return view.runScript({
+    source,
+    keys: rest.slice(0, keyCount),
+    args: rest.slice(keyCount),
+    isReadOnly: name === 'eval_ro',
+  });
 }

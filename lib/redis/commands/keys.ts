@@ -12,6 +12,7 @@ import {
   WRITE,
   deadlineOf,
   parseInteger,
+  syntaxError,
 } from './command.ts';
 import type { View } from '../transactions/view.ts';
 
@@ -43,15 +44,19 @@ export const KEY_COMMANDS: DataCommands = {
     keys: ALL_KEYS,
     run: (view, keys) => keys.filter((key) => view.has(key)).length,
   },
-  type: { arity: 2, flags: READ, run: (view, [key]) => ({ status: view.has(key) ? 'string' : 'none' }) },
+  type: { arity: 2, flags: READ, run: (view, [key]) => ({ status: view.typeOf(key) }) },
   rename: { arity: 3, flags: WRITE, keys: TWO_KEYS, run: rename },
+  renamenx: { arity: 3, flags: WRITE, keys: TWO_KEYS, run: renameIfNew },
+  copy: { arity: -3, flags: WRITE, keys: TWO_KEYS, run: copy },
   expire: expireIn('EX'),
   pexpire: expireIn('PX'),
   expireat: expireIn('EXAT'),
   pexpireat: expireIn('PXAT'),
   persist: { arity: 2, flags: WRITE, run: persist },
-  ttl: { arity: 2, flags: READ, run: (view, [key]) => timeLeft(view, key, 1_000) },
-  pttl: { arity: 2, flags: READ, run: (view, [key]) => timeLeft(view, key, 1) },
+  ttl: { arity: 2, flags: READ, run: (view, [key]) => timeToDeadline(view, key, view.nowMs, 1_000) },
+  pttl: { arity: 2, flags: READ, run: (view, [key]) => timeToDeadline(view, key, view.nowMs, 1) },
+  expiretime: { arity: 2, flags: READ, run: (view, [key]) => timeToDeadline(view, key, 0, 1_000) },
+  pexpiretime: { arity: 2, flags: READ, run: (view, [key]) => timeToDeadline(view, key, 0, 1) },
 };
 
 function rename(view: View, [from, to]: Arguments): Reply {
@@ -61,6 +66,27 @@ function rename(view: View, [from, to]: Arguments): Reply {
   view.delete(from);
   view.set(to, entry);
   return OK;
+}
+
+function renameIfNew(view: View, args: Arguments): Reply {
+  const [from, to] = args;
+  if (view.has(to) && view.has(from)) return 0;
+  rename(view, args);
+  return 1;
+}
+
+/** COPY source destination [REPLACE] */
+function copy(view: View, [from, to, ...words]: Arguments): Reply {
+  const options = words.map((word) => word.toUpperCase());
+  if (options.includes('DB'))
+    throw new ReplyError("ERR Shiplog's gateway copies only within a database: leave out DB");
+  if (options.some((option) => option !== 'REPLACE')) throw syntaxError();
+  if (from === to) throw new ReplyError('ERR source and destination objects are the same');
+  const entry = view.get(from);
+  const isTaken = options.length === 0 && view.has(to);
+  if (entry === undefined || isTaken) return 0;
+  view.set(to, entry);
+  return 1;
 }
 
 /** EXPIRE key time [NX | XX] [GT | LT] */
@@ -97,8 +123,8 @@ function persist(view: View, [key]: Arguments): Reply {
   return Number(view.deadlineMsOf(key) !== undefined && view.replaceDeadline(key, undefined));
 }
 
-function timeLeft(view: View, key: Bytes, unitMs: number): Reply {
+function timeToDeadline(view: View, key: Bytes, fromMs: number, unitMs: number): Reply {
   const deadlineMs = view.deadlineMsOf(key);
   if (deadlineMs === undefined) return view.has(key) ? NO_DEADLINE : NO_KEY;
-  return Math.round((deadlineMs - view.nowMs) / unitMs);
+  return Math.round((deadlineMs - fromMs) / unitMs);
 }

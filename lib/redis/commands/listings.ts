@@ -38,7 +38,9 @@ function list(view: View, request: ListingRequest): Listing {
   const glob = new Glob(request.pattern);
   const { cursor, keys } = view.list(request);
   const unchanged = keys.filter((key) => !view.writes.has(key));
-  if (cursor !== '0' || (request.type ?? 'string') !== 'string') return { cursor, keys: unchanged };
-  const written = [...view.writes.keys()].filter((key) => view.has(key) && glob.matches(key));
+  if (cursor !== '0') return { cursor, keys: unchanged };
+  const written = [...view.writes.keys()]
+    .filter((key) => view.has(key) && glob.matches(key))
+    .filter((key) => request.type === undefined || view.typeOf(key) === request.type);
   return { cursor, keys: [...unchanged, ...written] };
 }

@@ -1,4 +1,5 @@
 import { LIMITS } from '../../base/limits.ts';
+import { encodeString } from '../collections/stored-value.ts';
 import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
 import { blindSet } from './blind-writes.ts';
 import {
@@ -45,12 +46,12 @@ const SET_OPTIONS: OptionGroups = {
 };
 
 export const STRING_COMMANDS: DataCommands = {
-  get: { arity: 2, flags: READ, run: (view, [key]) => valueOf(view, key) },
+  get: { arity: 2, flags: READ, readsOneValue: true, run: (view, [key]) => valueOf(view, key) },
   mget: {
     arity: -2,
     flags: ['readonly', 'divisible'],
     keys: ALL_KEYS,
-    run: (view, keys) => keys.map((key) => valueOf(view, key)),
+    run: (view, keys) => keys.map((key) => (view.typeOf(key) === 'string' ? valueOf(view, key) : null)),
   },
   strlen: { arity: 2, flags: READ, run: (view, [key]) => valueOf(view, key)?.length ?? 0 },
   set: {
@@ -68,10 +69,12 @@ export const STRING_COMMANDS: DataCommands = {
   getex: { arity: -2, flags: WRITE, run: getAndExpire },
   getdel: { arity: 2, flags: WRITE, run: getAndDelete },
   append: { arity: 3, flags: WRITE, run: append },
+  getrange: { arity: 4, flags: READ, run: getRange },
+  setrange: { arity: 4, flags: WRITE, run: setRange },
 };
 
 function valueOf(view: View, key: Bytes): Bytes | null {
-  return view.get(key)?.value ?? null;
+  return view.getString(key) ?? null;
 }
 
 function setFor(unit: TimeUnit): DataCommand {
@@ -93,7 +96,7 @@ function set(view: View, [key, value, ...rest]: Arguments, name: string): Reply 
   const deadlineMs = lifetime?.name === 'KEEPTTL' ? view.deadlineMsOf(key) : deadlineIn(view, lifetime, name);
   const before = get === undefined ? null : valueOf(view, key);
   const isAllowed = condition === undefined || holds(view, key, condition);
-  if (isAllowed) view.set(key, { value, deadlineMs });
+  if (isAllowed) view.set(key, { value: encodeString(value), deadlineMs });
   if (get !== undefined) return before;
   return isAllowed ? OK : null;
 }
@@ -128,7 +131,9 @@ function deadlineIn(view: View, lifetime: Option | undefined, name: string): num
 
 function setAll(view: View, args: Arguments, name: string): Reply {
   if (args.length % 2 !== 0) throw wrongArity(name);
-  for (let index = 0; index < args.length; index += 2) view.set(args[index]!, { value: args[index + 1]! });
+  for (let index = 0; index < args.length; index += 2) {
+    view.set(args[index]!, { value: encodeString(args[index + 1]!) });
+  }
   return OK;
 }
 
@@ -143,12 +148,12 @@ function setAllIfNew(view: View, args: Arguments, name: string): Reply {
 function getAndExpire(view: View, [key, ...rest]: Arguments, name: string): Reply {
   const { lifetime } = parseOptions(rest, GETEX_OPTIONS);
   const deadlineMs = deadlineIn(view, lifetime, name);
-  const entry = view.get(key);
-  if (entry === undefined) return null;
-  if (lifetime !== undefined && (deadlineMs ?? entry.deadlineMs) !== undefined) {
+  const value = valueOf(view, key);
+  if (value === null) return null;
+  if (lifetime !== undefined && (deadlineMs ?? view.deadlineMsOf(key)) !== undefined) {
     view.replaceDeadline(key, deadlineMs);
   }
-  return entry.value;
+  return value;
 }
 
 function getAndDelete(view: View, [key]: Arguments): Reply {
@@ -159,7 +164,31 @@ function getAndDelete(view: View, [key]: Arguments): Reply {
 
 function append(view: View, [key, tail]: Arguments): Reply {
   const value = (valueOf(view, key) ?? '') + tail;
-  if (value.length > LIMITS.valueBytesMax) throw new ReplyError('ERR string exceeds maximum allowed size');
-  view.replaceValue(key, value);
+  checkLength(value.length);
+  view.replaceString(key, value);
   return value.length;
+}
+
+/** Both offsets belong to the range. A negative one counts from the end, and stops at the first byte. */
+function getRange(view: View, [key, startText, endText]: Arguments): Reply {
+  const start = Number(parseInteger(startText));
+  const end = Number(parseInteger(endText));
+  const value = valueOf(view, key) ?? '';
+  if (start < 0 && start > end) return '';
+  return value.slice(start, (end < 0 ? Math.max(0, value.length + end) : end) + 1);
+}
+
+function setRange(view: View, [key, offsetText, part]: Arguments): Reply {
+  const offset = Number(parseInteger(offsetText));
+  if (offset < 0) throw new ReplyError('ERR offset is out of range');
+  const before = valueOf(view, key) ?? '';
+  if (part === '') return before.length;
+  checkLength(offset + part.length);
+  const value = before.slice(0, offset).padEnd(offset, '\0') + part + before.slice(offset + part.length);
+  view.replaceString(key, value);
+  return value.length;
+}
+
+function checkLength(bytes: number): void {
+  if (bytes > LIMITS.valueBytesMax) throw new ReplyError('ERR string exceeds maximum allowed size');
 }

@@ -4,10 +4,7 @@ import type { Bytes } from '../resp/reply.ts';
 const NAME_LENGTH_MAX = 64;
 
 const FAMILIES: Readonly<Record<string, RegExp>> = {
-  hashes: /^h(m?[gs]et|del|exists|incr|keys|vals|len|scan|strlen|rand|p?expire|p?ttl|persist)/,
-  'lists or queues': /^(b?[lr]m?(push|pop)|b?lmove|l(range|len|index|insert|rem|set|trim|pos))/,
-  sets: /^s(add|rem|card|members|m?ismember|pop|move|scan|diff|inter|union|randmember)/,
-  'sorted sets': /^(b?z|geo)/,
+  'lists or queues': /^(b?[lr]m?(push|pop)|b?zm?pop|b?lmove|l(range|len|index|insert|rem|set|trim|pos))/,
   streams: /^x/,
   'pub/sub': /^(s?publish|pubsub|[ps]?(un)?subscribe)$/,
 };
@@ -26,6 +23,6 @@ export function isFeatureProbe([name, first = '']: Words): boolean {
 /** Returns the error for a command that the gateway lacks. Libraries recognize it by its first words. */
 export function unknownCommand(name: string): Bytes {
   const family = Object.keys(FAMILIES).find((each) => FAMILIES[each]!.test(name));
-  const reason = family === undefined ? 'its gateway lacks this command' : `has no ${family}`;
-  return `ERR unknown command '${name.slice(0, NAME_LENGTH_MAX)}': Shiplog stores only strings, and ${reason}`;
+  const reason = family === undefined ? "Shiplog's gateway lacks this command" : `Shiplog has no ${family}`;
+  return `ERR unknown command '${name.slice(0, NAME_LENGTH_MAX)}': ${reason}`;
 }

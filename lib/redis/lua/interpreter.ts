@@ -32,9 +32,10 @@ export async function loadInterpreter(): Promise<Interpreter> {
       run.respVersion = version;
     },
   });
-  return (view, { source, keys, args, seed }) => {
+  return (view, { source, keys, args, seed, isReadOnly }) => {
     try {
-      run = { ...parseShebang(source), view, respVersion: 2 };
+      const script = parseShebang(source);
+      run = { body: script.body, isReadOnly: isReadOnly === true || script.isReadOnly, view, respVersion: 2 };
     } catch (error) {
       if (error instanceof ReplyError) return { error: error.message };
       throw error;

@@ -51,8 +51,8 @@ export class ScriptCache {
   /** Remembers the script of an EVAL, and turns the EVALSHA of a known script into an EVAL. */
   resolve(words: Words): Words {
     const name = nameOf(words);
-    if (name === 'eval') this.add(words[1]!);
-    const source = name === 'evalsha' ? this.get(words[1]!) : undefined;
-    return source === undefined ? words : ['eval', source, ...words.slice(2)];
+    if (name === 'eval' || name === 'eval_ro') this.add(words[1]!);
+    const source = name === 'evalsha' || name === 'evalsha_ro' ? this.get(words[1]!) : undefined;
+    return source === undefined ? words : [name.replace('sha', ''), source, ...words.slice(2)];
   }
 }

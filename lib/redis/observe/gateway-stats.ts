@@ -20,6 +20,9 @@ export interface GatewayCounts {
   errorReplies: number;
   unknownOutcomes: number;
   outages: number;
+  /** The writes that have left a collection above half of its limit. */
+  largeCollectionWrites: number;
+  refusedCollectionWrites: number;
 }
 
 export interface GatewayFigures extends Readonly<GatewayCounts> {
@@ -44,6 +47,8 @@ export class GatewayStats {
     errorReplies: 0,
     unknownOutcomes: 0,
     outages: 0,
+    largeCollectionWrites: 0,
+    refusedCollectionWrites: 0,
   };
   readonly commands = new Map<string, CommandStats>();
 

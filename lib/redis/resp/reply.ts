@@ -16,6 +16,8 @@ export type Reply =
   | { readonly double: number }
   | { readonly map: readonly (readonly [Reply, Reply])[] }
   | { readonly set: Reply[] }
+  /** RESP3 has an array for each of these pairs, and RESP2 one flat array. */
+  | { readonly pairs: [Reply, Reply][] }
   | { readonly isNullArray: true };
 
 export type RespVersion = 2 | 3;
@@ -38,7 +40,8 @@ export function sizeOfReply(reply: Reply): number {
   if (typeof reply === 'string') return reply.length;
   if (typeof reply !== 'object' || reply === null) return 1;
   if (Array.isArray(reply)) return reply.reduce<number>((bytes, item) => bytes + sizeOfReply(item), 0);
-  if ('map' in reply) return sizeOfReply(reply.map.flat());
+  if ('map' in reply) return sizeOfReply(flatten(reply.map));
+  if ('pairs' in reply) return sizeOfReply(reply.pairs);
   return 'set' in reply ? sizeOfReply(reply.set) : 1;
 }
 
@@ -57,8 +60,16 @@ export function encodeReply(reply: Reply, version: RespVersion): Bytes {
     return isResp3 ? `,${text}\r\n` : encodeReply(text, version);
   }
   if ('set' in reply) return `${isResp3 ? '~' : '*'}${reply.set.length}\r\n${encodeAll(reply.set, version)}`;
-  const items = reply.map.flat();
+  if ('pairs' in reply) return encodeReply(isResp3 ? reply.pairs : flatten(reply.pairs), version);
+  const items = flatten(reply.map);
   return isResp3 ? `%${reply.map.length}\r\n${encodeAll(items, version)}` : encodeReply(items, version);
+}
+
+/** This loop costs a fraction of `flat`, and every HGETALL comes through here. */
+function flatten(pairs: readonly (readonly [Reply, Reply])[]): Reply[] {
+  const items: Reply[] = [];
+  for (const [first, second] of pairs) items.push(first, second);
+  return items;
 }
 
 function encodeAll(replies: readonly Reply[], version: RespVersion): Bytes {

@@ -1,10 +1,13 @@
 /** Decides how a command runs: on the session, as a transaction, with its neighbours, or later with EXEC. */
 import { OutcomeUnknown, isShiplogError } from '../../client/index.ts';
 import { UnknownOutcome } from '../caller.ts';
+import { CollectionTooLarge } from '../collections/size-limit.ts';
+import { decodeString } from '../collections/stored-value.ts';
 import { argumentsOf, fitsArity, nameOf, wrongArity } from '../commands/command.ts';
 import { isFeatureProbe, unknownCommand } from '../commands/unsupported.ts';
 import type { Words } from '../resp/command-parser.ts';
 import { type Reply, ReplyError, bytesOfText } from '../resp/reply.ts';
+import { evaluate } from '../transactions/evaluate.ts';
 import { executeInParts } from './bulk-commands.ts';
 import type { Session } from './session.ts';
 import { addToMulti } from './transaction-commands.ts';
@@ -63,17 +66,20 @@ function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
     return addToMulti(multi, shared.scripts.resolve(words));
   }
   if (command.serve !== undefined) return command.serve(session, argumentsOf(words));
-  if (name === 'get') return get(session, words[1]!);
+  if ('readsOneValue' in command) return readOneValue(session, words);
   if (command.flags.includes('divisible')) return executeInParts(session, command, words);
   return session.execute({ commands: [shared.scripts.resolve(words)] }).then((replies) => replies![0]!);
 }
 
-/** A lone GET is the most common command, so it skips the queue and the view. */
-async function get({ shared, caller, database }: Session, key: string): Promise<Reply> {
+/** Lone reads are the most common commands, so they skip the queue. A GET also skips the view. */
+async function readOneValue({ shared, caller, database }: Session, words: Words): Promise<Reply> {
+  const key = words[1]!;
   await shared.untilTurnEnds();
   const value = await caller.wait(() => database.get(key));
   shared.stats.counts[value === undefined ? 'misses' : 'hits'] += 1;
-  return value ?? null;
+  if (nameOf(words) === 'get') return value === undefined ? null : decodeString(value);
+  const items = new Map([[key, value === undefined ? undefined : { value, position: '' }]]);
+  return evaluate([{ commands: [words] }], { items, nowMs: 0 }).results[0]![0]!;
 }
 
 function isUnknownOutcome(error: unknown): boolean {
@@ -82,6 +88,10 @@ function isUnknownOutcome(error: unknown): boolean {
 
 function errorReply({ shared }: Session, error: unknown): Reply {
   if (isUnknownOutcome(error)) shared.stats.counts.unknownOutcomes += 1;
+  if (error instanceof CollectionTooLarge) {
+    shared.stats.counts.refusedCollectionWrites += 1;
+    shared.warn(error.message);
+  }
   if (error instanceof ReplyError) return { error: error.message };
   if (!isShiplogError(error)) throw error;
   shared.warn(`a command has failed with the error ${error.code}`);

@@ -45,6 +45,8 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     shiplog_writes_available: Number(figures.canWrite),
     shiplog_outages: figures.outages,
     shiplog_unknown_outcomes: figures.unknownOutcomes,
+    shiplog_large_collection_writes: figures.largeCollectionWrites,
+    shiplog_refused_collection_writes: figures.refusedCollectionWrites,
   }),
   Keyspace: keyspace,
 };

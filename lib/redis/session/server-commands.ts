@@ -1,4 +1,4 @@
-/** The commands with which tools ask about the gateway. */
+/** The commands with which tools ask about the gateway and its cluster. */
 import { type Arguments, NO_KEYS, keyRangeOf } from '../commands/command.ts';
 import { Glob } from '../commands/glob.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
@@ -6,6 +6,7 @@ import type { Words } from '../resp/command-parser.ts';
 import type { Reply } from '../resp/reply.ts';
 import { info } from './info.ts';
 import { type Command, type Commands, type Session, sessionCommand } from './session.ts';
+import { waitForReplicas } from './wait.ts';
 
 const SETTINGS = {
   save: '',
@@ -19,6 +20,7 @@ export const SERVER_COMMANDS: Commands = {
   info: sessionCommand(-1, info),
   config: sessionCommand(-2, config),
   command: sessionCommand(-1, describeCommands),
+  wait: sessionCommand(3, waitForReplicas),
 };
 
 /** CONFIG GET pattern [pattern ...] */

@@ -8,6 +8,7 @@ import {
   PositionLost,
 } from '../../client/index.ts';
 import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
+import { KeyLayout } from './key-layout.ts';
 
 export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
 
@@ -21,13 +22,15 @@ export class Cluster {
   readonly reads: CircuitBreaker;
   readonly writes: CircuitBreaker;
   readonly #client: Client;
+  readonly #absentKey: string;
   readonly #parts: BreakerParts;
   /** The end of the latest batch that is under way, for each key that it writes. These promises never reject. */
   readonly #writing = new Map<string, Promise<void>>();
 
-  /** @param probeKey a key that the token may use. Probes never change it. */
+  /** @param probeKey the prefix of a database, which the token may use. Probes never change that key. */
   constructor(client: Client, probeKey: string, parts: BreakerParts) {
     this.#client = client;
+    this.#absentKey = new KeyLayout(probeKey).hashedPrefix;
     this.#parts = parts;
     const options = { timeout: PROBE_TIMEOUT, signal: parts.closed };
     const check = { check: probeKey, ifAbsent: true } as const;
@@ -71,6 +74,12 @@ export class Cluster {
       }
       ended.resolve();
     }
+  }
+
+  /** Returns how many replicas have confirmed all writes so far. The answer to a batch of checks says that. */
+  async countCopies(options: CallOptions): Promise<number> {
+    const { ack } = await this.write([{ check: this.#absentKey, ifAbsent: true }], options);
+    return typeof ack === 'number' ? ack : 0;
   }
 
   /** Resolves when no earlier write of these keys can land any more. */

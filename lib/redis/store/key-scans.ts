@@ -1,5 +1,6 @@
 /** Lists keys for SCAN and KEYS: first the ordinary keys in their order, and then the hashed ones. */
 import type { CallOptions } from '../../client/index.ts';
+import { typeOf } from '../collections/stored-value.ts';
 import { Glob } from '../commands/glob.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { sizeOfWords } from '../resp/command-parser.ts';
@@ -12,6 +13,11 @@ import { type Place, START, type ScanCursors } from './scan-cursors.ts';
 export interface ListingReader {
   read<Result>(start: (options: CallOptions) => Promise<Result>): Promise<Result>;
   hold(bytes: number): void;
+}
+
+interface Filter {
+  readonly glob: Glob;
+  readonly type?: string | undefined;
 }
 
 interface Page {
@@ -31,13 +37,12 @@ export class KeyScans {
     this.#cursors = cursors;
   }
 
-  async list({ cursor, pattern, type = 'string' }: ListingRequest, reader: ListingReader): Promise<Listing> {
+  async list({ cursor, pattern, type }: ListingRequest, reader: ListingReader): Promise<Listing> {
     const glob = new Glob(pattern);
     if (cursor === undefined) return { cursor: '0', keys: await this.#allKeys(glob, reader) };
     const { keys, next } = await reader.read(async (options) =>
-      this.#pageAt(await this.#cursors.placeOf(cursor, options), glob, options),
+      this.#pageAt(await this.#cursors.placeOf(cursor, options), { glob, type }, options),
     );
-    if (type !== 'string') return { cursor: '0', keys: [] };
     return { cursor: next === undefined ? '0' : await this.#cursors.cursorOf(next), keys };
   }
 
@@ -45,7 +50,7 @@ export class KeyScans {
     const keys: Bytes[] = [];
     let bytes = 0;
     for (let place: Place | undefined = START; place !== undefined;) {
-      const page: Page = await reader.read((options) => this.#pageAt(place!, glob, options));
+      const page: Page = await reader.read((options) => this.#pageAt(place!, { glob }, options));
       bytes += sizeOfWords(page.keys);
       if (bytes > GATEWAY_LIMITS.outputBytesMax) throw new ReplyError('ERR too many keys match: use SCAN');
       reader.hold(bytes);
@@ -55,22 +60,25 @@ export class KeyScans {
     return keys;
   }
 
-  async #pageAt({ isHashed, after }: Place, glob: Glob, options: CallOptions): Promise<Page> {
+  async #pageAt({ isHashed, after }: Place, filter: Filter, options: CallOptions): Promise<Page> {
     const { layout } = this.#database;
-    const range = isHashed
-      ? ({ prefix: layout.hashedPrefix, values: true, bytes: 'base64' } as const)
-      : { prefix: layout.prefix + glob.prefix };
-    const page = await this.#database.page({ ...range, after, limit: PAGE_KEYS, ...options });
-    const keys = page.keys
-      .filter(({ key }) => key.startsWith(layout.hashedPrefix) === isHashed)
-      .map(({ key, value, base64 }) => {
-        if (!isHashed) return bytesOfText(key.slice(layout.prefix.length));
-        return layout.keyIn(base64 === undefined ? Buffer.from(value!) : Buffer.from(base64, 'base64'));
-      })
-      .filter((key) => glob.matches(key));
+    const { glob, type } = filter;
+    const prefix = isHashed ? layout.hashedPrefix : layout.prefix + glob.prefix;
+    // Only the value tells a key's type, and the name of a hashed key.
+    const values = isHashed || type !== undefined ? ({ values: true, bytes: 'base64' } as const) : {};
+    const page = await this.#database.page({ prefix, ...values, after, limit: PAGE_KEYS, ...options });
+    const keys: Bytes[] = [];
+    for (const { key: storedKey, value, base64 } of page.keys) {
+      if (storedKey.startsWith(layout.hashedPrefix) !== isHashed) continue;
+      const stored = (): Buffer =>
+        base64 === undefined ? Buffer.from(value!) : Buffer.from(base64, 'base64');
+      const key = isHashed ? layout.keyIn(stored()) : bytesOfText(storedKey.slice(layout.prefix.length));
+      if (!glob.matches(key)) continue;
+      if (type === undefined || typeOf(layout.valueIn(key, stored())) === type) keys.push(key);
+    }
     if (page.next !== undefined) return { keys, next: { isHashed, after: page.next } };
     if (isHashed) return { keys, next: undefined };
-    const hashed = await this.#pageAt({ isHashed: true }, glob, options);
+    const hashed = await this.#pageAt({ isHashed: true }, filter, options);
     return { keys: [...keys, ...hashed.keys], next: hashed.next };
   }
 }

@@ -49,6 +49,7 @@ export function evaluate(
     view.seed = seed;
     return [...watched].every(([key, position]) => view.isAt(key, position)) ? commands.map(run) : undefined;
   });
+  view.encodeCollections();
   const { reads, writes, needsValues, missingListings, warnings, counts } = view;
   return { results, reads, writes, needsValues, missingListings, warnings, counts };
 }

@@ -6,6 +6,7 @@ import { type CallOptions, OutcomeUnknown, isShiplogError } from '../../client/i
 import type { Environment } from '../../env/environment.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { optionsUntil } from '../caller.ts';
+import type { SizeLimit } from '../collections/size-limit.ts';
 import { type BlindWrite, blindReply } from '../commands/blind-writes.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { ScriptThread } from '../lua/script-thread.ts';
@@ -17,6 +18,7 @@ import type { Rows } from './view.ts';
 
 export interface GroupParts extends Pick<Environment, 'clock' | 'random'>, RowSources {
   readonly scriptThread: ScriptThread;
+  readonly sizeLimit: SizeLimit;
   readonly stats: GatewayStats;
   readonly warn: (message: string) => void;
 }
@@ -88,7 +90,7 @@ export class JobGroup {
   }
 
   async #runOptimistically(given: readonly Job[]): Promise<void> {
-    const { clock, random, database } = this.#parts;
+    const { clock, random, database, sizeLimit } = this.#parts;
     const isDivisible = given.every((job) => job.transaction.isDivisible === true);
     const attemptsMax = isDivisible ? DIVISIBLE_ATTEMPTS_MAX : GATEWAY_LIMITS.attemptsMax;
     const readSet = new ReadSet(given, this.#parts, this.#options);
@@ -99,6 +101,7 @@ export class JobGroup {
       const evaluation = await this.#evaluate(jobs, rows, readSet);
       if (evaluation === undefined || readSet.growFor(evaluation) || !jobs.every(isAwaited)) continue;
 
+      sizeLimit.check(rows, evaluation);
       const writers = evaluation.writes.size > 0 ? jobs : [];
       const isCommitted = await sending(writers, database.commit(rows, evaluation, this.#options));
       if (isCommitted) return this.#finish(jobs, evaluation);
@@ -123,8 +126,10 @@ export class JobGroup {
     }
   }
 
-  #finish(jobs: readonly Job[], { results, warnings, counts }: Evaluation): void {
-    const { stats, warn } = this.#parts;
+  #finish(jobs: readonly Job[], evaluation: Evaluation): void {
+    const { results, warnings, counts } = evaluation;
+    const { stats, warn, sizeLimit } = this.#parts;
+    sizeLimit.noteWritten(evaluation);
     stats.counts.hits += counts.hits;
     stats.counts.misses += counts.misses;
     for (const warning of warnings) warn(warning);

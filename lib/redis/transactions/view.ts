@@ -4,10 +4,23 @@
  * A row that has not been fetched looks missing, and a value or a listing looks empty. The view notes what the
  * commands have asked for, so that the caller can fetch it and start over.
  */
+import { hash } from 'node:crypto';
+import type { CollectionType } from '../../protocol/collection-mark.ts';
+import {
+  type Collection,
+  type Members,
+  decodeCollection,
+  decodeString,
+  encodeCollection,
+  encodeString,
+  typeOf,
+  wrongType,
+} from '../collections/stored-value.ts';
 import type { Words } from '../resp/command-parser.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 
 export interface Item {
+  /** The value in its stored form, which tells its type. */
   readonly value: Bytes;
   readonly deadlineMs?: number | undefined;
 }
@@ -49,6 +62,7 @@ export interface ScriptCall {
   readonly source: Bytes;
   readonly keys: Words;
   readonly args: Words;
+  readonly isReadOnly?: boolean;
   /** Seeds `math.random` with 31 bits. It is the same in each attempt, so that a script asks for the same keys. */
   readonly seed: number;
 }
@@ -72,6 +86,10 @@ export class View {
   /** True if a command has looked at a stored value. */
   needsValues = false;
   seed = 0;
+  /** Each collection is decoded once, however many commands use it. */
+  readonly #collections = new Map<Bytes, Collection>();
+  /** The keys whose changed collections have no value in `writes` yet. */
+  readonly #unencoded = new Set<Bytes>();
   readonly #rows: Rows;
   readonly #interpreter: Interpreter | undefined;
 
@@ -82,11 +100,57 @@ export class View {
   }
 
   get(key: Bytes): Item | undefined {
+    this.#encode(key);
     if (this.#showsStoredValue(key)) {
       this.reads.set(key, 'row');
       this.needsValues = true;
     }
     return this.#peek(key);
+  }
+
+  typeOf(key: Bytes): CollectionType | 'string' | 'none' {
+    const decoded = this.#collections.get(key);
+    if (decoded !== undefined) return decoded.type;
+    const item = this.get(key);
+    return item === undefined ? 'none' : typeOf(item.value);
+  }
+
+  /** @throws ReplyError if the key has another type. */
+  getString(key: Bytes): Bytes | undefined {
+    const item = this.get(key);
+    return item && decodeString(item.value);
+  }
+
+  /**
+   * Returns a collection's members, and none for a missing key. After a change to them, call `saveMembers`.
+   * @throws ReplyError if the key has another type, or is damaged.
+   */
+  members<Type extends CollectionType>(key: Bytes, type: Type): Members<Type> {
+    let collection = this.#collections.get(key);
+    if (collection === undefined) {
+      const item = this.get(key);
+      if (item === undefined) return new Map();
+      collection = decodeCollection(key, type, item.value);
+      this.#collections.set(key, collection);
+    }
+    if (collection.type !== type) throw wrongType();
+    return collection.members as Members<Type>;
+  }
+
+  /** Writes a collection, and keeps the deadline. A collection without members is deleted. */
+  saveMembers<Type extends CollectionType>(key: Bytes, type: Type, members: Members<Type>): void {
+    if (members.size === 0) {
+      this.delete(key);
+      return;
+    }
+    this.set(key, { value: '', deadlineMs: this.deadlineMsOf(key) });
+    this.#collections.set(key, { type, members });
+    this.#unencoded.add(key);
+  }
+
+  /** Completes `writes`. Call this after the last command. */
+  encodeCollections(): void {
+    for (const key of this.#unencoded) this.#encode(key);
   }
 
   has(key: Bytes): boolean {
@@ -102,12 +166,13 @@ export class View {
 
   /** A deadline that has passed deletes the key. */
   set(key: Bytes, { value, deadlineMs }: Item): void {
+    this.#forgetCollection(key);
     this.#write(key, { value, deadlineMs, keepsValue: false });
   }
 
   /** Sets the value, and keeps the deadline. */
-  replaceValue(key: Bytes, value: Bytes): void {
-    this.set(key, { value, deadlineMs: this.deadlineMsOf(key) });
+  replaceString(key: Bytes, value: Bytes): void {
+    this.set(key, { value: encodeString(value), deadlineMs: this.deadlineMsOf(key) });
   }
 
   /** Sets the deadline, and keeps the value. Returns whether the key existed. */
@@ -120,6 +185,7 @@ export class View {
   /** Returns whether the key existed. */
   delete(key: Bytes): boolean {
     if (!this.has(key)) return false;
+    this.#forgetCollection(key);
     this.writes.set(key, undefined);
     return true;
   }
@@ -142,8 +208,27 @@ export class View {
 
   /** Only a view in the thread for scripts has an interpreter. */
   runScript(call: Omit<ScriptCall, 'seed'>): Reply {
+    return this.#interpreter!(this, { ...call, seed: this.#nextSeed() });
+  }
+
+  /** Draws a whole number. Each attempt of a transaction draws the same ones. */
+  randomBelow(count: number): number {
+    return hash('sha1', String(this.#nextSeed()), 'buffer').readUInt32LE() % count;
+  }
+
+  #nextSeed(): number {
     this.seed = (this.seed + SEED_STEP) % SEED_COUNT;
-    return this.#interpreter!(this, { ...call, seed: this.seed });
+    return this.seed;
+  }
+
+  #encode(key: Bytes): void {
+    if (!this.#unencoded.delete(key)) return;
+    this.writes.set(key, { ...this.writes.get(key)!, value: encodeCollection(this.#collections.get(key)!) });
+  }
+
+  #forgetCollection(key: Bytes): void {
+    this.#collections.delete(key);
+    this.#unencoded.delete(key);
   }
 
   #peek(key: Bytes): Item | undefined {

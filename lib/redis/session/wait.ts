@@ -1,0 +1,28 @@
+import { sleep } from '../../env/time/clock.ts';
+import { type Arguments, parseInteger } from '../commands/command.ts';
+import { type Reply, ReplyError } from '../resp/reply.ts';
+import type { Session } from './session.ts';
+
+const POLL_MS = 50;
+
+/**
+ * WAIT replicas timeout
+ *
+ * Replies how many replicas have synced all earlier writes. With the timeout 0, it waits until there are enough.
+ */
+export async function waitForReplicas(
+  { shared, caller }: Session,
+  [replicas, timeout]: Arguments,
+): Promise<Reply> {
+  const { clock, cluster } = shared;
+  const wantedCount = parseInteger(replicas);
+  const timeoutMs = Number(parseInteger(timeout, 'ERR timeout is not an integer or out of range'));
+  if (timeoutMs < 0) throw new ReplyError('ERR timeout is negative');
+  const endMs = timeoutMs === 0 ? Infinity : clock.monotonicMs() + timeoutMs;
+  for (;;) {
+    const count = await caller.call('read', (options) => cluster.countCopies(options));
+    const leftMs = endMs - clock.monotonicMs();
+    if (count >= wantedCount || leftMs <= 0) return count;
+    await caller.wait(() => sleep(clock, Math.min(POLL_MS, leftMs)));
+  }
+}
