@@ -90,11 +90,11 @@ describe('shiplog redis', () => {
 
   it('says that it has no other types, and logs each such command once', async () => {
     for (const key of ['a', 'b']) {
-      expect(await wire.call('HSET', key, 'f', 'v')).to.match(/^-ERR .*has no hashes/);
+      expect(await wire.call('LPUSH', key, 'v')).to.match(/^-ERR .*has no lists/);
     }
-    expect(await wire.call('eval', "return redis.call('zadd', 'z', 1, 1)", '0')).to.contain('no sorted sets');
-    await eventually(async () => gateway.server.output.includes("'zadd'"));
-    expect(gateway.server.output.match(/'hset'/g)).to.have.length(1);
+    expect(await wire.call('eval', "return redis.call('xadd', 'z', 1, 1)", '0')).to.contain('no streams');
+    await eventually(async () => gateway.server.output.includes("'xadd'"));
+    expect(gateway.server.output.match(/'lpush'/g)).to.have.length(1);
   });
 
   for (const script of [

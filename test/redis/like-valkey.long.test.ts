@@ -7,7 +7,9 @@ import { Wire } from './wire.ts';
 import { freePort } from '../support/free-port.ts';
 import { ServerProcess } from '../support/server-process.ts';
 import { RECORDED_SCRIPTS } from './lua/recorded-scripts.ts';
-import { KEYS, STEP } from './random-commands.ts';
+import { READ_COLLECTIONS } from './random-collections.ts';
+import { STEP } from './random-commands.ts';
+import { KEYS } from './random-words.ts';
 
 describe('the gateway beside Valkey', () => {
   let cluster: TestCluster | undefined;
@@ -29,6 +31,9 @@ describe('the gateway beside Valkey', () => {
         `${valkeyPort}`,
         '--dir',
         cluster.directory,
+        // Otherwise the order of a set depends on whether all its members have been integers.
+        '--set-max-intset-entries',
+        '0',
         '--save',
         '',
       ],
@@ -66,7 +71,7 @@ async function play(port: number, version: string, steps: readonly string[][][])
   using wire = new Wire(port);
   await wire.pipeline([['hello', version], ['select', '1'], ['flushdb'], ['select', '0'], ['flushdb']]);
   const lines = [];
-  for (const step of [...steps, [['mget', ...KEYS]]]) {
+  for (const step of [...steps, [['mget', ...KEYS]], READ_COLLECTIONS]) {
     const replies = await wire.pipeline(step);
     lines.push(
       ...replies.map((reply, index) => JSON.stringify([step[index], normalized(step[index]![0]!, reply)])),
@@ -79,7 +84,7 @@ async function play(port: number, version: string, steps: readonly string[][][])
 /** KEYS has no order. What becomes of a Lua number that is too large for an integer depends on the processor. */
 function normalized(name: string, reply: string): string {
   if (name === 'keys') return reply.split('\r\n').sort().join();
-  return name === 'eval' || name === 'exec'
+  return name.startsWith('eval') || name === 'exec'
     ? reply.replaceAll(`:${-(2n ** 63n)}`, `:${2n ** 63n - 1n}`)
     : reply;
 }

@@ -1,30 +1,8 @@
 /** Random commands, transactions and scripts on a few keys. Many of them are wrong in some way. */
 import * as fc from 'fast-check';
+import { collectionCommand } from './random-collections.ts';
+import { all, key, of, some, value } from './random-words.ts';
 
-type Word = fc.Arbitrary<string | readonly string[]>;
-
-export const KEYS = ['a', 'b', '', '\xc3\xa4/ ?%\0\n', '\xff\xfe', 'long'.repeat(300), '~shiplog-long/x'];
-
-const of = (...words: string[]): fc.Arbitrary<string> => fc.constantFrom(...words);
-const some = (word: Word): Word => fc.array(word, { maxLength: 3 }).map((words) => words.flat());
-const all = (...words: Word[]): fc.Arbitrary<string[]> => fc.tuple(...words).map((parts) => parts.flat());
-
-const key = fc.oneof(of('a', 'b'), of(...KEYS));
-const value = of(
-  '0',
-  '1',
-  '-7',
-  '41',
-  '',
-  'text',
-  '01',
-  '+1',
-  ' 1',
-  '1.5',
-  '\xff\r\n\0',
-  '9223372036854775807',
-  '-9223372036854775808',
-);
 // No deadline comes due during a test.
 const badTime = of('0', '-1', 'x', '1.5');
 const seconds = fc.oneof(of('100000', '300000'), of('200000', '9223372036854775807'), badTime);
@@ -37,6 +15,7 @@ const lifetime = fc.oneof(
   all(of('EXAT'), unixSeconds),
   all(of('PXAT'), unixMilliseconds),
 );
+const offset = of('0', '1', '3', '30', '-1', '-2', '-30', '-40', 'x');
 const option = fc.oneof(
   lifetime,
   of('NX', 'xx', 'GET', 'KEEPTTL', 'PERSIST'),
@@ -45,11 +24,15 @@ const option = fc.oneof(
 );
 
 const dataCommand = fc.oneof(
+  { arbitrary: collectionCommand, weight: 10 },
+  all(of('getrange'), key, offset, offset),
+  all(of('setrange'), key, offset, value),
+  all(of('copy'), key, key, some(of('REPLACE', 'replace', 'what'))),
   all(of('set'), key, value),
   all(of('SET'), key, value, some(option)),
   all(of('get', 'getdel', 'strlen', 'incr', 'decr', 'type', 'persist'), key),
   all(of('setnx', 'getset', 'append', 'incrby', 'decrby'), key, value),
-  all(of('mget', 'del', 'unlink', 'exists', 'rename', 'echo', 'ping'), some(key)),
+  all(of('mget', 'del', 'unlink', 'exists', 'rename', 'renamenx', 'echo', 'ping'), some(key)),
   all(of('mset', 'msetnx'), some(fc.oneof(all(key, value), all(key, value), key))),
   fc.oneof(all(of('setex'), key, seconds, value), all(of('psetex'), key, milliseconds, value)),
   all(of('getex'), key, some(option)),
@@ -106,9 +89,10 @@ const script = fc.oneof(
     conversion,
   ),
   all(
-    of('eval'),
+    of('eval', 'eval', 'eval_ro'),
     of(
       'return redis.call(unpack(ARGV))',
+      'redis.setresp(3) return type(redis.call(unpack(ARGV)))',
       'return {redis.pcall(unpack(ARGV)), 1}',
       "redis.call('append', 'b', 1) return type(redis.call(unpack(ARGV)))",
     ),
@@ -139,6 +123,7 @@ const command = fc.oneof({ arbitrary: dataCommand, weight: 3 }, script);
 /** The commands of a step are sent as one pipeline. */
 export const STEP: fc.Arbitrary<string[][]> = fc.oneof(
   { arbitrary: fc.tuple(command), weight: 4 },
+  fc.array(collectionCommand, { minLength: 5, maxLength: 30 }),
   fc.array(command, { minLength: 2, maxLength: 6 }),
   fc
     .tuple(fc.array(command, { maxLength: 4 }), of('exec', 'exec', 'discard'))

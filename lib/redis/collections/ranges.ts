@@ -29,8 +29,9 @@ export function parseScore(text: Bytes): number {
   const score = numberOf(text);
   const hasOverflowed = !Number.isFinite(score) && !INFINITE.test(text);
   const hasUnderflowed = score === 0 && /^[^e]*[1-9]/i.test(text);
-  if (Number.isNaN(score) || hasOverflowed || hasUnderflowed)
+  if (Number.isNaN(score) || hasOverflowed || hasUnderflowed) {
     throw new ReplyError('ERR value is not a valid float');
+  }
   return score;
 }
 

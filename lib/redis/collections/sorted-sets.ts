@@ -81,8 +81,9 @@ function parseAdd(words: Words): {
     throw new ReplyError('ERR INCR option supports a single increment-element pair');
   }
   const entries: Scored[] = [];
-  for (let index = 0; index < pairs.length; index += 2)
+  for (let index = 0; index < pairs.length; index += 2) {
     entries.push([pairs[index + 1]!, parseScore(pairs[index]!)]);
+  }
   return { options, entries };
 }
 

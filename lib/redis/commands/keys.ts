@@ -78,8 +78,9 @@ function renameIfNew(view: View, args: Arguments): Reply {
 /** COPY source destination [REPLACE] */
 function copy(view: View, [from, to, ...words]: Arguments): Reply {
   const options = words.map((word) => word.toUpperCase());
-  if (options.includes('DB'))
+  if (options.includes('DB')) {
     throw new ReplyError("ERR Shiplog's gateway copies only within a database: leave out DB");
+  }
   if (options.some((option) => option !== 'REPLACE')) throw syntaxError();
   if (from === to) throw new ReplyError('ERR source and destination objects are the same');
   const entry = view.get(from);

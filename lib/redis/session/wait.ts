@@ -15,12 +15,12 @@ export async function waitForReplicas(
   [replicas, timeout]: Arguments,
 ): Promise<Reply> {
   const { clock, cluster } = shared;
-  const wantedCount = parseInteger(replicas);
+  const wantedCount = Number(parseInteger(replicas));
   const timeoutMs = Number(parseInteger(timeout, 'ERR timeout is not an integer or out of range'));
   if (timeoutMs < 0) throw new ReplyError('ERR timeout is negative');
   const endMs = timeoutMs === 0 ? Infinity : clock.monotonicMs() + timeoutMs;
   for (;;) {
-    const count = await caller.call('read', (options) => cluster.countCopies(options));
+    const count = await caller.call('read', (options) => cluster.countCopies(wantedCount, options));
     const leftMs = endMs - clock.monotonicMs();
     if (count >= wantedCount || leftMs <= 0) return count;
     await caller.wait(() => sleep(clock, Math.min(POLL_MS, leftMs)));

@@ -6,6 +6,7 @@ import {
   type CallOptions,
   type Client,
   PositionLost,
+  isShiplogError,
 } from '../../client/index.ts';
 import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
 import { KeyLayout } from './key-layout.ts';
@@ -16,6 +17,7 @@ export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
 const PROBE_TIMEOUT = '3s';
 /** A gateway without traffic reads a key this often, so that PING and the metrics know of an outage. */
 const IDLE_PROBE_MS = 4_000;
+const COPIES_TIMEOUT = '500ms';
 const REPEATS_MAX = 2;
 
 export class Cluster {
@@ -77,9 +79,20 @@ export class Cluster {
   }
 
   /** Returns how many replicas have confirmed all writes so far. The answer to a batch of checks says that. */
-  async countCopies(options: CallOptions): Promise<number> {
-    const { ack } = await this.write([{ check: this.#absentKey, ifAbsent: true }], options);
-    return typeof ack === 'number' ? ack : 0;
+  async countCopies(wantedCount: number, options: CallOptions): Promise<number> {
+    const checks = [{ check: this.#absentKey, ifAbsent: true }] as const;
+    const { ack } = await this.write(checks, options);
+    let count = typeof ack === 'number' ? ack : 0;
+    // The cluster's default level may wait for fewer replicas than have the writes.
+    try {
+      for (; count < wantedCount; count += 1) {
+        await this.#client.batch(checks, { ack: count + 1, timeout: COPIES_TIMEOUT, signal: options.signal });
+      }
+    } catch (error) {
+      // The next replica is missing or behind, so the count stands.
+      if (!isShiplogError(error)) throw error;
+    }
+    return count;
   }
 
   /** Resolves when no earlier write of these keys can land any more. */
