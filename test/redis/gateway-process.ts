@@ -37,7 +37,7 @@ export async function outputOf(program: string, ...args: readonly (string | numb
   return stdout.trim();
 }
 
-/** Returns the Python that has Django and redis-py. */
+/** Returns the Python that has Django, redis-py and pyrate-limiter. */
 export function djangoPython(): string {
   const admin = execFileSync('sh', ['-c', 'command -v django-admin'], { encoding: 'utf8' }).trim();
   return join(dirname(realpathSync(admin)), 'python3');

@@ -32,7 +32,7 @@ const packageOf = {
   nft: 'nftables',
   openssl: 'openssl',
   perl: 'perl-base',
-  php: 'php-cli php-redis php-illuminate-cache php-illuminate-redis',
+  php: 'php-cli php-redis php-illuminate-cache php-illuminate-redis php-symfony-lock',
   postgres: undefined,
   prlimit: 'util-linux',
   prometheus: 'prometheus',
@@ -55,7 +55,7 @@ export type Requirement = keyof typeof packageOf;
 /** Debian 12 lacks these programs. Each comes with the named package of conda-forge. */
 const condaPackageOf: Partial<Record<Requirement, string>> = {
   actionlint: 'actionlint',
-  'django-admin': 'django redis-py',
+  'django-admin': 'django redis-py pyrate-limiter',
   helm: 'kubernetes-helm',
   'kube-apiserver': 'kubernetes-server',
   'kube-controller-manager': 'kubernetes-server',
