@@ -26,7 +26,7 @@ import type { CommandContext } from '../command-context.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
 import { type ClientFiles, commandLine, commandLineWithKey, flagsOf } from '../terminal/command-line.ts';
-import { describeValue } from '../terminal/describe-value.ts';
+import { previewValue } from '../terminal/describe-value.ts';
 import { localTime } from '../terminal/local-time.ts';
 import { writeResults } from '../terminal/write-results.ts';
 
@@ -124,7 +124,7 @@ function rowOf(entry: HistoryEntry): readonly string[] {
     return [time, entry.position, entry.type === 'delete' ? 'deleted' : 'expired', ''];
   }
   const { position, expires } = entry;
-  const value = describeValue(valueInDocument(entry));
+  const value = previewValue(valueInDocument(entry));
   const shown =
     value.length > VALUE_LENGTH_MAX ? `${value.slice(0, VALUE_LENGTH_MAX).toWellFormed()}…` : value;
   return [time, position, 'set', expires === undefined ? shown : `${shown} (expires ${localTime(expires)})`];

@@ -19,7 +19,7 @@ import {
 } from '../arguments/common-options.ts';
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
 import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
-import { describeValue } from '../terminal/describe-value.ts';
+import { previewValue } from '../terminal/describe-value.ts';
 import { writeResults } from '../terminal/write-results.ts';
 
 interface WatchFlags {
@@ -96,7 +96,7 @@ function jsonOf({ key, value, ...others }: Change<Uint8Array>): string {
 
 function lineOf(change: Change<Uint8Array>): string {
   const { key, value } = change;
-  const shown = value === undefined ? '' : `  ${describeValue(valueOf(Buffer.from(value)))}`;
+  const shown = value === undefined ? '' : `  ${previewValue(valueOf(Buffer.from(value)))}`;
   return printable(`${verbOf(change).padEnd(8)}${key}${shown}`);
 }
 

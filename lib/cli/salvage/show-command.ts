@@ -1,5 +1,6 @@
 /** `shiplog salvage show` compares a file with the cluster. */
 import type { Command } from 'commander';
+import { collectionPreview } from '../../protocol/collection-preview.ts';
 import { type Value, isBinary, valueInDocument } from '../../protocol/value.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
@@ -125,8 +126,11 @@ const VALUE_LENGTH_MAX = 60;
 /** Truncates a text and quotes it, so that an empty value or a leading space is visible. */
 function shortened(value: Value): string {
   if (isBinary(value)) return describeValue(value);
-  const start = JSON.stringify(value.slice(0, VALUE_LENGTH_MAX).toWellFormed());
-  return value.length > VALUE_LENGTH_MAX ? `${start}…` : start;
+  const preview = collectionPreview(value);
+  const text = preview ?? value;
+  const start = text.slice(0, VALUE_LENGTH_MAX).toWellFormed();
+  const shown = preview === undefined ? JSON.stringify(start) : start;
+  return text.length > VALUE_LENGTH_MAX ? `${shown}…` : shown;
 }
 
 function writeLine({ terminal }: CommandContext, cells: readonly string[]): void {

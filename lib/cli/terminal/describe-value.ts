@@ -1,4 +1,5 @@
 import { counted } from '../../base/counted.ts';
+import { collectionPreview } from '../../protocol/collection-preview.ts';
 import { type Value, isBinary } from '../../protocol/value.ts';
 
 /** This many bytes show the signature of most file formats. */
@@ -11,6 +12,11 @@ const SHOWN_BYTES_MAX = 8;
 export function describeValue(value: Value): string {
   if (!isBinary(value)) return value;
   return `(binary, ${counted(value.length, 'byte')}: ${leadingHex(value)})`;
+}
+
+/** Works like `describeValue`, but puts a collection of the Redis gateway on one line, without its mark. */
+export function previewValue(value: Value): string {
+  return isBinary(value) ? describeValue(value) : (collectionPreview(value) ?? value);
 }
 
 /** Returns the first bytes in hexadecimal, with an ellipsis if there are more. */

@@ -11,7 +11,7 @@ import {
   type UndoSample,
   changedCount,
 } from '../../protocol/undo-document.ts';
-import { leadingHex } from '../terminal/describe-value.ts';
+import { leadingHex, previewValue } from '../terminal/describe-value.ts';
 import { localTime } from '../terminal/local-time.ts';
 
 type ShownOutcome = Exclude<UndoOutcome, 'unchanged'>;
@@ -85,7 +85,7 @@ function describeValue(sampled: SampledValue | null): string {
   // A sample may hold only the beginning of a binary value, so its size is not known.
   const shown =
     base64 === undefined
-      ? `${value}${isTruncated === true ? '…' : ''}`
+      ? `${previewValue(value)}${isTruncated === true ? '…' : ''}`
       : `(binary: ${leadingHex(Buffer.from(base64, 'base64'))})`;
   return expires === undefined ? shown : `${shown} (expires ${localTime(expires)})`;
 }

@@ -1,4 +1,5 @@
 /** Shows what an undo would do or has done: its counts, and some of its keys. */
+import { collectionPreview } from '../../protocol/collection-preview.ts';
 import {
   type SampledValue,
   UNDO_OUTCOMES,
@@ -56,10 +57,11 @@ export function clearUndoReport(): void {
 function sampleOf(sampled: SampledValue | null): Node {
   if (sampled === null) return element('em', {}, 'no key');
   const { value, isTruncated, expires } = sampled;
+  const text = value && (collectionPreview(value) ?? value);
   return element(
     'span',
     {},
-    value === undefined ? element('em', {}, 'binary') : code(isTruncated ? `${value}…` : value),
+    text === undefined ? element('em', {}, 'binary') : code(isTruncated ? `${text}…` : text),
     expires === undefined ? '' : element('small', {}, ` until ${localTime(expires)}`),
   );
 }

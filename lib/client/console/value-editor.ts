@@ -161,12 +161,8 @@ export class ValueEditor {
   }
 
   async #save(): Promise<void> {
-    if (
-      this.#field.breaksJson &&
-      !(await ask('The text is no longer JSON. Save it anyway?', 'Save anyway'))
-    ) {
-      return;
-    }
+    const { warning } = this.#field;
+    if (warning !== undefined && !(await ask(`${warning} Save it anyway?`, 'Save anyway'))) return;
     // Freeze the form until the response arrives, because the saved entry then replaces its content.
     const focused = document.activeElement as HTMLElement | null;
     this.#form.inert = true;

@@ -1,3 +1,4 @@
+import { collectionTypeOf, headOf } from '../../protocol/collection-mark.ts';
 import { hexDump } from './hex-dump.ts';
 import { JSON_TOKEN, compactJson, indentJson, isJsonDocument } from './json-text.ts';
 import { byId, element } from './page.ts';
@@ -34,10 +35,17 @@ export class ValueField {
     return !this.#text.readOnly && this.#text.value !== this.#storedText(this.#isIndented);
   }
 
-  /** True if the stored value is JSON, and the edited value is not. */
-  get breaksJson(): boolean {
-    if (!this.isChanged) return false;
-    return isJsonDocument(this.#stored as string) && !isJsonDocument(this.#text.value);
+  /** Says which form of the stored value the edits break. It is undefined if they break none. */
+  get warning(): string | undefined {
+    if (!this.isChanged) return undefined;
+    const stored = this.#stored as string;
+    const type = collectionTypeOf(stored);
+    if (type !== undefined && collectionTypeOf(this.value as string) !== type) {
+      return `The text no longer begins with ${headOf(type)} so Redis clients will not see a ${type}.`;
+    }
+    return isJsonDocument(stored) && !isJsonDocument(this.#text.value)
+      ? 'The text is no longer JSON.'
+      : undefined;
   }
 
   /** @returns why the value can't be edited here, or an empty string if it can. */

@@ -15,6 +15,14 @@ describe('the difference between two values', () => {
     ]);
   });
 
+  it('keeps a field of a hash on one line with its value', () => {
+    const hash = '{"~shiplog-c7f3e19a/hash":[\n["user","ann"]\n]}';
+    expect(changesOf(hash, hash.replace('ann', 'bob'))).to.deep.equal([
+      'removed ["user","|ann|"]',
+      'added ["user","|bob|"]',
+    ]);
+  });
+
   it('shows a change that is only in the white space', () => {
     expect(changesOf('[1,2]', '[1, 2]')).to.deep.equal(['removed [1,||2]', 'added [1,| |2]']);
     expect(changesOf('a', 'a\n')).to.deep.equal(['added ']);

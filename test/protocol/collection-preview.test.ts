@@ -1,0 +1,18 @@
+import { expect } from 'chai';
+import { headOf } from '../../lib/protocol/collection-mark.ts';
+import { collectionPreview } from '../../lib/protocol/collection-preview.ts';
+
+describe('the preview of a collection', () => {
+  it('has the type and the members on one line', () => {
+    expect(collectionPreview(`${headOf('set')}[\n" a",\n"]}"\n]}`)).to.equal('(set) " a", "]}"');
+  });
+
+  it('needs only the beginning of the value', () => {
+    expect(collectionPreview(`${headOf('zset')}[\n["a",1],\n["b`)).to.equal('(zset) ["a",1], ["b');
+  });
+
+  it('is undefined for a string', () => {
+    expect(collectionPreview('{"set":[]}')).to.equal(undefined);
+    expect(collectionPreview(`${headOf('string')}${headOf('set')}["a"]}`)).to.equal(undefined);
+  });
+});
