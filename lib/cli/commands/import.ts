@@ -4,6 +4,8 @@ import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import type { ImportAccount } from '../../client/admin/import-upload.ts';
 import { shownUrl } from '../../client/request/secrets.ts';
 import type { Disk } from '../../env/disk/disk.ts';
+import { GATEWAY_LIMITS } from '../../redis/limits.ts';
+import { formatSize } from '../../server/config/option-types.ts';
 import type { CommandContext } from '../command-context.ts';
 import {
   CA_OPTION,
@@ -14,6 +16,7 @@ import {
   parseSyncedAck,
   parseText,
 } from '../arguments/common-options.ts';
+import { COLLECTION_SIZE, parseSize } from '../arguments/size-argument.ts';
 import {
   BINARY_CHOICES,
   ChoiceNeededError,
@@ -32,7 +35,16 @@ interface ImportOptions extends ClientFiles, ImportChoices, RedisImportOptions {
 }
 
 const FILE_FLAGS = ['skip', 'format', 'leased', 'binary', 'flags', 'quotes'];
-const REDIS_FLAGS = ['prefix', 'match', 'add-prefix', 'redis-ca-file', 'redis-cert-file', 'redis-key-file'];
+const REDIS_FLAGS = [
+  'prefix',
+  'match',
+  'add-prefix',
+  'collections',
+  'collection-size',
+  'redis-ca-file',
+  'redis-cert-file',
+  'redis-key-file',
+];
 const PIECE_BYTES = 256 * 1024;
 
 export function addImportCommand(program: Command, context: CommandContext): void {
@@ -89,6 +101,12 @@ export function addImportCommand(program: Command, context: CommandContext): voi
         .conflicts('prefix'),
     )
     .option('--add-prefix <prefix>', 'put it in front of each Redis key', parseText)
+    .option('--collections', 'also copy hashes, sets and sorted sets, for the Redis gateway')
+    .option(
+      '--collection-size <size>',
+      `leave out collections that are larger (default: ${formatSize(GATEWAY_LIMITS.collectionBytes)})`,
+      (text) => parseSize(COLLECTION_SIZE, text),
+    )
     .option('--redis-ca-file <file>', "file with the CA of a rediss:// server, beside the system's")
     .option('--redis-cert-file <file>', 'file with the client certificate for a rediss:// server')
     .option('--redis-key-file <file>', 'file with the key of that certificate')
@@ -104,7 +122,7 @@ The import stops at a lease or flags until --leased or --flags says what to do. 
 If the import breaks off, the message says how many lines are in the cluster, always the first ones, and names the command that
 continues. Importing a line again does no harm, unless another client has written the key since.
 
-From Redis, keys keep their bytes and deadlines. The import only reads there, and lists what it left out, such as hashes and lists.
+From Redis, keys keep their bytes and deadlines. The import only reads there, and lists what it left out, such as lists and streams.
 rediss:// uses TLS. Other users of this machine can see a password in the URL, so put it in REDISCLI_AUTH instead.
 
 Examples:
@@ -112,6 +130,7 @@ Examples:
   $ shiplog import all.ndjson --ack 1 --skip 120000
   $ shiplog import sheet.csv
   $ shiplog import redis://127.0.0.1:6379/0 --prefix session:
+  $ shiplog import redis://127.0.0.1:6379/0 --collections --add-prefix redis/0/
   $ consul kv export | shiplog import --format consul
   $ jq -c '{key: .id, value: tojson}' users.ndjson | shiplog import
 

@@ -1,7 +1,7 @@
 /** `shiplog redis` runs a gateway for programs that speak Redis' protocol. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
-import { KIB, LIMITS, MIB } from '../../base/limits.ts';
+import { MIB } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../../redis/limits.ts';
 import { formatDuration, formatSize, size } from '../../server/config/option-types.ts';
 import {
@@ -12,6 +12,7 @@ import {
   parseText,
   parseUrlList,
 } from '../arguments/common-options.ts';
+import { COLLECTION_SIZE, parseSize } from '../arguments/size-argument.ts';
 import type { CommandContext } from '../command-context.ts';
 import { GATEWAY_DEFAULTS } from '../redis/gateway-server.ts';
 import { inheritedSockets } from '../redis/listen-address.ts';
@@ -27,7 +28,6 @@ const NEEDED_FLAGS = [
 ] as const;
 /** Buffers can reach 1.5 times the budget, and have to fit into the heap of 1 GiB that `bin/shiplog` allows. */
 const MEMORY_SIZE = size(32 * MIB, 512 * MIB);
-const COLLECTION_SIZE = size(KIB, LIMITS.valueBytesMax);
 const PREFIX_BYTES_MAX = 512;
 
 export function addRedisCommand(program: Command, context: CommandContext): void {
@@ -120,10 +120,4 @@ function parsePrefix(text: string): string {
 function parseMode(text: string): number {
   if (/^0?[0-7]{3}$/.test(text)) return Number.parseInt(text, 8);
   throw new InvalidArgumentError('Expected three octal digits, such as 660.');
-}
-
-function parseSize(parse: ReturnType<typeof size>, text: string): number {
-  const bytes = parse(text);
-  if (typeof bytes === 'number') return bytes;
-  throw new InvalidArgumentError(`Expected ${bytes.expected}.`);
 }

@@ -43,6 +43,7 @@ const EXAMPLES_MAX = 5;
 /** Collects what an import has changed or assumed, for a summary at its end. */
 export class ImportNotices {
   readonly #notices = new Map<string, { count: number; readonly examples: string[] }>();
+  readonly #hints = new Set<string>();
   #leftOutCount = 0;
 
   /** The number of records that were read and not imported. */
@@ -52,13 +53,14 @@ export class ImportNotices {
 
   /**
    * Returns the notices to print after the import, such as which keys were left out. Each kind of notice gets
-   * one line, with a few examples.
+   * one line, with a few examples. Hints come last.
    */
   get lines(): readonly string[] {
-    return [...this.#notices].map(([notice, { count, examples }]) => {
+    const notices = [...this.#notices].map(([notice, { count, examples }]) => {
       const rest = count > examples.length ? ` and ${count - examples.length} more` : '';
       return `${notice}: ${examples.join(', ')}${rest}`;
     });
+    return [...notices, ...this.#hints];
   }
 
   add(notice: string, example: string): void {
@@ -66,6 +68,11 @@ export class ImportNotices {
     entry.count += 1;
     if (entry.examples.length < EXAMPLES_MAX) entry.examples.push(example);
     this.#notices.set(notice, entry);
+  }
+
+  /** Adds advice, which is printed only once. */
+  addHint(hint: string): void {
+    this.#hints.add(hint);
   }
 
   addLeftOut(reason: string, key: string): void {

@@ -12,11 +12,14 @@ import { type RedisAddress, nameOf } from './redis-address.ts';
 
 /** The import sends only these commands. None of them writes, and none walks through all keys at once. */
 export type RedisCommand =
-  | readonly ['AUTH' | 'SELECT' | 'SCAN', ...string[]]
+  | readonly ['AUTH' | 'SELECT' | 'SCAN' | 'HSCAN' | 'SSCAN' | 'ZSCAN', ...string[]]
   | readonly ['TYPE' | 'STRLEN' | 'GET' | 'PEXPIRETIME' | 'PTTL', key: string]
+  | readonly ['HLEN' | 'SCARD' | 'ZCARD' | 'HGETALL' | 'SMEMBERS', key: string]
+  | readonly ['ZRANGE', key: string, '0', '-1', 'WITHSCORES']
+  | readonly ['MEMORY', 'USAGE', key: string, 'SAMPLES', '0']
   | readonly ['DBSIZE']
   | readonly ['HELLO', '2']
-  | readonly ['INFO', 'keyspace' | 'replication']
+  | readonly ['INFO', 'keyspace' | 'memory' | 'replication']
   | readonly ['CLUSTER', 'SLOTS' | 'NODES']
   | readonly ['CLIENT', 'NO-TOUCH', 'ON'];
 

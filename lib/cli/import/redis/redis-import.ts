@@ -7,6 +7,7 @@ import { counted } from '../../../base/counted.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../../base/errors.ts';
 import type { ImportEnd } from '../../../client/admin/import-upload.ts';
 import type { TlsCredentials } from '../../../env/network/tls-credentials.ts';
+import { GATEWAY_LIMITS } from '../../../redis/limits.ts';
 import { parseTls } from '../../../server/config/tls-files.ts';
 import type { CommandContext } from '../../command-context.ts';
 import { readCredentialFile } from '../../connection/credential-file.ts';
@@ -21,6 +22,8 @@ export interface RedisImportOptions extends UploadOptions {
   readonly prefix?: string;
   readonly match?: string;
   readonly addPrefix?: string;
+  readonly collections?: boolean;
+  readonly collectionSize?: number;
   readonly redisCaFile?: string;
   readonly redisCertFile?: string;
   readonly redisKeyFile?: string;
@@ -50,6 +53,7 @@ export async function importRedis(
     tls: readTls(address, options),
     pattern,
     addedPrefix: options.addPrefix ?? '',
+    collectionBytesMax: collectionLimitOf(options),
     notices,
     clock,
   });
@@ -74,6 +78,15 @@ export async function importRedis(
 
 function patternOf({ match, prefix = '' }: RedisImportOptions): string {
   return match ?? `${prefix.replaceAll(/[*?[\]\\]/g, '\\$&')}*`;
+}
+
+/** @throws ShiplogError `bad-flag` */
+function collectionLimitOf({ collections, collectionSize }: RedisImportOptions): number | undefined {
+  if (collections === true) return collectionSize ?? GATEWAY_LIMITS.collectionBytes;
+  if (collectionSize !== undefined) {
+    throw new ShiplogError('bad-flag', '--collection-size needs --collections');
+  }
+  return undefined;
 }
 
 /** @throws ShiplogError `bad-flag`, or `bad-config` if a file is invalid. */

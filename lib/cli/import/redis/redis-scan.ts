@@ -1,8 +1,9 @@
 /**
- * Reads the string keys of one Redis server, a page of SCAN at a time:
+ * Reads the keys of one Redis server, a page of SCAN at a time:
  *
  *   SCAN ─▶ TYPE ─▶ STRLEN ─▶ GET and PEXPIRETIME, for a few megabytes at a time
  *
+ * A hash, set or sorted set takes the same steps with the commands of its type, and is also measured.
  * Each step is one round trip, and drops the keys that Shiplog can't store. So Redis never has to send a value
  * that is too large. Other clients may change or delete a key between any two steps.
  */
@@ -10,7 +11,15 @@ import { isUtf8 } from 'node:buffer';
 import { LIMITS, MIB } from '../../../base/limits.ts';
 import { readableBytes } from '../../../base/readable-units.ts';
 import type { Clock } from '../../../env/time/clock.ts';
+import { COLLECTION_MARK, COLLECTION_TYPES, type CollectionType } from '../../../protocol/collection-mark.ts';
+import { encodeString } from '../../../redis/collections/stored-value.ts';
 import type { ImportNotices } from '../import-choices.ts';
+import {
+  type CountedCollection,
+  estimateSizes,
+  memberCountMax,
+  storedCollection,
+} from './redis-collections.ts';
 import { type RedisCommand, type RedisConnection, RedisRefusal } from './redis-connection.ts';
 
 export interface RedisEntry {
@@ -25,18 +34,26 @@ export interface RedisScanOptions {
   readonly pattern: string;
   /** Goes in front of each key. */
   readonly addedPrefix: string;
+  /** Limits the stored form of a hash, set or sorted set. Without it, only strings are read. */
+  readonly collectionBytesMax?: number | undefined;
   readonly notices: ImportNotices;
   readonly clock: Clock;
 }
 
-interface SizedKey {
+type KeyType = CollectionType | 'string';
+
+interface TypedKey {
   readonly key: string;
+  readonly type: KeyType;
+}
+
+interface SizedKey extends TypedKey {
   readonly sizeBytes: number;
 }
 
 type KeyReplies = [
   timeBefore: number | RedisRefusal,
-  value: Buffer | null | RedisRefusal,
+  content: Buffer | Buffer[] | null | RedisRefusal,
   time: number | RedisRefusal,
 ];
 
@@ -54,6 +71,12 @@ const SHOWN_KEY_BYTES_MAX = 80;
 const NO_DEADLINE = -1;
 const NO_KEY = -2;
 
+/** These commands count the bytes of a string, and the members of a collection. */
+const LENGTH_COMMANDS = { string: 'STRLEN', hash: 'HLEN', set: 'SCARD', zset: 'ZCARD' } as const;
+const READ_COMMANDS = { string: 'GET', hash: 'HGETALL', set: 'SMEMBERS' } as const;
+
+const COLLECTIONS_HINT = 'To copy hashes, sets and sorted sets for the Redis gateway, add --collections.';
+const SIZE_HINT = 'To copy larger collections, raise --collection-size, both here and for the gateway.';
 const VANISHED = 'expired or deleted during the import';
 const KEY_TOO_LONG = `key longer than ${LIMITS.keyBytesMax} bytes`;
 const VALUE_TOO_LARGE = `value larger than ${readableBytes(LIMITS.valueBytesMax)}`;
@@ -61,11 +84,13 @@ const VALUE_TOO_LARGE = `value larger than ${readableBytes(LIMITS.valueBytesMax)
 export class RedisScan {
   readonly #connection: RedisConnection;
   readonly #options: RedisScanOptions;
+  readonly #collectionBytesMax: number;
   #deadlineCommand: 'PEXPIRETIME' | 'PTTL' = 'PEXPIRETIME';
 
   constructor(connection: RedisConnection, options: RedisScanOptions) {
     this.#connection = connection;
     this.#options = options;
+    this.#collectionBytesMax = options.collectionBytesMax ?? 0;
   }
 
   /**
@@ -80,8 +105,8 @@ export class RedisScan {
       const scan = ['SCAN', cursor, 'MATCH', this.#options.pattern, 'COUNT', String(PAGE_KEYS)] as const;
       const [next, names] = (await this.#connection.call(scan)) as [Buffer, Buffer[]];
       cursor = next.toString();
-      const strings = await this.#stringsAmong(this.#validKeysAmong(names));
-      for (const keys of groupedBySize(await this.#fittingAmong(strings))) yield await this.#read(keys);
+      const wanted = await this.#wantedAmong(this.#validKeysAmong(names));
+      for (const keys of groupedBySize(await this.#fittingAmong(wanted))) yield await this.#read(keys);
     } while (cursor !== '0');
   }
 
@@ -106,9 +131,9 @@ export class RedisScan {
     return keys;
   }
 
-  async #stringsAmong(keys: readonly string[]): Promise<readonly string[]> {
+  async #wantedAmong(keys: readonly string[]): Promise<readonly TypedKey[]> {
     const types = await this.#connection.pipeline(keys.map((key) => ['TYPE', key]));
-    const strings: string[] = [];
+    const wanted: TypedKey[] = [];
     for (const [index, key] of keys.entries()) {
       const reply = types[index] as Buffer | RedisRefusal;
       if (reply instanceof RedisRefusal) {
@@ -116,20 +141,39 @@ export class RedisScan {
         continue;
       }
       const type = reply.toString();
-      if (type === 'string') strings.push(key);
-      else this.#leaveOut(key, type === 'none' ? VANISHED : `type ${type}`);
+      if (type === 'string' || (isCollectionType(type) && this.#collectionBytesMax > 0)) {
+        wanted.push({ key, type });
+        continue;
+      }
+      this.#leaveOut(key, type === 'none' ? VANISHED : `type ${type}`);
+      if (isCollectionType(type)) this.#options.notices.addHint(COLLECTIONS_HINT);
     }
-    return strings;
+    return wanted;
   }
 
-  async #fittingAmong(keys: readonly string[]): Promise<readonly SizedKey[]> {
-    const sizes = await this.#connection.pipeline(keys.map((key) => ['STRLEN', key]));
+  async #fittingAmong(keys: readonly TypedKey[]): Promise<readonly SizedKey[]> {
+    const commands = keys.map(({ key, type }): RedisCommand => [LENGTH_COMMANDS[type], key]);
+    const lengths = await this.#connection.pipeline(commands);
+    const strings: SizedKey[] = [];
+    const collections: CountedCollection[] = [];
+    for (const [index, { key, type }] of keys.entries()) {
+      const length = lengths[index] as number | RedisRefusal;
+      const lengthMax = type === 'string' ? LIMITS.valueBytesMax : memberCountMax(this.#collectionBytesMax);
+      if (length instanceof RedisRefusal) this.#leaveOutRefused(commands[index]!, key, length);
+      else if (length > lengthMax) this.#leaveOutTooLarge(key, type);
+      else if (type === 'string') strings.push({ key, type, sizeBytes: length });
+      else collections.push({ key, type, memberCount: length });
+    }
+    return [...strings, ...(await this.#fittingCollectionsAmong(collections))];
+  }
+
+  async #fittingCollectionsAmong(collections: readonly CountedCollection[]): Promise<readonly SizedKey[]> {
+    const sizes = await estimateSizes(this.#connection, collections, this.#collectionBytesMax);
     const fitting: SizedKey[] = [];
-    for (const [index, key] of keys.entries()) {
-      const reply = sizes[index] as number | RedisRefusal;
-      if (reply instanceof RedisRefusal) this.#leaveOutRefused(['STRLEN', key], key, reply);
-      else if (reply > LIMITS.valueBytesMax) this.#leaveOut(key, VALUE_TOO_LARGE);
-      else fitting.push({ key, sizeBytes: reply });
+    for (const [index, { key, type }] of collections.entries()) {
+      const sizeBytes = sizes[index]!;
+      if (sizeBytes > this.#collectionBytesMax) this.#leaveOutTooLarge(key, type);
+      else fitting.push({ key, type, sizeBytes });
     }
     return fitting;
   }
@@ -138,25 +182,28 @@ export class RedisScan {
    * Asks for each deadline before and after the value. If the two differ, another client has written the key
    * in between, and the value may not belong to the deadline. Such a key is read again.
    */
-  async #read(keys: readonly string[], rereadsLeft = REREADS_MAX): Promise<readonly RedisEntry[]> {
+  async #read(keys: readonly TypedKey[], rereadsLeft = REREADS_MAX): Promise<readonly RedisEntry[]> {
     const askedAtMs = this.#options.clock.wallMs();
     const replies = await this.#connection.pipeline(
-      keys.flatMap((key): RedisCommand[] => [
+      keys.flatMap(({ key, type }): RedisCommand[] => [
         [this.#deadlineCommand, key],
-        ['GET', key],
+        readCommand(key, type),
         [this.#deadlineCommand, key],
       ]),
     );
     const entries: RedisEntry[] = [];
-    const changedKeys: string[] = [];
-    for (const [index, key] of keys.entries()) {
-      const [timeBefore, value, time] = replies.slice(3 * index, 3 * index + 3) as KeyReplies;
-      if (value instanceof RedisRefusal) this.#leaveOutRefused(['GET', key], key, value);
+    const changedKeys: TypedKey[] = [];
+    for (const [index, { key, type }] of keys.entries()) {
+      const [timeBefore, content, time] = replies.slice(3 * index, 3 * index + 3) as KeyReplies;
+      const value = content instanceof RedisRefusal ? content : storedValue(type, content);
+      const bytesMax = type === 'string' ? LIMITS.valueBytesMax : this.#collectionBytesMax;
+      if (value instanceof RedisRefusal) this.#leaveOutRefused(readCommand(key, type), key, value);
       else if (time instanceof RedisRefusal) this.#leaveOutRefused([this.#deadlineCommand, key], key, time);
       else if (value === null || time === NO_KEY) this.#leaveOut(key, VANISHED);
-      else if (value.length > LIMITS.valueBytesMax) this.#leaveOut(key, VALUE_TOO_LARGE);
-      else if (rereadsLeft > 0 && !this.#isSameDeadline(timeBefore, time)) changedKeys.push(key);
-      else {
+      else if (value.length > bytesMax) this.#leaveOutTooLarge(key, type);
+      else if (rereadsLeft > 0 && !this.#isSameDeadline(timeBefore, time)) {
+        changedKeys.push({ key, type });
+      } else {
         const expiresAtMs = this.#deadlineOf(key, time, askedAtMs);
         entries.push({ key: this.#options.addedPrefix + key, value, expiresAtMs });
       }
@@ -190,22 +237,46 @@ export class RedisScan {
     }
   }
 
+  #leaveOutTooLarge(key: string, type: KeyType): void {
+    if (type === 'string') return this.#leaveOut(key, VALUE_TOO_LARGE);
+    this.#leaveOut(key, `${type} larger than ${readableBytes(this.#collectionBytesMax)}`);
+    if (this.#collectionBytesMax < LIMITS.valueBytesMax) this.#options.notices.addHint(SIZE_HINT);
+  }
+
   #leaveOut(key: string | Buffer, reason: string): void {
     this.#options.notices.addLeftOut(reason, shownKey(key));
   }
 }
 
+function isCollectionType(type: string): type is CollectionType {
+  return COLLECTION_TYPES.some((known) => known === type);
+}
+
+/** One command reads a whole collection, so that its members belong to one moment. */
+function readCommand(key: string, type: KeyType): RedisCommand {
+  return type === 'zset' ? ['ZRANGE', key, '0', '-1', 'WITHSCORES'] : [READ_COMMANDS[type], key];
+}
+
+/** Returns the value as the gateway would store it, or null if the key is gone. */
+function storedValue(type: KeyType, content: Buffer | Buffer[] | null): Buffer | null {
+  if (type !== 'string') return storedCollection(type, content as Buffer[]);
+  const value = content as Buffer | null;
+  // Only a string that begins with the mark changes, so no other needs a copy.
+  if (value?.toString('latin1', 0, COLLECTION_MARK.length) !== COLLECTION_MARK) return value;
+  return Buffer.from(encodeString(value.toString('latin1')), 'latin1');
+}
+
 /** Splits keys into groups of at most `GROUP_BYTES_MAX`. Without keys, it yields one empty group. */
-function* groupedBySize(keys: readonly SizedKey[]): Generator<readonly string[], void> {
-  let group: string[] = [];
+function* groupedBySize(keys: readonly SizedKey[]): Generator<readonly TypedKey[], void> {
+  let group: TypedKey[] = [];
   let groupBytes = 0;
-  for (const { key, sizeBytes } of keys) {
+  for (const { key, type, sizeBytes } of keys) {
     if (group.length > 0 && groupBytes + sizeBytes > GROUP_BYTES_MAX) {
       yield group;
       group = [];
       groupBytes = 0;
     }
-    group.push(key);
+    group.push({ key, type });
     groupBytes += sizeBytes;
   }
   yield group;

@@ -53,7 +53,7 @@ export class RedisSource {
     const connection = await this.#open(address);
     await this.#noteOtherDatabases(connection);
     const roleBefore = await readRole(connection);
-    yield* new RedisScan(connection, this.#options).groups();
+    yield* this.#scan(connection, address);
     this.#close(connection);
     const roles = [roleBefore, await this.#ask(address, readRole)];
     // The keys are copied before this error, because the replica may be all that is left of them.
@@ -78,7 +78,7 @@ export class RedisSource {
     if (unservedCount > 0) notices.add('not read, no shard serves them', counted(unservedCount, 'slot'));
     for (const server of servers) {
       const connection = await this.#open(server);
-      yield* new RedisScan(connection, this.#options).groups();
+      yield* this.#scan(connection, server);
       this.#close(connection);
       for (const slot of await this.#ask(server, readMovingSlots)) {
         notices.add('keys may be missing from slots that are moving to another shard', slot);
@@ -88,6 +88,41 @@ export class RedisSource {
     if (!isDeepStrictEqual(await this.#readSlots(), slots)) {
       throw new RedisError('retryLater', 'the Redis Cluster has moved slots during the import');
     }
+  }
+
+  async *#scan(
+    connection: RedisConnection,
+    server: RedisServer,
+  ): AsyncGenerator<readonly RedisEntry[], void> {
+    await this.#noteEviction(connection, server);
+    if (this.#options.collectionBytesMax !== undefined) await this.#noteFieldDeadlines(connection, server);
+    yield* new RedisScan(connection, this.#options).groups();
+  }
+
+  async #noteEviction(connection: RedisConnection, server: RedisServer): Promise<void> {
+    const info = await connection.tryCall(['INFO', 'memory']);
+    if (!Buffer.isBuffer(info)) return;
+    const hasLimit = /^maxmemory:[1-9]/m.test(info.toString());
+    const policy = /^maxmemory_policy:(\S+)/m.exec(info.toString())?.[1];
+    if (!hasLimit || policy === undefined || policy === 'noeviction') return;
+    this.#options.notices.add(
+      'the source evicts keys and Shiplog does not, so give cached values a deadline, or they will fill the disk',
+      `${nameOf(server)} has maxmemory-policy ${policy}`,
+    );
+  }
+
+  /** Redis and Valkey count the hashes whose fields have deadlines, each under a name of its own. */
+  async #noteFieldDeadlines(connection: RedisConnection, server: RedisServer): Promise<void> {
+    const { address, notices } = this.#options;
+    const info = await connection.tryCall(['INFO', 'keyspace']);
+    if (!Buffer.isBuffer(info)) return;
+    const line = new RegExp(`^db${address.database ?? 0}:.*(?:subexpiry|volatile_items)=(\\d+)`, 'm');
+    const count = Number(line.exec(info.toString())?.[1] ?? 0);
+    if (count === 0) return;
+    notices.add(
+      'deadlines of single hash fields are not copied',
+      `${nameOf(server)} has them in ${counted(count, 'key')}`,
+    );
   }
 
   #readSlots(): Promise<readonly SlotRange[]> {

@@ -6,11 +6,12 @@ import { Readable } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
 import { messageOf } from '../../../../lib/base/errors.ts';
-import { LIMITS } from '../../../../lib/base/limits.ts';
+import { LIMITS, MIB } from '../../../../lib/base/limits.ts';
 import { ImportNotices } from '../../../../lib/cli/import/import-choices.ts';
 import { parseRedisUrl } from '../../../../lib/cli/import/redis/redis-address.ts';
 import { RedisSource } from '../../../../lib/cli/import/redis/redis-source.ts';
 import { NO_TLS } from '../../../../lib/env/network/tls-credentials.ts';
+import { headOf } from '../../../../lib/protocol/collection-mark.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../../support/cluster.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { freePort } from '../../../support/free-port.ts';
@@ -112,6 +113,7 @@ describe('shiplog import redis://…', () => {
       'left out, value larger than 16.0 MiB: "huge"',
       'made permanent, deadline after the year 9999: "far"',
       'other databases were not read; to import one, end the URL with its number: /2 (1 key)',
+      'To copy hashes, sets and sorted sets for the Redis gateway, add --collections.',
       `✓ 2 keys are in the cluster, at ${after}; 6 left out`,
       `To take it back: shiplog undo --all --to ${before} --until ${after} --url ${node.url}`,
     ]);
@@ -284,6 +286,97 @@ describe('shiplog import redis://…', () => {
     await using shard = await RedisServer.start(['--cluster-enabled', 'yes', '--cluster-port', busPort]);
     await shard.client.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16_380);
     expect((await runImport([shard.url])).stderr).to.include('no shard serves them: 3 slots');
+  });
+
+  it('warns of a source that evicts keys, which takes both a policy and a limit', async () => {
+    await using cache = await RedisServer.start(['--maxmemory-policy', 'allkeys-lru']);
+    expect((await runImport([cache.url])).stderr).not.to.include('evicts');
+    await cache.client.config('SET', 'maxmemory', '100mb');
+    const { code, stderr } = await runImport([cache.url]);
+    expect(code).to.equal(0);
+    expect(stderr).to.match(/the source evicts keys.*maxmemory-policy allkeys-lru/);
+  });
+
+  it('escapes a string that looks like a collection', async () => {
+    const value = `${headOf('set')}["é"]}`;
+    await redis.client.set('k', value);
+    await runImport([redis.url]);
+    expect(String((await storedRows()).get('k')!.value)).to.equal(headOf('string') + value);
+  });
+
+  describe('with --collections', () => {
+    const members = (count: number, length: number): string[] =>
+      Array.from({ length: count }, (_, index) => String(index).padStart(length, 'x'));
+
+    it('copies hashes, sets and sorted sets with their bytes and deadlines', async () => {
+      const expiresAtMs = Date.now() + HOUR_MS;
+      await redis.client
+        .pipeline()
+        .hset('hash', 'name', 'Zoë', 'token', Buffer.of(0xff, 0))
+        .pexpireat('hash', expiresAtMs)
+        .sadd('set', '')
+        .zadd('zset', '-inf', 'a', 0.1, 'b', 'inf', 'c')
+        .rpush('list', 'job')
+        .exec();
+      await redis.client.acl('SETUSER', 'copier', 'on', '>word', '~*', '+@read');
+      const { stderr } = await runImport([redis.url.replace('//', '//copier:word@'), '--collections']);
+      expect(stderr).to.include('left out, type list: "list"').and.not.include('--collections');
+      const rows = [...(await storedRows()).values()];
+      expect(rows.map((row) => [String(row.value), row.expiresAtMs])).to.deep.equal([
+        [`${headOf('hash')}[\n["name","Zoë"],\n["token",{"base64":"/wA="}]\n]}`, expiresAtMs],
+        [`${headOf('set')}[\n""\n]}`, undefined],
+        [`${headOf('zset')}[\n["a","-inf"],\n["b",0.1],\n["c","inf"]\n]}`, undefined],
+      ]);
+    });
+
+    it('leaves out large ones, and does not make Redis send them', async () => {
+      await redis.client.hset('wide', ...members(200, 3), 'huge', Buffer.alloc(4 * MIB));
+      await redis.client.sadd('long', members(20_000, 200));
+      await redis.client.config('RESETSTAT');
+      const { code, stderr } = await runImport([redis.url, '--collections']);
+      expect(code).to.equal(0);
+      expect(stderr)
+        .to.include('hash larger than 1.0 MiB: "wide"')
+        .and.include('set larger than 1.0 MiB: "long"');
+      const sentBytes = /total_net_output_bytes:(\d+)/.exec(await redis.client.info('stats'))![1];
+      expect(Number(sentBytes)).to.be.below(1.5 * MIB);
+    });
+
+    for (const permission of ['+memory', '-memory']) {
+      it(`applies --collection-size to the stored form, for a user with ${permission}`, async () => {
+        const filling = 'x'.repeat(1_024 - `${headOf('set')}[\n""\n]}`.length);
+        await redis.client
+          .pipeline()
+          .sadd('fits', filling)
+          .sadd('over', `${filling}x`)
+          .sadd('many', members(300, 1))
+          .exec();
+        await redis.client.acl('SETUSER', 'sizer', 'on', '>word', '~*', '+@read', permission);
+        const url = redis.url.replace('//', '//sizer:word@');
+        const { stderr } = await runImport([url, '--collections', '--collection-size', '1KiB']);
+        expect(stderr).to.include('raise --collection-size');
+        expect(await storedKeys()).to.deep.equal(['fits']);
+      });
+    }
+
+    it('refuses --collection-size alone', async () => {
+      expect(await runImport([redis.url, '--collection-size', '2MiB'])).to.include({
+        code: 2,
+        stderr: 'shiplog: --collection-size needs --collections\n',
+      });
+    });
+
+    it('stores values that history and undo show without the mark, and that a piped get prints raw', async () => {
+      await redis.client.hset('shown', 'user', 'ann');
+      const before = (await node.status()).positions.visible;
+      await runImport([redis.url, '--collections']);
+      const output = async (...args: string[]) => (await shiplog([...args, '--url', node.url])).stdout;
+      expect(await output('history', 'shown')).to.include('(hash) ["user","ann"]');
+      expect(await output('undo', '--key', 'shown', '--to', before, '--dry-run')).to.include(
+        '(hash) ["user","ann"]',
+      );
+      expect(await output('get', 'shown')).to.equal(`${headOf('hash')}[\n["user","ann"]\n]}`);
+    });
   });
 
   describe('from a Redis Cluster', () => {

@@ -44,6 +44,7 @@ describe('a scan of Redis, while another client writes', () => {
     const scan = new RedisScan(connection, {
       pattern: '*',
       addedPrefix: '',
+      collectionBytesMax: 1_024,
       notices,
       clock: new FakeClock(),
     });
@@ -67,6 +68,20 @@ describe('a scan of Redis, while another client writes', () => {
         notices: ['left out, changed to another type during the import: "k"'],
       });
     });
+  }
+
+  for (const [reason, change] of Object.entries({
+    'expired or deleted during the import': () => redis.client.del('k'),
+    'changed to another type during the import': () => redis.client.set('k', 'text'),
+    'hash larger than 1.0 KiB': () => redis.client.hset('k', 'field', 'x'.repeat(2_000)),
+  })) {
+    for (const command of ['HLEN', 'MEMORY', 'HGETALL']) {
+      it(`leaves out a hash that changes before ${command}: ${reason}`, async () => {
+        await redis.client.multi().del('k').hset('k', 'field', '1').exec();
+        const { entries, notices } = await scanWith(command, change);
+        expect([entries, notices[0]]).to.deep.equal([[], `left out, ${reason}: "k"`]);
+      });
+    }
   }
 
   it('leaves out a value that grows too large after it was measured', async () => {

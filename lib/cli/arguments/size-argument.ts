@@ -1,0 +1,12 @@
+/** Parses flags that take a size, such as `4MiB`. */
+import { InvalidArgumentError } from 'commander';
+import { KIB, LIMITS } from '../../base/limits.ts';
+import { size } from '../../server/config/option-types.ts';
+
+export const COLLECTION_SIZE = size(KIB, LIMITS.valueBytesMax);
+
+export function parseSize(parse: ReturnType<typeof size>, text: string): number {
+  const bytes = parse(text);
+  if (typeof bytes === 'number') return bytes;
+  throw new InvalidArgumentError(`Expected ${bytes.expected}.`);
+}
