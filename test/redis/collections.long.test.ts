@@ -102,6 +102,23 @@ describe('collections in the gateway', () => {
     expect(pageSizes).to.deep.equal([':1000', ':1000', ':500']);
   });
 
+  it('count each increment once beside conflicts and refusals on other keys', async () => {
+    await using first = await startLocalGateway([node], { collectionBytesMax: 1_024 });
+    const repeat = async (port: number, ...words: string[]): Promise<void> => {
+      using own = new Wire(port);
+      for (let count = 0; count < 10; count += 1) await own.call(...words);
+    };
+    const keys = numbers(6);
+    await Promise.all([
+      ...keys.map((key) => repeat(first.port, 'hincrby', key, 'count', '1')),
+      repeat(first.port, 'sadd', 'large', 'x'.repeat(1_024)),
+      repeat(gateway.port, 'hincrby', '0', 'count', '1'),
+    ]);
+    const counts = await wire.pipeline(keys.map((key) => ['hget', key, 'count']));
+    expect(counts.map(textOf)).to.deep.equal(['20', '10', '10', '10', '10', '10']);
+    expect(first.gateway.figures().refusedCollectionWrites).to.equal(10);
+  });
+
   it('give each member to one SPOP of two gateways, in random order', async () => {
     await using second = await startLocalGateway([node]);
     await wire.call('sadd', 'key', ...numbers(60));

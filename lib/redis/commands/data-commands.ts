@@ -32,13 +32,13 @@ const EVAL: DataCommand = {
 const EVAL_RO: DataCommand = { ...EVAL, flags: ['readonly', 'script_runner', 'noscript'] };
 const NO_SCRIPT: Reply = { error: 'NOSCRIPT No matching script.' };
 
+export const COLLECTION_COMMANDS = { ...HASH_COMMANDS, ...SET_COMMANDS, ...SORTED_SET_COMMANDS };
+
 export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
   Object.entries<DataCommand>({
     ...STRING_COMMANDS,
     ...COUNTER_COMMANDS,
-    ...HASH_COMMANDS,
-    ...SET_COMMANDS,
-    ...SORTED_SET_COMMANDS,
+    ...COLLECTION_COMMANDS,
     ...KEY_COMMANDS,
     ...LISTING_COMMANDS,
     ping: PING,

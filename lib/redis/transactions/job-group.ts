@@ -45,6 +45,20 @@ export class JobGroup {
     return this.#runInHalves(this.#jobs);
   }
 
+  /**
+   * Makes one attempt for jobs on unrelated keys. Never rejects.
+   * @returns false if nothing was written, and each job has to run by itself.
+   */
+  async tryTogether(): Promise<boolean> {
+    try {
+      await this.#runOptimistically(this.#jobs, 1);
+    } catch (error) {
+      if (mayBeOneJobsFault(error)) return false;
+      for (const job of this.#jobs) job.result.reject(error);
+    }
+    return true;
+  }
+
   /** Begins no further attempt if no caller waits any more. */
   stopIfAbandoned(): void {
     if (this.#jobs.every((job) => job.isAbandoned)) this.#stopping.abort();
@@ -89,10 +103,8 @@ export class JobGroup {
     }
   }
 
-  async #runOptimistically(given: readonly Job[]): Promise<void> {
+  async #runOptimistically(given: readonly Job[], attemptsMax = attemptsMaxOf(given)): Promise<void> {
     const { clock, random, database, sizeLimit } = this.#parts;
-    const isDivisible = given.every((job) => job.transaction.isDivisible === true);
-    const attemptsMax = isDivisible ? DIVISIBLE_ATTEMPTS_MAX : GATEWAY_LIMITS.attemptsMax;
     const readSet = new ReadSet(given, this.#parts, this.#options);
     for (let conflictCount = 0; conflictCount < attemptsMax;) {
       const jobs = given.filter(isAwaited);
@@ -135,6 +147,11 @@ export class JobGroup {
     for (const warning of warnings) warn(warning);
     for (const [index, job] of jobs.entries()) job.result.resolve(results[index]);
   }
+}
+
+function attemptsMaxOf(jobs: readonly Job[]): number {
+  const isDivisible = jobs.every((job) => job.transaction.isDivisible === true);
+  return isDivisible ? DIVISIBLE_ATTEMPTS_MAX : GATEWAY_LIMITS.attemptsMax;
 }
 
 function isAwaited(job: Job): boolean {

@@ -1,7 +1,7 @@
 import type { Caller } from '../caller.ts';
 import type { BlindWrite } from '../commands/blind-writes.ts';
-import { argumentsOf, keysOf } from '../commands/command.ts';
-import { dataCommandOf } from '../commands/data-commands.ts';
+import { argumentsOf, keysOf, nameOf } from '../commands/command.ts';
+import { COLLECTION_COMMANDS, dataCommandOf } from '../commands/data-commands.ts';
 import type { Words } from '../resp/command-parser.ts';
 import type { KeyLayout } from '../store/key-layout.ts';
 import type { Transaction, TransactionResult } from './evaluate.ts';
@@ -37,6 +37,12 @@ export class Job {
     this.mayWrite = definitions.some(({ flags }) => flags.includes('write'));
     this.hasScript = definitions.some(({ flags }) => flags.includes('script_runner'));
     this.blindWrites = this.mayWrite && !watched?.size ? blindWritesOf(commands, layout) : undefined;
+  }
+
+  /** True if the job writes one collection and nothing else, as the update of a session does. */
+  get writesOneCollection(): boolean {
+    if (!this.mayWrite || this.hasScript || this.keys.length !== 1) return false;
+    return this.transaction.commands.some((words) => nameOf(words) in COLLECTION_COMMANDS);
   }
 }
 

@@ -2,8 +2,8 @@
  * Decides when the transactions of one database run, and with which others.
  *
  * Transactions that write wait in line for their keys. So none overtakes an earlier one or spoils its attempts,
- * and those that have waited together share one read and one batch. Blind writes also share a batch across keys.
- * Transactions that only read wait for nothing.
+ * and those that have waited together share one read and one batch. Blind writes also share a batch across keys,
+ * and so do lone writes of collections. Transactions that only read wait for nothing.
  */
 import { MIB } from '../../base/limits.ts';
 import type { Caller } from '../caller.ts';
@@ -16,6 +16,8 @@ import { SEED_COUNT } from './view.ts';
 
 /** A batch of blind writes takes no further jobs beyond this size. */
 const SHARED_BATCH_BYTES = MIB / 4;
+/** A conflict on one of these collections costs all the others an attempt. */
+const SHARED_COLLECTIONS_MAX = 32;
 
 export class TransactionQueue {
   readonly #parts: GroupParts;
@@ -51,6 +53,7 @@ export class TransactionQueue {
   }
 
   #startCandidates(): void {
+    const unrelated: Job[] = [];
     let blind: Job[] = [];
     let blindBytes = 0;
     for (const candidate of this.#candidates) {
@@ -58,7 +61,8 @@ export class TransactionQueue {
       const jobs = candidate.mayWrite ? this.#lines.groupFrom(candidate) : [candidate];
       for (const job of jobs) this.#candidates.delete(job);
       if (jobs.some((job) => job.blindWrites === undefined)) {
-        void this.#run(jobs);
+        if (jobs.length === 1 && candidate.writesOneCollection) unrelated.push(candidate);
+        else void this.#run(jobs);
         continue;
       }
       blind.push(...jobs);
@@ -71,13 +75,27 @@ export class TransactionQueue {
       blindBytes = 0;
     }
     if (blind.length > 0) void this.#run(blind);
+    while (unrelated.length > 0) void this.#runUnrelated(unrelated.splice(0, SHARED_COLLECTIONS_MAX));
+  }
+
+  /** After a conflict or a refusal the jobs part, so that a busy key holds up no other. */
+  async #runUnrelated(jobs: readonly Job[]): Promise<void> {
+    const isDone = jobs.length > 1 && (await this.#groupOf(jobs).tryTogether());
+    for (const job of jobs) {
+      if (isDone) this.#remove(job);
+      else void this.#run([job]);
+    }
   }
 
   async #run(jobs: readonly Job[]): Promise<void> {
+    await this.#groupOf(jobs).run();
+    for (const job of jobs) this.#remove(job);
+  }
+
+  #groupOf(jobs: readonly Job[]): JobGroup {
     const group = new JobGroup(jobs, this.#parts);
     for (const job of jobs) this.#running.set(job, group);
-    await group.run();
-    for (const job of jobs) this.#remove(job);
+    return group;
   }
 
   /** Returns whether the job may have written. A running job keeps its place in line until its group has ended. */
