@@ -15,11 +15,11 @@ Measures the figures of docs/benchmarks.md, beside valkey-server or redis-server
 
   --headline       all rows (the default)
   --rows A,B       only some of ${ROWS.map((row) => row.name).join(',')}
-  --save           write the figures and the chart into docs/; not with --rows
+  --save           write the figures and the chart into docs/; with --rows, each section names its release
   --runs N         rounds that count (3)
   --seconds N      length of a load in a round (2)
   --duration N     seconds of a sustained load (60)
-  --connections N  connections to a single node (64)
+  --connections N  connections to a single node, and for collections (64)
   --keys N         keys (100000); larger tables are multiples of it
   --dir D          a directory on a real disk (data/ of this project)`;
 
@@ -60,8 +60,8 @@ function readPlan(): Plan | undefined {
     console.log(USAGE);
     return undefined;
   }
-  if (values.rows !== undefined && (values.headline || values.save)) {
-    throw new Error('--rows excludes --headline and --save: the page has the figures of one run');
+  if (values.rows !== undefined && values.headline) {
+    throw new Error('--rows excludes --headline, which runs all rows');
   }
   const rows = rowsNamed(values.rows);
   const options = {
@@ -91,10 +91,19 @@ async function measure({ rows, options, saves }: Plan): Promise<void> {
     if (saves) saveSection(heading, lines.join('\n'));
   };
   mkdirSync(options.directory, { recursive: true });
-  publish('Release and hardware', describeRun(options));
+  const { commit, description } = describeMachine(options.directory);
+  const release = `Shiplog ${readVersion()} (commit ${commit})`;
+  // The page's first section must go on describing the sections that this run leaves alone.
+  const savesPart = saves && rows.length < ROWS.length;
+  if (!savesPart) {
+    publish('Release and hardware', [
+      `- ${release}, in ${options.runs} rounds of ${options.seconds} s for each short load.`,
+      `- ${description}.`,
+    ]);
+  }
   for (const row of rows) {
     const { lines, plots = {} } = await runRow(row, options);
-    publish(row.heading, lines);
+    publish(row.heading, savesPart ? [...lines, '', `These figures are from ${release}.`] : lines);
     for (const [name, svg] of Object.entries(plots)) {
       const path = join(saves ? DOCS_DIRECTORY : options.directory, name);
       writeFileSync(path, svg);
@@ -103,12 +112,7 @@ async function measure({ rows, options, saves }: Plan): Promise<void> {
   }
 }
 
-function describeRun({ directory, runs, seconds }: RowsOptions): readonly string[] {
+function readVersion(): string {
   const manifest = readFileSync(new URL('../../package.json', import.meta.url), 'utf8');
-  const { version } = JSON.parse(manifest) as { version: string };
-  const { commit, description } = describeMachine(directory);
-  return [
-    `- Shiplog ${version} (commit ${commit}), in ${runs} rounds of ${seconds} s for each short load.`,
-    `- ${description}.`,
-  ];
+  return (JSON.parse(manifest) as { version: string }).version;
 }

@@ -9,7 +9,7 @@ import { type Pair, startPeerPair, startPostgresPair, startShiplogPair } from '.
 import { assertSlowSyncs, buildSlowSyncLauncher } from './slow-sync.ts';
 
 export const VALUE_BYTES = 300;
-const KEYS_MAX = 20_000;
+export const KEYS_MAX = 20_000;
 
 export interface Load {
   readonly name: string;

@@ -10,7 +10,7 @@ import type { GeneratedLoad } from '../generated-load.ts';
 import { PEER_READY, peerCommand, storeLabel } from '../peer.ts';
 import { type Rig, until } from '../rows/rig.ts';
 
-export const SHIPLOG = join(import.meta.dirname, '../../../bin/shiplog');
+const SHIPLOG = join(import.meta.dirname, '../../../bin/shiplog');
 const POLL_MS = 200;
 
 export interface Pair {
@@ -71,6 +71,13 @@ export async function startShiplogPair(
     // With `ack=1` a write fails if the replica has dropped out, so no figure counts a single copy.
     target: { url, protocol: 'http', replicas: 1, tokenFile: `${folder}/client/write.token`, caFile },
   };
+}
+
+export async function startGateway(rig: Rig, { target, pids }: Pair): Promise<Pair> {
+  const command = [SHIPLOG, 'redis', '--port', '0', '--url', target.url, '--token-file', target.tokenFile!];
+  const gateway = rig.start(command, undefined);
+  const url = (await gateway.readyUrl()).replace('redis:', 'http:');
+  return { label: 'gateway', pids: [...pids, gateway.pid], target: { url, protocol: 'resp' } };
 }
 
 export async function startPeerPair(rig: Rig, launcher: readonly string[] = []): Promise<Pair> {

@@ -1,10 +1,9 @@
 /** The Redis gateway in front of a deployed pair, beside direct HTTP to that pair and beside the peer. */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { type Load, measureLoads } from '../deployed/measure.ts';
-import { type Pair, SHIPLOG, startPeerPair, startShiplogPair } from '../deployed/pairs.ts';
+import { type Pair, startGateway, startPeerPair, startShiplogPair } from '../deployed/pairs.ts';
 import { samplesTable } from '../deployed/render.ts';
 import { whole } from '../markdown.ts';
+import { benchmarkCommand } from '../peer-benchmark.ts';
 import { PEER } from '../peer.ts';
 import { median } from '../statistics.ts';
 import type { Rig } from './rig.ts';
@@ -41,29 +40,8 @@ async function run(rig: Rig): Promise<RowReport> {
   };
 }
 
-async function startGateway(rig: Rig, { target, pids }: Pair): Promise<Pair> {
-  const command = [SHIPLOG, 'redis', '--port', '0', '--url', target.url, '--token-file', target.tokenFile!];
-  const gateway = rig.start(command, undefined);
-  const url = (await gateway.readyUrl()).replace('redis:', 'http:');
-  return { label: 'gateway', pids: [...pids, gateway.pid], target: { url, protocol: 'resp' } };
-}
-
 async function limiterRate({ target }: Pair, seconds: number): Promise<number> {
-  const flags = [
-    '-p',
-    new URL(target.url).port,
-    '-c',
-    '64',
-    '-n',
-    `${Math.ceil(seconds * LIMITER_CALLS_PER_S)}`,
-    '-q',
-  ];
-  const { stdout } = await promisify(execFile)(PEER.program.replace('server', 'benchmark'), [
-    ...flags,
-    'eval',
-    LIMITER,
-    '1',
-    'limit',
-  ]);
-  return Number(/([\d.]+) requests per second/.exec(stdout)![1]);
+  const command = ['eval', LIMITER, '1', 'limit'];
+  const requests = seconds * LIMITER_CALLS_PER_S;
+  return (await benchmarkCommand({ url: target.url, command, connections: 64, requests })).rate;
 }

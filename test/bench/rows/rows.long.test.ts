@@ -23,6 +23,7 @@ const EXPECTED: Readonly<Record<string, readonly RegExp[]>> = {
   ),
   failover: [/stopped cleanly \| \d/, /killed \| \d/, /frozen \| [1-9]/],
   'redis-gateway': [/a lone GET: gateway \| [1-9]/, /× HTTP/, /\d calls\/s/],
+  collections: [/HGETALL \| [1-9][\d,]* \| \d/, /HSET \| [1-9][\d,]* \| \d/, /members makes [1-9]/],
   'single-node': [/GET: Shiplog \| [1-9]/, new RegExp(`SET: ${PEER.name}`)],
   sessions: [/Shiplog \| [1-9].* ms \| 0 \| [1-9].* MiB/, /\.\d+ \| [1-9].* ms \| 0 \| [1-9].* MiB/],
   'large-table': [/imports 1,500/, / ms \| 0 \|/],
@@ -126,7 +127,7 @@ describe('npm run bench', () => {
   it('refuses wrong options and a missing peer with exit code 2', () => {
     const refusals = {
       '--rows undo,disk': "there is no row 'disk'",
-      '--rows undo --save': 'the figures of one run',
+      '--rows undo --headline': '--rows excludes --headline',
       '--runs 0': 'expected a whole number',
       '--headline': 'needs valkey-server or redis-server',
     };

@@ -1,5 +1,6 @@
 /** All rows, in the order in which they are measured and stand in the report. */
 import { assertRealDisk } from '../machine.ts';
+import { collections } from './collections.ts';
 import { deployedPair } from './deployed-pair.ts';
 import { failover } from './failover.ts';
 import { largeTable } from './large-table.ts';
@@ -15,6 +16,7 @@ export const ROWS: readonly Row[] = [
   deployedPair,
   failover,
   redisGateway,
+  collections,
   singleNode,
   sessions,
   largeTable,
