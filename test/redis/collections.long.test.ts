@@ -69,6 +69,13 @@ describe('collections in the gateway', () => {
       .and.contain('refused_collection_writes:2');
   });
 
+  it('are not decoded beyond 16 MiB in one transaction', async () => {
+    const large = `${headOf('set')}["${'x'.repeat(8_400_000)}"]}`;
+    for (const key of ['a', 'b']) await node.set(`redis/0/${key}`, large);
+    expect(await wire.call('sdiff', 'a', 'b')).to.contain('the collections have more than');
+    expect(await wire.call('scard', 'a')).to.equal(':1');
+  });
+
   it('may shrink while they are beyond the limit', async () => {
     await node.set('redis/0/key', `${headOf('set')}[\n"a",\n"${'x'.repeat(LIMIT_BYTES)}"\n]}`);
     expect(await wire.call('srem', 'key', 'a')).to.equal(':1');

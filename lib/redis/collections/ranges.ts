@@ -6,8 +6,8 @@ import type { Members } from './stored-value.ts';
 
 export type Scored = readonly [name: Bytes, score: number];
 
-/** Selects from the members in their order. */
-export type Range = (sorted: readonly Scored[]) => Scored[];
+/** Selects members, and puts them in order. */
+export type Range = (members: Members<'zset'>) => Scored[];
 
 export interface RangeKind {
   readonly isByScore: boolean;
@@ -18,11 +18,9 @@ const DECIMAL = /^[+-]?(\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITE = /^[+-]?inf(?:inity)?$/i;
 
 /** Orders by score, and equal scores by the bytes of their members. */
-export function sorted(members: Members<'zset'>): Scored[] {
-  return [...members].sort(([name, score], [otherName, otherScore]) => {
-    if (score !== otherScore) return score - otherScore;
-    return name < otherName ? -1 : 1;
-  });
+export function compare([name, score]: Scored, [otherName, otherScore]: Scored): number {
+  if (score !== otherScore) return score - otherScore;
+  return name < otherName ? -1 : Number(name > otherName);
 }
 
 export function parseScore(text: Bytes): number {
@@ -36,19 +34,19 @@ export function parseScore(text: Bytes): number {
 }
 
 /** Both ranks belong to the range. A negative rank counts from the end. */
-export function rankRange(startText: Bytes, stopText: Bytes): Range {
+export function rankRange(startText: Bytes, stopText: Bytes, order = compare): Range {
   const start = Number(parseInteger(startText));
   const stop = Number(parseInteger(stopText));
-  return (all) => all.slice(start, stop === -1 ? undefined : stop + 1);
+  return (members) => [...members].sort(order).slice(start, stop === -1 ? undefined : stop + 1);
 }
 
 /** A bound that begins with `(` does not belong to the range. */
-export function scoreRange(minText: Bytes, maxText: Bytes): Range {
+export function scoreRange(minText: Bytes, maxText: Bytes, order = compare): Range {
   const min = parseBound(minText);
   const max = parseBound(maxText);
   const reachesMin = (score: number): boolean => (min.isOpen ? score > min.score : score >= min.score);
   const keepsMax = (score: number): boolean => (max.isOpen ? score < max.score : score <= max.score);
-  return (all) => all.filter(([, score]) => reachesMin(score) && keepsMax(score));
+  return (members) => [...members].filter(([, score]) => reachesMin(score) && keepsMax(score)).sort(order);
 }
 
 /**
@@ -82,12 +80,16 @@ export function parseRangeQuery(
     );
   }
   const [min, max] = isReversed ? [stop!, start!] : [start!, stop!];
-  const select = isByScore ? limited(scoreRange(min, max), offset, count) : rankRange(start!, stop!);
-  return { range: (all) => select(isReversed ? all.toReversed() : all), hasScores };
+  const order = isReversed ? (one: Scored, other: Scored) => compare(other, one) : compare;
+  const range = isByScore
+    ? limited(scoreRange(min, max, order), offset, count)
+    : rankRange(start!, stop!, order);
+  return { range, hasScores };
 }
 
 function limited(range: Range, offset: number, count: number): Range {
-  return (all) => (offset < 0 ? [] : range(all).slice(offset, count < 0 ? undefined : offset + count));
+  return (members) =>
+    offset < 0 ? [] : range(members).slice(offset, count < 0 ? undefined : offset + count);
 }
 
 function parseBound(text: Bytes): { readonly score: number; readonly isOpen: boolean } {

@@ -1,9 +1,22 @@
+import { LIMITS } from '../../base/limits.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
 import { type Evaluation, Overtaxed } from '../transactions/evaluate.ts';
 import type { Rows } from '../transactions/view.ts';
 import { quotedKey, typeOf } from './stored-value.ts';
 
 export class CollectionTooLarge extends Overtaxed {}
+
+/** A decoded collection takes several times the memory of its stored form. @throws Overtaxed. */
+export function checkDecodable({ items }: Rows): void {
+  let bytes = 0;
+  for (const item of items.values()) {
+    if (item !== undefined && typeOf(item.value) !== 'string') bytes += item.value.length;
+  }
+  if (bytes <= LIMITS.valueBytesMax) return;
+  throw new Overtaxed(
+    `ERR nothing was written: the collections have more than ${LIMITS.valueBytesMax} bytes`,
+  );
+}
 
 /** Bounds the stored size of collections, because each write logs the whole value. */
 export class SizeLimit {
@@ -34,6 +47,12 @@ export class SizeLimit {
       this.#stats.counts.largeCollectionWrites += 1;
       this.#warn(`the ${type} ${quotedKey(key)} has passed half of ${this.#name}`);
     }
+  }
+
+  /** Logs and counts a refusal that has reached a client. */
+  noteRefused({ message }: CollectionTooLarge): void {
+    this.#stats.counts.refusedCollectionWrites += 1;
+    this.#warn(message);
   }
 
   get #name(): string {

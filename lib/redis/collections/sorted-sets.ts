@@ -15,11 +15,11 @@ import {
   type Range,
   type RangeKind,
   type Scored,
+  compare,
   parseRangeQuery,
   parseScore,
   rankRange,
   scoreRange,
-  sorted,
 } from './ranges.ts';
 
 const ADD_OPTIONS = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR']);
@@ -111,7 +111,7 @@ function removingRange(parseRange: (from: Bytes, through: Bytes) => Range): Data
     flags: WRITE,
     run(view, [key, from, through]) {
       const range = parseRange(from, through);
-      const names = range(sorted(view.members(key, 'zset'))).map(([name]) => name);
+      const names = range(view.members(key, 'zset')).map(([name]) => name);
       return removeMembers(view, key, 'zset', names);
     },
   };
@@ -119,7 +119,7 @@ function removingRange(parseRange: (from: Bytes, through: Bytes) => Range): Data
 
 function count(view: View, [key, min, max]: Arguments): Reply {
   const range = scoreRange(min, max);
-  return range([...view.members(key, 'zset')]).length;
+  return range(view.members(key, 'zset')).length;
 }
 
 /** ZRANK key member [WITHSCORE] */
@@ -127,11 +127,12 @@ function rank(view: View, [key, member, ...options]: Arguments, commandName: str
   if (options.length > 1) throw wrongArity(commandName);
   const hasScore = options.length > 0;
   if (hasScore && options[0].toUpperCase() !== 'WITHSCORE') throw syntaxError();
-  const all = sorted(view.members(key, 'zset'));
-  if (commandName === 'zrevrank') all.reverse();
-  const index = all.findIndex(([name]) => name === member);
-  if (index < 0) return hasScore ? { isNullArray: true } : null;
-  return hasScore ? [index, scoreReply(all[index]![1])] : index;
+  const members = view.members(key, 'zset');
+  const score = members.get(member);
+  if (score === undefined) return hasScore ? { isNullArray: true } : null;
+  const lowerCount = [...members].filter((other) => compare(other, [member, score]) < 0).length;
+  const index = commandName === 'zrank' ? lowerCount : members.size - 1 - lowerCount;
+  return hasScore ? [index, scoreReply(score)] : index;
 }
 
 function readingRange(kind: RangeKind | undefined): DataCommand {
@@ -141,7 +142,7 @@ function readingRange(kind: RangeKind | undefined): DataCommand {
     readsOneValue: true,
     run(view, [key, ...words]) {
       const { range, hasScores } = parseRangeQuery(words, kind);
-      const selected = range(sorted(view.members(key, 'zset')));
+      const selected = range(view.members(key, 'zset'));
       if (!hasScores) return selected.map(([name]) => name);
       return { pairs: selected.map(([name, score]) => [name, scoreReply(score)]) };
     },

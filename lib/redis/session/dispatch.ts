@@ -88,10 +88,7 @@ function isUnknownOutcome(error: unknown): boolean {
 
 function errorReply({ shared }: Session, error: unknown): Reply {
   if (isUnknownOutcome(error)) shared.stats.counts.unknownOutcomes += 1;
-  if (error instanceof CollectionTooLarge) {
-    shared.stats.counts.refusedCollectionWrites += 1;
-    shared.warn(error.message);
-  }
+  if (error instanceof CollectionTooLarge) shared.sizeLimit.noteRefused(error);
   if (error instanceof ReplyError) return { error: error.message };
   if (!isShiplogError(error)) throw error;
   shared.warn(`a command has failed with the error ${error.code}`);

@@ -1,5 +1,6 @@
 import type { Clock } from '../../env/time/clock.ts';
 import type { Caller } from '../caller.ts';
+import type { SizeLimit } from '../collections/size-limit.ts';
 import { type Arguments, type CommandFlag, type CommandSpec, NO_KEYS } from '../commands/command.ts';
 import { isFeatureProbe } from '../commands/unsupported.ts';
 import type { ScriptCache } from '../lua/script-cache.ts';
@@ -24,6 +25,7 @@ export interface Shared {
   readonly databases: readonly (RowSources & { readonly queue: TransactionQueue })[];
   readonly scripts: ScriptCache;
   readonly scriptThread: ScriptThread;
+  readonly sizeLimit: SizeLimit;
   readonly stats: GatewayStats;
   readonly census: KeyspaceCensus;
   readonly figures: () => GatewayFigures;

@@ -6,7 +6,7 @@ import { type CallOptions, OutcomeUnknown, isShiplogError } from '../../client/i
 import type { Environment } from '../../env/environment.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { optionsUntil } from '../caller.ts';
-import type { SizeLimit } from '../collections/size-limit.ts';
+import { type SizeLimit, checkDecodable } from '../collections/size-limit.ts';
 import { type BlindWrite, blindReply } from '../commands/blind-writes.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { ScriptThread } from '../lua/script-thread.ts';
@@ -110,6 +110,7 @@ export class JobGroup {
       const jobs = given.filter(isAwaited);
       if (jobs.length === 0) return;
       const rows = await readSet.read();
+      checkDecodable(rows);
       const evaluation = await this.#evaluate(jobs, rows, readSet);
       if (evaluation === undefined || readSet.growFor(evaluation) || !jobs.every(isAwaited)) continue;
 
