@@ -1,9 +1,6 @@
 /** Runs Lua 5.1 on a view, with the results that Valkey gives. */
-import { COMMANDS } from '../command-table.ts';
-import { nameOf } from '../commands/command.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../resp/command-parser.ts';
-import { type Bytes, type Reply, ReplyError, type RespVersion } from '../resp/reply.ts';
+import { type Bytes, ReplyError, type RespVersion } from '../resp/reply.ts';
 import type { Interpreter, View } from '../transactions/view.ts';
 import { loadEngine } from './engine.ts';
 import { formatDouble } from '../resp/format-double.ts';
@@ -26,7 +23,7 @@ export async function loadInterpreter(): Promise<Interpreter> {
     lineOfTailCall: () => lineOfTailCall(run.body),
   };
   const engine = await loadEngine({
-    runCommand: (words) => toLua(runCommand(run, words), run.respVersion),
+    runCommand: (words) => toLua(runFromScript(run.view, words, run.isReadOnly), run.respVersion),
     callHost: (name, args) => bufferOf(hostFunctions[name]!(...args)),
     onSetResp: (version) => {
       run.respVersion = version;
@@ -46,16 +43,6 @@ export async function loadInterpreter(): Promise<Interpreter> {
     // A script that fails keeps its writes, as in Redis. One that is cut off must not, since it has not chosen to end.
     throw new Error(`it has used up its memory or its ${GATEWAY_LIMITS.scriptStepsMax} steps`);
   };
-}
-
-function runCommand({ view, isReadOnly }: Run, words: Words): Reply {
-  return isReadOnly && isWrite(words)
-    ? { error: 'ERR Write commands are not allowed from read-only scripts.' }
-    : runFromScript(view, words);
-}
-
-function isWrite(words: Words): boolean {
-  return words.length > 0 && COMMANDS.get(nameOf(words))?.flags.includes('write') === true;
 }
 
 /** Lua forgets the caller's line in `return shim(…)`. The source tells it if only one line has such a call. */
