@@ -17,6 +17,7 @@ export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
 const PROBE_TIMEOUT = '3s';
 /** A gateway without traffic reads a key this often, so that PING and the metrics know of an outage. */
 const IDLE_PROBE_MS = 4_000;
+/** WAIT gives each further replica this long to confirm. */
 const COPIES_TIMEOUT = '500ms';
 const REPEATS_MAX = 2;
 
@@ -24,6 +25,7 @@ export class Cluster {
   readonly reads: CircuitBreaker;
   readonly writes: CircuitBreaker;
   readonly #client: Client;
+  /** The gateway never stores this key, so a check for its absence passes. */
   readonly #absentKey: string;
   readonly #parts: BreakerParts;
   /** The end of the latest batch that is under way, for each key that it writes. These promises never reject. */
@@ -78,7 +80,7 @@ export class Cluster {
     }
   }
 
-  /** Returns how many replicas have confirmed all writes so far. The answer to a batch of checks says that. */
+  /** Returns how many replicas have confirmed all writes so far. It asks with a batch that writes nothing. */
   async countCopies(wantedCount: number, options: CallOptions): Promise<number> {
     const checks = [{ check: this.#absentKey, ifAbsent: true }] as const;
     const { ack } = await this.write(checks, options);

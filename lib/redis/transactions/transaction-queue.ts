@@ -78,7 +78,7 @@ export class TransactionQueue {
     while (unrelated.length > 0) void this.#runUnrelated(unrelated.splice(0, SHARED_COLLECTIONS_MAX));
   }
 
-  /** After a conflict or a refusal the jobs part, so that a busy key holds up no other. */
+  /** Tries the jobs as one batch. After a conflict or a refusal each runs alone, so that a busy key delays no other. */
   async #runUnrelated(jobs: readonly Job[]): Promise<void> {
     const isDone = jobs.length > 1 && (await this.#groupOf(jobs).tryTogether());
     for (const job of jobs) {
