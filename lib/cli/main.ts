@@ -2,7 +2,7 @@
  * The entry point of the `shiplog` command. This file owns the process's arguments, streams, signals and exit
  * code; commands reach them through `CommandContext`.
  */
-import { fstatSync } from 'node:fs';
+import { fstatSync, writeFileSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
 import { resolve } from 'node:path';
 import { Readable } from 'node:stream';
@@ -32,7 +32,17 @@ const context = createContext();
 // This timer does nothing but keep the process alive while a command runs. The timers of `Clock` don't do
 // that, because they are `unref`ed. Without this one, Node.js could exit while a command sleeps.
 const keepOpen = setInterval(() => {}, 60_000);
+nameProcess();
 void run();
+
+/** Sets the name that `top` and the kernel's messages show. `process.title` would also erase the arguments. */
+function nameProcess(): void {
+  try {
+    writeFileSync('/proc/self/comm', 'shiplog');
+  } catch {
+    // Without a writable /proc, as on macOS, the process keeps the name that Node.js gave it.
+  }
+}
 
 async function run(): Promise<void> {
   try {

@@ -40,7 +40,7 @@ export async function createProgram(
         context.terminal.note(
           withoutSecrets(text)
             .trimEnd()
-            .replace(/^error: /, 'shiplog: '),
+            .replace(/^error: /, `${context.terminal.priorityPrefix('error')}shiplog: `),
         ),
     })
     .addHelpText('after', `\n${exitCodeTable()}`)

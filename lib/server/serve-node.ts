@@ -13,15 +13,17 @@ import { type ConfigInput, IGNORED_VARIABLES_MESSAGE, loadConfig } from './confi
 import type { Config } from './config/schema.ts';
 import { describeScopes, readTokens } from './config/token-file.ts';
 import { createTokenReloader } from './config/token-reloader.ts';
-import { readTls } from './config/tls-files.ts';
+import { namesOf, readTls } from './config/tls-files.ts';
 import { TlsReloader } from './config/tls-reloader.ts';
 import { type ConfigChange, ConfigReloader } from './config/config-reloader.ts';
 import type { Environment } from '../env/environment.ts';
 import type { TlsCredentials } from '../env/network/tls-credentials.ts';
+import { isJournal } from '../env/observe/journal.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import { type NodeLogger, createLogger } from '../env/observe/winston-logger.ts';
 import { deadlineAfter } from '../env/time/clock.ts';
 import type { NodeSignals } from './process/node-signals.ts';
+import { ReloadResult } from './process/reload-result.ts';
 import type { ServeInput, ServedNode } from './served-node.ts';
 import { SystemdNotify } from './process/systemd-notify.ts';
 
@@ -64,10 +66,7 @@ const RESIGNATION_MS_MAX = 4_000;
 
 export async function serveNode(context: ServeContext, options: ServeOptions): Promise<void> {
   const { environment, terminal } = context;
-  const { values: config, ignoredVariables } = await loadConfig(environment.disk, options.input);
-  const tokens =
-    config.tokenFile === undefined ? undefined : await readTokens(environment.disk, config.tokenFile);
-  const tls = await readTls(environment.disk, config);
+  const { config, ignoredVariables, tokens, tls } = await readSettings(environment, options.input);
   context.useTls(tls);
   const name = config.name ?? `${options.hostName}-${config.port}`;
   const nodeLogger = createNodeLogger(context, config, name);
@@ -81,11 +80,18 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
     pid: options.pid,
     onFailure: (message) => logger.warn(message),
   });
+  const reloadResult = new ReloadResult({
+    disk: environment.disk,
+    variables: context.variables,
+    files: [options.input.file, config.tokenFile, ...namesOf(config)],
+    check: () => readSettings(environment, options.input),
+    onFailure: (message) => logger.error(message),
+  });
   let node: ServedNode | undefined;
   let reloaders: readonly Reloader[] = [];
   const signals = context.takeNodeSignals(() => {
     logger.info('reading configuration, access tokens and certificates again', { because: 'SIGHUP' });
-    for (const reloader of reloaders) reloader.reload();
+    void reloadResult.reportAfter(Promise.all(reloaders.map((reloader) => reloader.reload())));
   });
   const stopRequest = waitForStopRequest(context, signals, options.parentPipe);
   let isStoppedAtStart = false;
@@ -104,7 +110,11 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
       variables: context.variables,
       // The wait has no limit, and `systemctl start` must return so that the operator can start the other
       // nodes. A node without data has no disk to check for the watchdog.
-      onWaitForCluster: () => void systemd.ready('waits for its cluster', () => Promise.resolve()),
+      onWaitForCluster: () =>
+        void systemd.ready(
+          () => 'waits for its cluster',
+          () => Promise.resolve(),
+        ),
     });
     const started = await Promise.race([starting, stopRequest]);
     if (typeof started === 'string') {
@@ -119,7 +129,10 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
       ];
       // Don't await systemd, here or during the shutdown: the node must be able to stop even if systemd
       // hangs.
-      void systemd.ready(`${node.role} at ${node.url}`, () => started.proveAlive());
+      void systemd.ready(
+        () => `${started.role} at ${started.url}`,
+        () => started.proveAlive(),
+      );
       terminal.write(`${name} listens at ${node.url}\n`);
 
       const end = await Promise.race([stopRequest, signals.killed, node.failed]);
@@ -152,16 +165,32 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
   await stopAll(context, options, { systemd, reloaders, node, nodeLogger, failedWith });
 }
 
+interface Settings extends Pick<ServeInput, 'config' | 'tokens' | 'tls'> {
+  readonly ignoredVariables: readonly string[];
+}
+
+async function readSettings({ disk }: Environment, input: ConfigInput): Promise<Settings> {
+  const { values: config, ignoredVariables } = await loadConfig(disk, input);
+  const tokens = config.tokenFile === undefined ? undefined : await readTokens(disk, config.tokenFile);
+  return { config, ignoredVariables, tokens, tls: await readTls(disk, config) };
+}
+
 async function resign({ environment: { clock } }: ServeContext, node: ServedNode): Promise<void> {
   const deadline = deadlineAfter(clock, RESIGNATION_MS_MAX, () => new Error('the hand-over takes too long'));
   await unlessAborted(node.resign(), deadline.signal);
   deadline.cancel();
 }
 
-function createNodeLogger({ stderr }: ServeContext, config: Config, name: string): NodeLogger {
+function createNodeLogger({ stderr, variables }: ServeContext, config: Config, name: string): NodeLogger {
   const isTerminal = (stderr as { isTTY?: boolean }).isTTY === true;
   const format = config.logFormat === 'auto' ? (isTerminal ? 'human' : 'json') : config.logFormat;
-  return createLogger({ level: config.logLevel, format, name, destination: stderr });
+  return createLogger({
+    level: config.logLevel,
+    format,
+    name,
+    destination: stderr,
+    isJournal: isJournal(stderr, variables),
+  });
 }
 
 /** Waits until a stop signal arrives or the parent's pipe closes. Resolves with the reason for stopping. */
@@ -292,7 +321,7 @@ function startTlsReloader(
 /** A reloader monitors configuration files and applies their changes. */
 interface Reloader {
   /** Rereads the configuration files at once. Reports any error, even one that was reported before. */
-  reload(): void;
+  reload(): Promise<void>;
   close(): Promise<void>;
 }
 

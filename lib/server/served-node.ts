@@ -9,6 +9,7 @@ import type { Config } from './config/schema.ts';
 export interface ServedNode {
   /** The URL at which clients on this machine reach the node. */
   readonly url: string;
+  /** The current role, which a failover changes. */
   readonly role: string;
   /** Applies the options that can change without a restart. */
   applyConfig(config: Config): void;

@@ -170,7 +170,9 @@ export async function startServedNode({
   return {
     node,
     url: localUrl,
-    role: node.role,
+    get role() {
+      return node.role;
+    },
     failed: node.failed,
     resign: () => node.admin.resign(),
     proveAlive: () => node.proveAlive(),

@@ -12,6 +12,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { expect } from 'chai';
 import { EXIT_CODES } from '../../lib/cli/exit-codes.ts';
 import { spawnShiplog } from '../cli/shiplog-process.ts';
+import { TestCluster, eventually } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 import { LAUNCHER } from '../support/program.ts';
 import { requires } from '../support/requires.ts';
@@ -103,6 +104,21 @@ describe('a node under systemd', () => {
       ['READY=1', 'STATUS=waits for its cluster'],
     ]);
     expect(await stop()).to.equal(EXIT_CODES.ok.code);
+  });
+
+  it('reports its new role after a promotion', async () => {
+    const cluster = await TestCluster.create();
+    try {
+      const url = `http://127.0.0.1:${port}`;
+      const primary = await cluster.start('primary');
+      start({ SHIPLOG_FOLLOW: primary.url });
+      await until(() => sent(`STATUS=replica at ${url}`).length > 0);
+      await eventually(async () => (await fetch(`${url}/readyz`)).ok);
+      run(LAUNCHER, 'promote', url, '--yes');
+      await until(() => sent(`STATUS=primary at ${url}`).length > 0);
+    } finally {
+      await cluster.dispose();
+    }
   });
 
   it('takes the connection that OpenFile= makes, without Perl', async () => {

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 export const UNIT_PATH = join(import.meta.dirname, '../../config/systemd/shiplog@.service');
 
 /** All values of a setting, in their order. */
-export function settingsNamed(name: string): readonly string[] {
-  return readFileSync(UNIT_PATH, 'utf8')
+export function settingsNamed(name: string, path = UNIT_PATH): readonly string[] {
+  return readFileSync(path, 'utf8')
     .split('\n')
     .filter((line) => line.startsWith(`${name}=`))
     .map((line) => line.slice(name.length + 1));

@@ -143,7 +143,7 @@ describe('config/systemd/shiplog@.service', () => {
   });
 
   it('reloads the configuration with the signal that a node takes for that', () => {
-    expect(settingNamed('ExecReload')).to.equal('/bin/kill -HUP $MAINPID');
+    expect(settingsNamed('ExecReload')).to.include('/bin/kill -HUP $MAINPID');
   });
 
   it('does not restart a node that somebody has to look at first, and restarts all others', () => {

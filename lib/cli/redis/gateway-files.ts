@@ -54,6 +54,10 @@ export class GatewayFiles {
     return this.#settings;
   }
 
+  get paths(): readonly string[] {
+    return [...this.#textFiles(), ...namesOf(this.#names.tls)];
+  }
+
   watch({ clock, disk }: Environment, { onChange, warn }: SettingsListener): void {
     const onInvalid = (error: unknown): void => warn(`${messageOf(error)}; the gateway keeps what it had`);
     const apply = (change: Partial<LoadedSettings>, source: string): void => {
@@ -91,8 +95,8 @@ export class GatewayFiles {
     );
   }
 
-  reload(): void {
-    for (const reloader of this.#reloaders) reloader.reload();
+  async reload(): Promise<void> {
+    await Promise.all(this.#reloaders.map((reloader) => reloader.reload()));
   }
 
   async close(): Promise<void> {

@@ -2,6 +2,7 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { msOf } from '../../client/time/duration.ts';
 import { printable } from '../../env/observe/printable.ts';
+import { ReloadResult } from '../../server/process/reload-result.ts';
 import { DEFAULT_URL, urlsIn } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { type GatewayFileNames, GatewayFiles } from './gateway-files.ts';
@@ -34,8 +35,17 @@ export async function runGateway(context: CommandContext, flags: GatewayFlags): 
   const { environment, terminal } = context;
   const { metricsHost = flags.host, metricsPort, reusePort } = flags;
   const addresses = addressesOf(context, flags);
-  const files = new GatewayFiles(fileNamesOf(context, flags), urlsIn(flags.url ?? DEFAULT_URL));
-  const signals = context.takeNodeSignals(() => files.reload());
+  const readFiles = (): GatewayFiles =>
+    new GatewayFiles(fileNamesOf(context, flags), urlsIn(flags.url ?? DEFAULT_URL));
+  const files = readFiles();
+  const reloadResult = new ReloadResult({
+    disk: environment.disk,
+    variables: context.variables,
+    files: files.paths,
+    check: readFiles,
+    onFailure: (message) => terminal.fail(message),
+  });
+  const signals = context.takeNodeSignals(() => void reloadResult.reportAfter(files.reload()));
   const server = await GatewayServer.start(context, {
     settings: files.settings,
     addresses,

@@ -6,6 +6,7 @@ import type { Writable } from 'node:stream';
 import type { SingleBar } from 'cli-progress';
 import pc from 'picocolors';
 import type { Clock } from '../../env/time/clock.ts';
+import { PRIORITY_PREFIXES, isJournal } from '../../env/observe/journal.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { ActivityLine } from './activity-line.ts';
 import { newBar } from './drawing.ts';
@@ -120,12 +121,20 @@ export class Terminal {
   }
 
   warn(text: string): void {
-    this.note(this.colors.yellow(printable(text)));
+    this.note(this.priorityPrefix('warn') + this.colors.yellow(printable(text)));
   }
 
   /** Prints an error with a prefix on each line, and escapes its control characters. */
   fail(message: string): void {
-    for (const line of message.split('\n')) this.note(`${this.colors.red('shiplog:')} ${printable(line)}`);
+    for (const line of message.split('\n')) {
+      this.note(`${this.priorityPrefix('error')}${this.colors.red('shiplog:')} ${printable(line)}`);
+    }
+  }
+
+  /** Returns the prefix that gives a line its priority. It is empty unless standard error is systemd's journal. */
+  priorityPrefix(level: 'warn' | 'error'): string {
+    const { stderr, environment } = this.#options;
+    return isJournal(stderr, environment) ? PRIORITY_PREFIXES[level] : '';
   }
 
   /** Prints a message for people. On a terminal it wraps between words; elsewhere its lines stay whole. */

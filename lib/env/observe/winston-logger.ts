@@ -3,6 +3,7 @@ import { Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import pc from 'picocolors';
 import winston from 'winston';
+import { PRIORITY_PREFIXES } from './journal.ts';
 import type { LogFields, Logger } from './logger.ts';
 import { printable } from './printable.ts';
 
@@ -20,6 +21,8 @@ export interface LoggerOptions {
    * because commands print their results to standard output.
    */
   readonly destination?: Writable;
+  /** If true, each line begins with its priority for systemd's journal. */
+  readonly isJournal?: boolean;
 }
 
 export interface NodeLogger {
@@ -34,7 +37,11 @@ export interface NodeLogger {
 
 export function createLogger(options: LoggerOptions): NodeLogger {
   const destination = options.destination ?? process.stderr;
-  const format = options.format === 'json' ? jsonLine() : humanLine(wantsColor(destination));
+  const lineOf = options.format === 'json' ? jsonLine : humanLine(wantsColor(destination));
+  const format = winston.format.printf((info) => {
+    const entry = info as unknown as LogEntry;
+    return options.isJournal === true ? PRIORITY_PREFIXES[entry.level] + lineOf(entry) : lineOf(entry);
+  });
   const sink = sinkInto(destination);
   const transport = new winston.transports.Stream({ stream: sink, eol: '\n' });
   const backend = winston.createLogger({
@@ -115,16 +122,15 @@ const COLORS = { debug: 'gray', info: 'green', warn: 'yellow', error: 'red' } as
 /**
  * Formats lines like `2026-05-01T12:00:00.000Z info  primary  the stream is open follower=replica lagMs=12`.
  */
-function humanLine(withColor: boolean): winston.Logform.Format {
+function humanLine(withColor: boolean): (entry: LogEntry) => string {
   const colors = pc.createColors(withColor);
-  return winston.format.printf((info) => {
-    const { level, message, timestamp, node, fields } = info as unknown as LogEntry;
+  return ({ level, message, timestamp, node, fields }) => {
     const head = [colors.dim(timestamp), colors[COLORS[level]](level.padEnd(5)), printable(node)].join(' ');
     const tail = presentFields(fields).map(
       ([name, value]) => ` ${colors.dim(`${printable(name)}=`)}${readableValue(value)}`,
     );
     return `${head}  ${printable(message)}${tail.join('')}`;
-  });
+  };
 }
 
 /** Formats a field's value. A string is quoted if it is empty or contains white space, `"`, `=` or `\`. */
@@ -133,18 +139,15 @@ function readableValue(value: string | number | boolean | null): string {
   return printable(typeof value === 'string' && !/^[^\s"=\\]+$/.test(text) ? JSON.stringify(text) : text);
 }
 
-function jsonLine(): winston.Logform.Format {
-  return winston.format.printf((info) => {
-    const { level, message, timestamp, node, fields } = info as unknown as LogEntry;
-    const line: Record<string, unknown> = { time: timestamp, level, node, message };
-    for (const [name, value] of presentFields(fields)) {
-      // A field must not overwrite the time or the level of its line.
-      line[Object.hasOwn(line, name) ? `fields.${name}` : name] = value;
-    }
-    // Escape C1 control characters and Unicode line separators too. `JSON.stringify` leaves them as they are,
-    // but terminals and line readers interpret them.
-    return printable(JSON.stringify(line));
-  });
+function jsonLine({ level, message, timestamp, node, fields }: LogEntry): string {
+  const line: Record<string, unknown> = { time: timestamp, level, node, message };
+  for (const [name, value] of presentFields(fields)) {
+    // A field must not overwrite the time or the level of its line.
+    line[Object.hasOwn(line, name) ? `fields.${name}` : name] = value;
+  }
+  // Escape C1 control characters and Unicode line separators too. `JSON.stringify` leaves them as they are,
+  // but terminals and line readers interpret them.
+  return printable(JSON.stringify(line));
 }
 
 function presentFields(fields: LogFields): [string, string | number | boolean | null][] {

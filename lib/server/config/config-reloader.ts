@@ -61,9 +61,9 @@ export class ConfigReloader {
    * Reads the file now. Errors in the file, and options that need a restart, are reported again even if they
    * were reported before.
    */
-  reload(): void {
+  reload(): Promise<void> {
     this.#lastNeedsRestart = [];
-    this.#reloader.reload();
+    return this.#reloader.reload();
   }
 
   close(): Promise<void> {

@@ -56,10 +56,13 @@ export class FileReloader {
     this.#hint();
   }
 
-  /** Reads the file now, and reports its content even if it is unchanged. */
-  reload(): void {
+  /** Reads the file now, and reports its content even if it is unchanged. Resolves after the report. */
+  async reload(): Promise<void> {
     this.#lastReported = undefined;
     this.#hint();
+    await this.#reading;
+    // If a check was under way, the one that this call asked for has only begun now.
+    await this.#reading;
   }
 
   async close(): Promise<void> {

@@ -72,9 +72,9 @@ export class TlsReloader {
    * Reads the files immediately. If they are invalid, `onInvalid` is called, even if the same error has been
    * reported before.
    */
-  reload(): void {
+  async reload(): Promise<void> {
     this.#lastError = '';
-    for (const reloader of this.#reloaders) reloader.reload();
+    await Promise.all(this.#reloaders.map((reloader) => reloader.reload()));
   }
 
   async close(): Promise<void> {

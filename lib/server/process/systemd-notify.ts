@@ -20,6 +20,8 @@ export interface SystemdNotifyOptions {
   readonly onFailure: (message: string) => void;
 }
 
+const STATUS_INTERVAL_MS = 1_000;
+
 export class SystemdNotify {
   readonly #options: SystemdNotifyOptions;
   readonly #isAsked: boolean;
@@ -28,6 +30,7 @@ export class SystemdNotify {
   /** The interval between watchdog pings, or undefined if the watchdog is off. */
   readonly #watchdogIntervalMs: number | undefined;
   #timer: Timer | undefined;
+  #statusTimer: Timer | undefined;
   #isProving = false;
   #isStopping = false;
 
@@ -49,10 +52,13 @@ export class SystemdNotify {
   /**
    * Tells systemd that the service is up, and starts the watchdog pings. A later call replaces the status
    * and the check.
+   * @param describe returns the text for `systemctl status`. It is polled, and each change is sent.
    * @param prove a liveness check that runs before each ping. The ping is sent only if the check resolves.
    */
-  async ready(status: string, prove: () => Promise<void>): Promise<void> {
+  async ready(describe: () => string, prove: () => Promise<void>): Promise<void> {
+    const status = describe();
     await this.#send('READY=1', `STATUS=${status}`);
+    this.#followStatus(describe, status);
     if (this.#isAsked && !this.#isStopping && this.#watchdogIntervalMs !== undefined) {
       this.#timer?.cancel();
       this.#feed(this.#watchdogIntervalMs, prove);
@@ -61,9 +67,20 @@ export class SystemdNotify {
 
   async stopping(): Promise<void> {
     this.#isStopping = true;
+    this.#statusTimer?.cancel();
     this.#timer?.cancel();
     this.#timer = undefined;
     await this.#send('STOPPING=1');
+  }
+
+  #followStatus(describe: () => string, lastSent: string): void {
+    if (!this.#isAsked || this.#isStopping) return;
+    this.#statusTimer?.cancel();
+    this.#statusTimer = this.#options.clock.setTimer(STATUS_INTERVAL_MS, () => {
+      const status = describe();
+      if (status !== lastSent) void this.#send(`STATUS=${status}`);
+      this.#followStatus(describe, status);
+    });
   }
 
   #feed(intervalMs: number, prove: () => Promise<void>): void {

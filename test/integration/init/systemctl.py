@@ -17,7 +17,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
-from shutil import chown
+from shutil import chown, rmtree
 
 UNITS = Path('/etc/systemd/system')
 ENABLED = UNITS / 'multi-user.target.wants'
@@ -46,6 +46,9 @@ class Unit:
 
     def value(self, setting):
         return [DEFAULTS.get(setting), *self.values(setting)][-1]
+
+    def variables(self):
+        return dict(word.split('=', 1) for value in self.values('Environment') for word in shlex.split(value))
 
     def read(self, field):
         file = self.runtime / field
@@ -95,7 +98,7 @@ class Unit:
 
     def run_commands(self, setting):
         commands = [value.removeprefix('+').replace('$MAINPID', self.read('MainPID')) for value in self.values(setting)]
-        return all(subprocess.call(command, shell=True) == 0 for command in commands)
+        return all(subprocess.call(command, shell=True, env=os.environ | self.variables()) == 0 for command in commands)
 
     def supervise(self):
         self.write('supervisor', os.getpid())
@@ -137,7 +140,12 @@ class Unit:
             directory = Path('/var/lib', name)
             directory.mkdir(int(self.value('StateDirectoryMode'), 8), parents=True, exist_ok=True)
             chown(directory, user, group)
-        variables = dict(word.split('=', 1) for value in self.values('Environment') for word in shlex.split(value))
+        for name in self.values('RuntimeDirectory'):
+            directory = Path('/run', name)
+            rmtree(directory, ignore_errors=True)
+            directory.mkdir(parents=True)
+            chown(directory, user, group)
+        variables = self.variables()
         for file in self.values('EnvironmentFile'):
             variables.update(line.split('=', 1) for line in Path(file).read_text().splitlines())
         for name, file in (value.split(':') for value in self.values('LoadCredential')):
