@@ -1,8 +1,11 @@
 import { setTimeout } from 'node:timers/promises';
 
 /** Waits for a condition. A rejection counts as false, because a node may not listen yet. */
-export async function eventually(condition: () => boolean | Promise<boolean>): Promise<void> {
-  const deadlineMs = performance.now() + 60_000;
+export async function eventually(
+  condition: () => boolean | Promise<boolean>,
+  withinMs = 60_000,
+): Promise<void> {
+  const deadlineMs = performance.now() + withinMs;
   let cause: unknown;
   while (performance.now() < deadlineMs) {
     try {

@@ -1,9 +1,9 @@
-/** A MinIO on a site's workstation, with TLS from a CA of its own, and the empty bucket `backups`. */
+/** A MinIO on the workstation, with TLS from a CA of its own, and the empty bucket `backups`. */
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ServerProcess } from '../../support/server-process.ts';
 import { TestCa } from '../../support/test-ca.ts';
-import { type Site, WORKSTATION_ADDRESS } from './site.ts';
+import { type Lan, WORKSTATION_ADDRESS } from './lan.ts';
 
 export const BUCKET_ORIGIN = `https://${WORKSTATION_ADDRESS}:9000`;
 
@@ -11,8 +11,8 @@ const KEY_ID = 'test-key-id';
 const SECRET_KEY = 'test-secret-key';
 
 /** Also gives the operator the file `aws-credentials`, and the store's CA in `AWS_CA_BUNDLE`. */
-export function startBucket(site: Site): Promise<ServerProcess> {
-  const directory = site.workbench.path('minio');
+export function startBucket(lan: Lan): Promise<ServerProcess> {
+  const directory = lan.workbench.path('minio');
   mkdirSync(directory);
   const ca = new TestCa(directory);
   const { certFile, keyFile } = ca.issue('minio', { altNames: `IP:${WORKSTATION_ADDRESS}` });
@@ -21,13 +21,13 @@ export function startBucket(site: Site): Promise<ServerProcess> {
   renameSync(certFile, join(certificates, 'public.crt'));
   renameSync(keyFile, join(certificates, 'private.key'));
 
-  site.variables['AWS_CA_BUNDLE'] = ca.certFile;
+  lan.variables['AWS_CA_BUNDLE'] = ca.certFile;
   const credentials = `[default]\naws_access_key_id = ${KEY_ID}\naws_secret_access_key = ${SECRET_KEY}\n`;
-  writeFileSync(join(site.home, 'aws-credentials'), credentials, { mode: 0o600 });
+  writeFileSync(join(lan.home, 'aws-credentials'), credentials, { mode: 0o600 });
 
   const flags = ['--quiet', '--address', new URL(BUCKET_ORIGIN).host, '--certs-dir', certificates];
   return ServerProcess.start({
-    command: [...site.workstation.launcher, 'minio', 'server', ...flags, join(directory, 'data')],
+    command: [...lan.workstation.launcher, 'minio', 'server', ...flags, join(directory, 'data')],
     variables: {
       HOME: directory,
       MINIO_ROOT_USER: KEY_ID,
@@ -35,8 +35,8 @@ export function startBucket(site: Site): Promise<ServerProcess> {
       MINIO_BROWSER: 'off',
       MINIO_UPDATE: 'off',
     },
-    onSpawn: (child) => site.workbench.addProcess(child),
-    isReady: () => site.type(bucketRequest('PUT', 'backups')).then(() => true),
+    onSpawn: (child) => lan.workbench.addProcess(child),
+    isReady: () => lan.type(bucketRequest('PUT', 'backups')).then(() => true),
   });
 }
 

@@ -1,16 +1,15 @@
 /**
- * The network 10.0.0.0/24 with an operator's workstation and machines, all in namespaces of their own. No
- * packet leaves it. On the workstation, `ssh` and `scp` are stand-ins that reach the machines.
+ * A LAN whose machines are namespaces. On the workstation, `ssh` and `scp` are stand-ins that reach them.
  */
-import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { PROJECT } from '../../package/user-machine.ts';
 import type { Requirement } from '../../support/requires.ts';
 import { NetworkNamespace } from '../../torture/rig/network-namespace.ts';
 import { Workbench } from '../../torture/rig/workbench.ts';
+import { BRIDGE, Lan, macOf } from './lan.ts';
 
 export const SITE_REQUIREMENTS: readonly Requirement[] = [
   'root',
@@ -22,58 +21,28 @@ export const SITE_REQUIREMENTS: readonly Requirement[] = [
   'python3',
   'systemd-sysusers',
 ];
-export const WORKSTATION_ADDRESS = '10.0.0.100';
 
-const run = promisify(execFile);
-const BRIDGE = 'switch';
 const NEW_NAMESPACES = ['--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
-export class Site {
-  readonly workbench: Workbench;
-  readonly workstation: NetworkNamespace;
-  /** The operator's working directory. Like a checkout, it has `bin/shiplog`. */
-  readonly home: string;
-  /** The environment of the operator's commands. */
-  readonly variables: Record<string, string>;
+export class Site extends Lan {
   readonly #machines = new Map<string, ChildProcess>();
 
   private constructor(workbench: Workbench, workstation: NetworkNamespace) {
-    this.workbench = workbench;
-    this.workstation = workstation;
-    this.home = workbench.path('home');
-    this.variables = {
-      PATH: `${join(import.meta.dirname, 'bin')}:${process.env['PATH']}`,
-      HOME: this.home,
-      TEST_MACHINES: workbench.path('machines'),
-    };
+    super(workbench, workstation);
+    this.variables['PATH'] = `${join(import.meta.dirname, 'bin')}:${process.env['PATH']}`;
+    this.variables['TEST_MACHINES'] = workbench.path('machines');
   }
 
   static async open(): Promise<Site> {
     const workbench = Workbench.open();
     const workstation = await NetworkNamespace.open(workbench);
-    workstation.run('ip', 'link', 'add', BRIDGE, 'address', macOf(WORKSTATION_ADDRESS), 'type', 'bridge');
-    workstation.run('ip', 'address', 'add', `${WORKSTATION_ADDRESS}/24`, 'dev', BRIDGE);
-    workstation.run('ip', 'link', 'set', BRIDGE, 'up');
-
-    for (const name of ['home', 'layers', 'cache']) mkdirSync(workbench.path(name));
-    symlinkSync(join(PROJECT, 'bin'), workbench.path('home/bin'));
+    for (const name of ['layers', 'cache']) mkdirSync(workbench.path(name));
     // All users of all machines share one compile cache, which halves the time of each start.
     chmodSync(workbench.path('cache'), 0o1777);
     // An overlay can't keep its changes on another overlay, such as a container's root. Data is not kept here.
     execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', workbench.path('layers')]);
     workbench.addMount(workbench.path('layers'));
     return new Site(workbench, workstation);
-  }
-
-  /** Runs a shell command on the workstation, and returns its output. Rejects if the command fails. */
-  async type(command: string): Promise<string> {
-    const [program, ...args] = [...this.workstation.launcher, 'sh', '-c', command];
-    try {
-      return (await run(program, args, { cwd: this.home, env: this.variables })).stdout;
-    } catch (error) {
-      const { stdout, stderr } = error as { readonly stdout: string; readonly stderr: string };
-      throw new Error(`${command} failed:\n${stdout}${stderr}`, { cause: error });
-    }
   }
 
   /**
@@ -124,9 +93,4 @@ export class Site {
     await Promise.all([...this.#machines.keys()].map((address) => this.kill(address)));
     this.workbench.close();
   }
-}
-
-/** A machine keeps its hardware address over a restart, because the others have cached it. */
-function macOf(address: string): string {
-  return `02:00:00:00:00:${Number(address.split('.')[3]).toString(16).padStart(2, '0')}`;
 }
