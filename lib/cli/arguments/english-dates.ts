@@ -64,8 +64,11 @@ export function dayOf(wallMs: number): string {
 function parseWhole(text: string, nowMs: number): ParsedComponents | undefined {
   // The library takes a while to load, and most moments do without it.
   const { casual } = createRequire(import.meta.url)('chrono-node/en') as { readonly casual: Chrono };
-  const [result] = casual.parse(text, { instant: new Date(nowMs), timezone: 0 });
-  if (result?.text !== text || result.end) return undefined;
-  // The library has found a zone of its own in the text if the offset is not that of the reference.
-  return (result.start.get('timezoneOffset') ?? 0) === 0 ? result.start : undefined;
+  const parser = casual.clone();
+  // These refiners would consume a zone that nothing applies. Without them, a text with a zone is refused.
+  parser.refiners = parser.refiners.filter(
+    (refiner) => !refiner.constructor.name.startsWith('ExtractTimezone'),
+  );
+  const [result] = parser.parse(text, { instant: new Date(nowMs), timezone: 0 });
+  return result?.text === text && !result.end ? result.start : undefined;
 }

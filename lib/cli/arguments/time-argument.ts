@@ -13,6 +13,7 @@ const EXPECTED =
 
 const ISO_DAY = /^\d{4}-\d\d-\d\d$/;
 const UNIX_TIME = /^@\d{1,10}(?:\.\d+)?$/;
+const UTC_BEFORE_TIME = / (?:UTC|GMT)( \d\d?:\d\d.*)$/;
 const TIME_OF_DAY = new RegExp(
   [
     // A web server's log has a colon between the year and the hour.
@@ -32,7 +33,7 @@ const TIME_OF_DAY = new RegExp(
  */
 export function parseTime(typed: string, nowMs: number): number {
   if (UNIX_TIME.test(typed)) return Math.floor(Number(`${typed.slice(1)}e3`));
-  const text = typed.replace(/\bnoon\b/i, '12:00');
+  const text = typed.replace(/\bnoon\b/i, '12:00').replace(UTC_BEFORE_TIME, '$1 (UTC)');
   const time = TIME_OF_DAY.exec(text);
   if (time === null) throw new InvalidArgumentError(adviceWithoutTime(text));
   const { offsetMs, name, rest } = splitZone(text.slice(time.index + time[0].length));

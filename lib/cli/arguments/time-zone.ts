@@ -9,10 +9,17 @@ export interface ZoneAndRest {
   readonly rest: string;
 }
 
-/** Go and JavaScript print the name of the zone after the offset. */
-const OFFSET = /(?:^| )(?:UTC|GMT)?([+-])(\d\d)(?::?(\d\d))?(?: [A-Z]{3,5}| \([A-Za-z ]+\))?(?= |$)/;
-const UTC = /(?:^| )(?:Z|UTC|GMT)(?= |$)/i;
+const OFFSET = /(?:^|,? )(?:(?:UTC|GMT) ?)?([+-])(\d\d)(?::?(\d\d))?(?= |$)/i;
+/** "UTC+1" is refused, because POSIX gives its sign the opposite meaning. "UTC+0" leaves no doubt. */
+const UTC = /(?:^|,? )(?:Z|(?:UTC|GMT)(?: ?[+-]0(?::00)?)?)(?= |$)/gi;
 const NAME = / ([A-Z]{2,5})(?= |$)/;
+const ZONE_IN_PARENTHESES = / ?\(([A-Z]{2,5}|ChST|utc|gmt|(?:UTC|GMT)? ?[+-][\d:]+)\)/g;
+/** JavaScript ends a date with the name of its offset, in the user's language. */
+const JAVASCRIPT_COMMENT = /(?<=GMT[+-]\d{4}) \([^()]+\)$/;
+/** Go and mail programs print the zone's name after its offset. Any other word there belongs to the day. */
+const NAME_OF_OFFSET =
+  /^ (?!SAT|SEPT|OCT|LAST)(?:[A-Z]{1,4}T|ChST|UTC|MSK|WIB|WITA|\([A-Za-z ]+ Time\))(?= |$)/;
+const OFFSET_CALLED_UTC = /[+-][0:]*[1-9][\d:]* \((?:UTC|GMT)\)/;
 
 /** Each locale knows only the abbreviations that are common in its country. */
 const NAMING_LOCALES = ['en-US', 'en-GB', 'en-IE', 'en-CA', 'en-AU', 'en-IN', 'en-ZA', 'en-HK', 'ja', 'id'];
@@ -20,11 +27,24 @@ const NAMING_LOCALES = ['en-US', 'en-GB', 'en-IE', 'en-CA', 'en-AU', 'en-IN', 'e
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 
-/** Takes the zone out of the text that follows a time of day. */
-export function splitZone(text: string): ZoneAndRest {
+/**
+ * Takes the zone out of the text that follows a time of day.
+ * @throws InvalidArgumentError if the offset is invalid.
+ */
+export function splitZone(typed: string): ZoneAndRest {
+  if (OFFSET_CALLED_UTC.test(typed)) throw new InvalidArgumentError('Expected UTC or an offset, not both.');
+  const text = typed.replace(JAVASCRIPT_COMMENT, '').replaceAll(ZONE_IN_PARENTHESES, ' $1');
   const offset = OFFSET.exec(text);
-  if (offset !== null) return { offsetMs: offsetMsOf(offset), rest: text.replace(OFFSET, '') };
-  if (UTC.test(text)) return { offsetMs: 0, rest: text.replace(UTC, '') };
+  if (offset !== null) {
+    const after = text.slice(offset.index + offset[0].length).replace(NAME_OF_OFFSET, '');
+    const offsetMs = offsetMsOf(offset);
+    const rest = text.slice(0, offset.index) + after;
+    // The same zone may be given twice, as in Go's "+0300 +03".
+    const second = splitZone(rest);
+    return { offsetMs, rest: second.offsetMs === offsetMs ? second.rest : rest };
+  }
+  const withoutUtc = text.replaceAll(UTC, '');
+  if (withoutUtc !== text) return { offsetMs: 0, rest: withoutUtc };
   const name = NAME.exec(text)?.[1];
   return name === undefined ? { rest: text } : { name, rest: text.replace(NAME, '') };
 }

@@ -13,15 +13,21 @@ export const MOMENT_EXPECTED =
  * Returns a moment parameter, or undefined if it is absent.
  * @throws ShiplogError `bad-request`.
  */
-export function momentIn(query: Query, name: string): RequestedMoment | undefined {
+export function momentIn(query: Pick<Query, 'get'>, name: string): RequestedMoment | undefined {
   const text = query.get(name);
   if (text === undefined) return undefined;
   const position = parsePosition(text);
   if (position !== undefined) return { kind: 'position', position };
   // The plus sign of a time zone arrives as a space unless the client has escaped it.
   const wallMs = parseIsoTime(text.replace(/ (?=\d\d:\d\d$)/, '+'));
-  if (wallMs !== undefined) return { kind: 'time', wallMs };
+  if (wallMs !== undefined && hasRealDay(text)) return { kind: 'time', wallMs };
   const ageMs = parseDuration(/^(.+) ago$/.exec(text)?.[1] ?? '');
   if (typeof ageMs === 'string') throw unexpectedText(name, text, `${MOMENT_EXPECTED}${ageMs}`);
   return { kind: 'age', ageMs: Math.ceil(ageMs) };
+}
+
+/** JavaScript reads February 30 as a day of March, which would send an undo to another day. */
+function hasRealDay(isoTime: string): boolean {
+  const day = isoTime.slice(0, 'YYYY-MM-DD'.length);
+  return new Date(day).toISOString().startsWith(day);
 }
