@@ -107,6 +107,20 @@ tests:
           - exp_labels: { job: shiplog, instance: a, severity: warning }
             exp_annotations: { summary: 'The disk of a will be full within six hours.' }
 
+  # Node a takes one import. Node b takes one every 20 minutes, and will be full.
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_disk_free_bytes{job="shiplog", instance="a"}', values: 30e9x59 30e9-8e8x10 22e9x70 }
+      - { series: 'shiplog_disk_free_bytes{job="shiplog", instance="b"}', values: 30e9x19 27e9x19 24e9x19 21e9x19 18e9x19 15e9x19 }
+    alert_rule_test:
+      - alertname: ShiplogDiskFillingUp
+        eval_time: 90m
+        exp_alerts: &filling
+          - exp_labels: { job: shiplog, instance: b, severity: warning }
+            exp_annotations: { summary: 'The disk of b will be full within six hours.' }
+      - { alertname: ShiplogDiskFillingUp, eval_time: 99m, exp_alerts: *filling }
+      - { alertname: ShiplogDiskFillingUp, eval_time: 110m, exp_alerts: *filling }
+
   - interval: 1m
     input_series:
       - { series: 'shiplog_table_sound{job="shiplog", instance="a"}', values: 1x4 0x5 }
@@ -121,13 +135,22 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'shiplog_certificate_expiry_timestamp_seconds{job="shiplog", instance="a"}', values: 2592300x10 }
+      - { series: 'shiplog_certificate_expiry_timestamp_seconds{job="shiplog", instance="b"}', values: 86400x20 }
+      - { series: 'shiplog_check{job="shiplog", instance="b", check="certificates", verdict="ok"}', values: 1x9 stale }
+      - { series: 'shiplog_check{job="shiplog", instance="b", check="certificates", verdict="failed"}', values: _x10 1x10 }
     alert_rule_test:
       - { alertname: ShiplogCertificateEnding, eval_time: 2m }
       - alertname: ShiplogCertificateEnding
         eval_time: 8m
         exp_alerts:
           - exp_labels: { job: shiplog, instance: a, severity: warning }
-            exp_annotations: { summary: 'The certificate of a ends within 30 days.' }
+            exp_annotations: { summary: 'A certificate of a ends soon. Run shiplog status.' }
+      - alertname: ShiplogCertificateEnding
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: b, severity: warning }
+            exp_annotations: { summary: 'A certificate of b ends soon. Run shiplog status.' }
+      - { alertname: ShiplogCheckFailed, eval_time: 20m }
 
   - interval: 1m
     input_series:

@@ -58,8 +58,18 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is out of step, so its reads may be old.'
 
+      # One import tilts the trend for an hour. So the disk must still be filling: either right now, or in bursts,
+      # which show both in the last half hour and before it.
       - alert: ShiplogDiskFillingUp
-        expr: predict_linear(shiplog_disk_free_bytes[1h], 6 * 3600) < 64 * 2^20
+        expr: >
+          predict_linear(shiplog_disk_free_bytes[1h], 6 * 3600) < 64 * 2^20
+          and (
+            predict_linear(shiplog_disk_free_bytes[5m], 6 * 3600) < 64 * 2^20
+            or (
+              predict_linear(shiplog_disk_free_bytes[30m], 6 * 3600) < 64 * 2^20
+              and predict_linear(shiplog_disk_free_bytes[1h] offset 30m, 6 * 3600) < 64 * 2^20
+            )
+          )
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -107,12 +117,18 @@ groups:
         annotations:
           summary: 'The primary {{ $labels.instance }} has no archive, but its cluster had one. Set archive on every node.'
 
+      # The node's check applies certificateMargin. The 30 days are for releases without that check.
       - alert: ShiplogCertificateEnding
-        expr: shiplog_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        expr: >
+          group without (check, verdict) (shiplog_check{check="certificates", verdict="failed"} == 1)
+          or (
+            shiplog_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+            unless on (job, instance) shiplog_check{check="certificates"}
+          )
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'The certificate of {{ $labels.instance }} ends within 30 days.'
+          summary: 'A certificate of {{ $labels.instance }} ends soon. Run shiplog status.'
 
       - alert: ShiplogSalvageWaiting
         expr: shiplog_salvage_files > 0
@@ -123,7 +139,7 @@ groups:
 
       # The checks that are left out have alerts of their own.
       - alert: ShiplogCheckFailed
-        expr: shiplog_check{verdict="failed", check!~"failover|arbiter|table|salvage|versions"} == 1
+        expr: shiplog_check{verdict="failed", check!~"failover|arbiter|table|salvage|versions|certificates"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
