@@ -1,13 +1,15 @@
 import type { Command } from 'commander';
 import { openConfiguredArbiter } from '../../server/arbiter/configured-arbiter.ts';
+import { readConfigFile } from '../../server/config/config-file.ts';
 import { IGNORED_VARIABLES_MESSAGE, loadConfig } from '../../server/config/load.ts';
 import { OPTION_NAMES, isLive, urlOf } from '../../server/config/schema.ts';
 import { expiryOf, isForUrl, namesInCertificate, readTls } from '../../server/config/tls-files.ts';
 import { EXPIRY_NOTICE_DAYS, daysUntil } from '../../server/config/tls-reloader.ts';
-import { countScopes, describeScopes, readTokens } from '../../server/config/token-file.ts';
+import { countScopes, describeScopes, parseTokens, tokenWarnings } from '../../server/config/token-file.ts';
 import { refusalOf } from '../../server/config/trial-handshake.ts';
 import type { TlsCredentials, TlsIdentity } from '../../env/network/tls-credentials.ts';
 import { CertificateGuard } from '../../http/access/certificate-guard.ts';
+import type { AccessToken } from '../../protocol/access-token.ts';
 import type { CommandContext } from '../command-context.ts';
 import { JSON_OPTION } from '../arguments/common-options.ts';
 import { addConfigFlags, configInput, shownValue } from '../arguments/config-flags.ts';
@@ -42,9 +44,7 @@ Exit code 78: the configuration is wrong, or other nodes will refuse the certifi
       );
       const { values, sources, ignoredVariables } = await loadConfig(context.environment.disk, input);
       const tokens =
-        values.tokenFile === undefined
-          ? undefined
-          : await readTokens(context.environment.disk, values.tokenFile);
+        values.tokenFile === undefined ? undefined : await checkTokens(context, values.tokenFile);
       const tls = await readTls(context.environment.disk, values);
       // Opening the arbiter checks its credentials and certificates, and sends no request.
       const arbiter = await openConfiguredArbiter(values, context.environment, context.variables);
@@ -93,6 +93,17 @@ Exit code 78: the configuration is wrong, or other nodes will refuse the certifi
       if (refusal === undefined) context.terminal.success(`${input.file ?? 'the configuration'} is right`);
       else context.terminal.fail(refusal);
     });
+}
+
+/** Reads a token file, and warns of its likely mistakes. */
+async function checkTokens(
+  { environment, terminal }: CommandContext,
+  file: string,
+): Promise<readonly AccessToken[]> {
+  const text = await readConfigFile(environment.disk, file);
+  const tokens = parseTokens(file, text);
+  for (const warning of tokenWarnings(file, text)) terminal.warn(warning);
+  return tokens;
 }
 
 /** Returns why other nodes would refuse this node's certificate, or undefined if they would accept it. */

@@ -6,8 +6,10 @@ import {
   NAME_EXPECTED,
   PREFIX_EXPECTED,
   QUOTA_EXPECTED,
+  formatTerms,
   isPrefix,
   isTokenName,
+  likelyMistakesIn,
   mayHaveQuota,
   parseQuota,
 } from '../../server/config/token-terms.ts';
@@ -66,6 +68,7 @@ A client's file holds one of these lines, or the token alone. A node takes up a 
       if (quotaBytes !== undefined && !scopes.every((scope) => mayHaveQuota(scope, terms))) {
         throw new ShiplogError('bad-flag', '--quota needs the scope client-write, --name and --prefix');
       }
+      for (const mistake of likelyMistakesIn(formatTerms(terms))) terminal.warn(`the new line ${mistake}`);
       for (const scope of scopes) {
         terminal.write(`${formatToken(newToken(scope, environment.random, terms))}\n`);
       }

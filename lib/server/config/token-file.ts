@@ -19,7 +19,7 @@ import { contentLines, wordsOf } from '../../base/typed-text.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { Random } from '../../env/random.ts';
 import { readConfigFile } from './config-file.ts';
-import { type TokenTerms, formatTerms, parseTerms } from './token-terms.ts';
+import { type TokenTerms, formatTerms, likelyMistakesIn, parseTerms } from './token-terms.ts';
 
 /** A secret must be valid in a Bearer header (RFC 6750), and too long to guess. */
 const SECRET = /^(?=.{32,256}$)[\w.~+/-]+=*$/;
@@ -77,6 +77,13 @@ export function parseClientToken(file: string, text: string): string {
   if (lines.length === 1 && only!.words.length === 1 && SECRET.test(only!.words[0]!)) return only!.words[0]!;
   const tokens = parseTokens(file, text);
   return (tokens.find(({ scope }) => scope === 'admin') ?? tokens[0]!).secret;
+}
+
+/** Returns a warning for each likely mistake in the text of a valid token file. */
+export function tokenWarnings(file: string, text: string): readonly string[] {
+  return linesOf(text).flatMap(({ number, words }) =>
+    likelyMistakesIn(words).map((mistake) => `${file}: line ${number} ${mistake}`),
+  );
 }
 
 export function countScopes(tokens: readonly AccessToken[]): Readonly<Record<string, number>> {

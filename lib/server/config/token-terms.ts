@@ -12,6 +12,24 @@ export const QUOTA_EXPECTED = 'a size above 0 in B, KiB, MiB or GiB, such as 10G
 /** A prefix has these characters percent-encoded. Clients take a # for the start of a comment. */
 const ESCAPED = /[\s\p{C}%#]/gu;
 
+/** These forms are valid, but seldom mean what their author wants. */
+const LIKELY_MISTAKES = [
+  [
+    /^prefix=.*\*/,
+    'has a * in a prefix, where it is no wildcard: remove it, or write %2A if the keys have it',
+  ],
+  [
+    /^prefix=["'`‘“„]/,
+    'has a prefix that covers only keys which begin with a quotation mark: remove the quotes',
+  ],
+  [
+    /^prefix=.*[,;]/,
+    'has a comma or semicolon in a prefix, where it separates nothing: give each prefix on its own, ' +
+      'or write %2C or %3B if the keys have it',
+  ],
+  [/^quota=[\d.]+$/, 'has a quota without a unit, which means bytes: add B, KiB, MiB or GiB'],
+] as const;
+
 export function isTokenName(text: string): boolean {
   return /^[\w.@-]{1,64}$/.test(text);
 }
@@ -70,6 +88,11 @@ export function parseTerms(
   if (!mayHaveQuota(scope, terms)) fail('has a quota, which needs client-write, a name and a prefix');
   const quotaBytes = parseQuota(quotas[0]!) ?? fail(`has an invalid quota, expected ${QUOTA_EXPECTED}`);
   return { ...terms, quotaBytes };
+}
+
+/** Describes the likely mistakes in the words of one token, without quoting them. */
+export function likelyMistakesIn(words: readonly string[]): readonly string[] {
+  return LIKELY_MISTAKES.filter(([form]) => words.some((word) => form.test(word))).map(([, text]) => text);
 }
 
 function decodePrefix(text: string): string | undefined {

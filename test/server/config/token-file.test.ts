@@ -13,6 +13,7 @@ import {
   parseClientToken,
   parseTokens,
   readTokens,
+  tokenWarnings,
 } from '../../../lib/server/config/token-file.ts';
 import { createTokenReloader } from '../../../lib/server/config/token-reloader.ts';
 import type { FileReloader } from '../../../lib/server/config/file-reloader.ts';
@@ -32,6 +33,28 @@ describe('the file of access tokens', () => {
       { scope: 'client-read', secret: TWO },
       { scope: 'client-read', secret: ONE },
     ]);
+  });
+
+  for (const [terms, warning] of [
+    ['prefix=shop/*', 'no wildcard'],
+    ['prefix="shop/"', 'quotation mark'],
+    ['prefix=“shop/”', 'quotation mark'],
+    ['prefix=shop/,shared/', 'separates nothing'],
+    ['prefix=shop/ quota=10', 'means bytes'],
+  ] as const) {
+    it(`accepts ${terms} with a warning`, () => {
+      const text = `# ours\nclient-write name=shop ${terms} ${ONE}`;
+      expect(parseTokens('t', text)).to.have.length(1);
+      expect(tokenWarnings('t', text).join())
+        .to.include('t: line 2 ')
+        .and.include(warning)
+        .and.not.include(ONE);
+    });
+  }
+
+  it('does not warn of plain terms, or of characters that are percent-encoded', () => {
+    const text = `client-write name=shop prefix=shop/ prefix=%22a%2C%2A quota=10B ${ONE}`;
+    expect(tokenWarnings('t', text)).to.deep.equal([]);
   });
 
   it('reads what it makes, and makes another one each time', () => {
