@@ -50,8 +50,8 @@ export class RedisSource {
   async *#groupsOfServer(): AsyncGenerator<readonly RedisEntry[], void> {
     const { address, notices } = this.#options;
     this.#keyCount = await this.#countKeys([address]);
+    await this.#noteOtherDatabases([address]);
     const connection = await this.#open(address);
-    await this.#noteOtherDatabases(connection);
     const roleBefore = await readRole(connection);
     yield* this.#scan(connection, address);
     this.#close(connection);
@@ -74,6 +74,7 @@ export class RedisSource {
     const servers = primariesOf(slots);
     // This pass also finds an unreachable shard before any key is written.
     this.#keyCount = await this.#countKeys(servers);
+    await this.#noteOtherDatabases(servers);
     const unservedCount = countUnservedSlots(slots);
     if (unservedCount > 0) notices.add('not read, no shard serves them', counted(unservedCount, 'slot'));
     for (const server of servers) {
@@ -140,18 +141,24 @@ export class RedisSource {
   }
 
   /** Tells a user who has named no database that there are keys beyond database 0. */
-  async #noteOtherDatabases(connection: RedisConnection): Promise<void> {
+  async #noteOtherDatabases(servers: readonly RedisServer[]): Promise<void> {
     const { address, notices } = this.#options;
     if (address.database !== undefined) return;
-    const info = await connection.tryCall(['INFO', 'keyspace']);
-    if (!Buffer.isBuffer(info)) {
-      notices.add('only database 0 was read, and others may have keys', 'the server refuses INFO');
-      return;
+    const keyCounts = new Map<string, number>();
+    for (const server of servers) {
+      const info = await this.#ask(server, (connection) => connection.tryCall(['INFO', 'keyspace']));
+      if (!Buffer.isBuffer(info)) {
+        notices.add('only database 0 was read, and others may have keys', 'the server refuses INFO');
+        return;
+      }
+      for (const [, database, count] of info.toString().matchAll(/^db([1-9]\d*):keys=(\d+)/gm)) {
+        keyCounts.set(database!, (keyCounts.get(database!) ?? 0) + Number(count));
+      }
     }
-    for (const [, database, count] of info.toString().matchAll(/^db([1-9]\d*):keys=(\d+)/gm)) {
+    for (const [database, count] of keyCounts) {
       notices.add(
         'other databases were not read; to import one, end the URL with its number',
-        `/${database} (${counted(Number(count), 'key')})`,
+        `/${database} (${counted(count, 'key')})`,
       );
     }
   }

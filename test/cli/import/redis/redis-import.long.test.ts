@@ -288,6 +288,19 @@ describe('shiplog import redis://…', () => {
     expect((await runImport([shard.url])).stderr).to.include('no shard serves them: 3 slots');
   });
 
+  it('names the other databases of a Valkey cluster, and imports the one in the URL', async function () {
+    requires(this, 'valkey-server');
+    const flags = ['--cluster-enabled', 'yes', '--cluster-port', String(await freePort())];
+    await using shard = await RedisServer.start([...flags, '--cluster-databases', '2'], 'valkey-server');
+    await shard.client.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383);
+    await eventually(async () => (await shard.client.cluster('INFO')).includes('cluster_state:ok'));
+    await shard.client.select(1);
+    await shard.client.set('a', '1');
+    expect((await runImport([shard.url])).stderr).to.include('end the URL with its number: /1 (1 key)');
+    expect((await runImport([`${shard.url}/1`])).stderr).not.to.include('other databases');
+    expect(await storedKeys()).to.deep.equal(['a']);
+  });
+
   it('warns of a source that evicts keys, which takes both a policy and a limit', async () => {
     await using cache = await RedisServer.start(['--maxmemory-policy', 'allkeys-lru']);
     expect((await runImport([cache.url])).stderr).not.to.include('evicts');
