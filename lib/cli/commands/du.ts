@@ -3,7 +3,6 @@ import { counted } from '../../base/counted.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { readableBytes } from '../../base/readable-units.ts';
-import { printable } from '../../env/observe/printable.ts';
 import type { Usage, UsageDocument } from '../../protocol/usage-document.ts';
 import {
   CA_OPTION,
@@ -54,8 +53,7 @@ A size is that of keys and values; on disk, indexes and the log come on top. "no
       warnOfUrlAsPrefix(terminal, { prefix, url });
       const client = clientOf(context, url);
       const usage = await client.usage({ prefix: prefix ?? '', delimiter, limit }).catch(explainOldNode);
-      // JSON.stringify leaves some characters in keys that control a terminal.
-      if (json === true) terminal.write(`${printable(JSON.stringify(usage))}\n`);
+      if (json === true) terminal.json(usage);
       else printUsage(terminal, usage);
     });
 }

@@ -29,6 +29,7 @@ import { type ClientFiles, commandLine, commandLineWithKey, flagsOf } from '../t
 import { previewValue } from '../terminal/describe-value.ts';
 import { localTime } from '../terminal/local-time.ts';
 import { writeResults } from '../terminal/write-results.ts';
+import { printableJson } from '../terminal/printable-json.ts';
 
 interface HistoryFlags extends ClientFiles {
   readonly limit: number;
@@ -112,7 +113,7 @@ async function showHistory(
 }
 
 async function* asJsonLines(entries: AsyncIterable<HistoryEntry>): AsyncGenerator<string, void> {
-  for await (const entry of entries) yield `${JSON.stringify(entry)}\n`;
+  for await (const entry of entries) yield `${printableJson(entry)}\n`;
 }
 
 function rowOf(entry: HistoryEntry): readonly string[] {

@@ -21,6 +21,7 @@ import type { ClientFiles } from '../terminal/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import { writeResults } from '../terminal/write-results.ts';
 import { undoCommand } from '../undo/undo-command.ts';
+import { printableJson } from '../terminal/printable-json.ts';
 
 interface KeysCommandOptions extends KeysRange, ClientFiles {
   readonly url?: string;
@@ -163,7 +164,7 @@ async function* linesOf(
       .map((entry) =>
         json !== true
           ? `${show(entry.key)}\n`
-          : `${JSON.stringify('isFolded' in entry ? { prefix: entry.key } : entry)}\n`,
+          : `${printableJson('isFolded' in entry ? { prefix: entry.key } : entry)}\n`,
       )
       .join('');
     left -= entries.length;

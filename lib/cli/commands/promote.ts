@@ -28,6 +28,7 @@ import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 import type { StepBar } from '../terminal/step-bar.ts';
+import { printableJson } from '../terminal/printable-json.ts';
 
 interface PromoteFlags extends ClientFiles {
   readonly yes?: boolean;
@@ -261,7 +262,7 @@ class JsonView implements PromotionView {
   }
 
   show(event: PromoteEvent): void {
-    this.#context.terminal.write(`${JSON.stringify(event)}\n`);
+    this.#context.terminal.write(`${printableJson(event)}\n`);
   }
 
   refuse(refusal: PromotionRefusal): void {

@@ -21,6 +21,7 @@ import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
 import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { previewValue } from '../terminal/describe-value.ts';
 import { writeResults } from '../terminal/write-results.ts';
+import { printableJson } from '../terminal/printable-json.ts';
 
 interface WatchFlags {
   readonly url?: string;
@@ -91,7 +92,7 @@ async function* linesOf(
 }
 
 function jsonOf({ key, value, ...others }: Change<Uint8Array>): string {
-  return JSON.stringify({ key, ...(value && valueDocumentOf(valueOf(Buffer.from(value)))), ...others });
+  return printableJson({ key, ...(value && valueDocumentOf(valueOf(Buffer.from(value)))), ...others });
 }
 
 function lineOf(change: Change<Uint8Array>): string {

@@ -11,6 +11,7 @@ import type { Mark } from '../../storage/wal/mark.ts';
 import type { Segment } from '../../storage/wal/segment.ts';
 import { describeValue } from '../terminal/describe-value.ts';
 import type { Terminal } from '../terminal/terminal.ts';
+import { printableJson } from '../terminal/printable-json.ts';
 
 export interface LogPrinterOptions {
   readonly asJson: boolean;
@@ -183,7 +184,7 @@ export class LogPrinter {
 
   #line(document: Readonly<Record<string, unknown>>, columns: readonly string[]): void {
     this.#terminal.write(
-      this.#options.asJson ? `${JSON.stringify(document)}\n` : `${columns.map(printable).join('\t')}\n`,
+      this.#options.asJson ? `${printableJson(document)}\n` : `${columns.map(printable).join('\t')}\n`,
     );
   }
 }

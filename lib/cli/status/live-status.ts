@@ -11,6 +11,7 @@ import { remarksOnChecks } from './check-remarks.ts';
 import type { NodeAnswer, StatusSurvey } from './status-survey.ts';
 import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
 import { readableDuration } from '../../base/readable-units.ts';
+import { printableJson } from '../terminal/printable-json.ts';
 
 export interface LiveStatusOptions {
   readonly survey: StatusSurvey;
@@ -115,7 +116,7 @@ export class LiveStatus {
   }
 
   #printJson(nodes: readonly NodeAnswer[]): void {
-    this.#context.terminal.write(`${JSON.stringify({ time: this.#time(), nodes })}\n`);
+    this.#context.terminal.write(`${printableJson({ time: this.#time(), nodes })}\n`);
   }
 
   #time(): string {

@@ -11,6 +11,7 @@ import { printable } from '../../env/observe/printable.ts';
 import { ActivityLine } from './activity-line.ts';
 import { newBar } from './drawing.ts';
 import { fittedTable } from './fitted-table.ts';
+import { printableJson } from './printable-json.ts';
 import { StepBar } from './step-bar.ts';
 import { wrapLines, wrapParagraphs } from './word-wrap.ts';
 import { readableBytes, readableDuration } from '../../base/readable-units.ts';
@@ -64,7 +65,7 @@ export class Terminal {
 
   /** Prints a result as one JSON document and a newline. */
   json(value: unknown): void {
-    this.write(`${JSON.stringify(value, null, this.isInteractive ? 2 : 0)}\n`);
+    this.write(`${printableJson(value, this.isInteractive ? 2 : 0)}\n`);
   }
 
   /** Prints a table. If the output is not a terminal, the heading and the rows are tab-separated lines. */

@@ -25,6 +25,16 @@ describe('Terminal', () => {
     return { terminal, said };
   }
 
+  it('escapes control characters in JSON, which keeps its meaning', () => {
+    const value = { key: 'é\u009b\u202e\n' };
+    for (const isTTY of [true, false]) {
+      const { terminal, said } = terminalOf(isTTY);
+      terminal.json(value);
+      expect(said.stdout).to.include('"é\\u009b\\u202e\\n"');
+      expect(JSON.parse(said.stdout)).to.deep.equal(value);
+    }
+  });
+
   describe('with 30 columns', () => {
     function print(use: (terminal: Terminal) => void, isTTY = true): string {
       let said = '';
