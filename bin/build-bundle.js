@@ -19,6 +19,16 @@ const ROOT = resolve(import.meta.dirname, '..');
 const PLATFORM = `linux-${process.arch}`;
 const NAME = `shiplog-${manifest.version}-${PLATFORM}`;
 
+/**
+ * These packages are published without the licence that their repository has.
+ * @type {Readonly<Record<string, string>>}
+ */
+const MISSING_LICENSES = {
+  'node_modules/@aws-sdk/credential-provider-http': 'node_modules/@aws-sdk/core/LICENSE',
+  'node_modules/@aws-sdk/nested-clients': 'node_modules/@aws-sdk/core/LICENSE',
+  'node_modules/koa-compose': 'bin/licenses/koa-compose.txt',
+};
+
 const options = program
   .name('npm run bundle --')
   .option('--out <directory>', 'where to write the archive', '.')
@@ -50,7 +60,22 @@ function addDependencies(bundle) {
     if (path === '' || 'dev' in entry || 'devOptional' in entry) continue;
     requireVersion(path, entry.version);
     fs.cpSync(join(ROOT, path), join(bundle, path), { recursive: true, filter: isNeeded });
+    ensureLicense(bundle, path);
   }
+}
+
+/**
+ * The bundle redistributes each package, so it has to include the text of its licence.
+ * @param {string} bundle
+ * @param {string} path the folder of a package in the bundle.
+ */
+function ensureLicense(bundle, path) {
+  if (fs.readdirSync(join(bundle, path)).some((name) => /^(licen[cs]e|copying)/i.test(name))) return;
+  const source = MISSING_LICENSES[path];
+  if (source === undefined) {
+    throw new Error(`${path} has no licence file: add one to MISSING_LICENSES in bin/build-bundle.js`);
+  }
+  fs.copyFileSync(join(ROOT, source), join(bundle, path, 'LICENSE'));
 }
 
 /**

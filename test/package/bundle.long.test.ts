@@ -59,6 +59,14 @@ describe('the bundle', function () {
     );
   });
 
+  it('has the licences of packages that are published without one', async () => {
+    const licenseOf = (name: string): Promise<string> =>
+      readFile(join(bundle, 'node_modules', name, 'LICENSE'), 'utf8');
+    expect(await licenseOf('koa-compose')).to.contain('MIT License');
+    expect(await licenseOf('@aws-sdk/nested-clients')).to.contain('Apache License');
+    expect(await licenseOf('@aws-sdk/credential-provider-http')).to.contain('Apache License');
+  });
+
   it('runs a pair, the console and the gateway with Lua, without Node.js on the PATH', async () => {
     const environment = { PATH: programs, HOME: directory };
     await withCluster({ launcher, cwd: directory, environment }, async (primary, replica) => {
