@@ -2,18 +2,19 @@
 # Installs and starts the Redis gateway. Run it as root on an application's machine, in the folder `client` of
 # `shiplog init`:
 #
-#   sh install-gateway.sh [--use-package]
+#   sh install-gateway.sh [--use-package | --uninstall]
 #
 # A later run reloads a new token, CA or list of nodes. It restarts the gateway for a newer package or unit, and goes
 # back if the gateway then fails.
 set -eu
 CDPATH='' cd -- "$(dirname -- "$0")"
 . ./program.sh
+. ./removal.sh
 
 case $* in
-  '') use_package=no ;;
+  '' | --uninstall) use_package=no ;;
   --use-package) use_package=yes ;;
-  *) fail "expected no argument, or --use-package" ;;
+  *) fail "expected no argument, or --use-package or --uninstall" ;;
 esac
 unit=shiplog-redis
 target=/etc/shiplog-client
@@ -25,7 +26,7 @@ has_changed() {
 
 # A drop-in can give the gateway another address, for instance because Redis has port 6379.
 has_own_address() {
-  grep -qsE '^[^#;]*--(host|port|socket)[ =]' /etc/systemd/system/$unit.service.d/*.conf
+  grep -qsE '^[^#;]*--(host|port|socket)[ =]' $units/$unit.service.d/*.conf
 }
 
 # A drop-in can also name other files than the copies that a reload renews.
@@ -33,7 +34,7 @@ can_reload() {
   grep -qsF /run/shiplog-gateway/urls "/proc/$(main_pid)/cmdline"
 }
 
-# A reload can't fail, so the nodes are asked first. A cluster that is away is no obstacle.
+# A reload does not try the token, so the nodes are asked first. A cluster that is away is no obstacle.
 check_token() {
   if as_unit "$program" get redis/0/ --url "$(cat urls)" --token-file write.token --ca-file ca.pem 2>&1 |
     grep -q 'does not know the access token'; then
@@ -43,8 +44,9 @@ check_token() {
 
 copy_files() {
   [ -e $target ] || mkdir -m 700 $target
-  # cp leaves an existing file its owner and mode, by which the application may read it, too.
-  for file in $changed; do cp "$file" $target; done
+  # A file keeps its owner and mode, by which the application may read it, too.
+  for file in $changed; do overwrite_file "$file" "$target/$file"; done
+  sync $target
 }
 
 remove_socket() {
@@ -60,6 +62,10 @@ before_old_start() {
 }
 
 begin
+if [ "$*" = --uninstall ]; then
+  uninstall_gateway
+  exit
+fi
 need systemd-sysusers
 had_socket=no
 if systemctl is-active --quiet $unit.socket; then had_socket=yes; fi
@@ -70,8 +76,10 @@ for file in $files; do
   cmp -s "$file" "$target/$file" || changed="$changed $file"
 done
 choose_program
+asked_at_s=$(date +%s)
 as_unit "$program" redis --help | grep -q -e --url-file ||
   fail "this folder's unit needs a newer Shiplog than $(as_unit "$program" --version): run 'shiplog init --package FILE'"
+program_start_s=$(($(date +%s) - asked_at_s))
 
 if systemctl is-active --quiet $unit; then
   if ! runs_other_program && ! has_changed $unit.service && ! has_changed $unit.socket; then
@@ -81,12 +89,12 @@ if systemctl is-active --quiet $unit; then
     elif can_reload; then
       check_token
       copy_files
-      systemctl reload $unit
+      systemctl reload $unit || fail "$unit has refused its files: see 'journalctl -u $unit'"
       echo "$unit has reloaded its files."
       exit
     fi
   fi
-  begin_trial $target/*
+  begin_trial $target/$unit.service $target/*
 fi
 install_program
 copy_files
@@ -102,11 +110,13 @@ elif [ $had_socket = no ] || has_changed $unit.socket; then
   systemctl stop $unit
   systemctl start $unit.socket || fail "the gateway's port is taken, perhaps by Redis: see 'journalctl -u $unit.socket'"
 fi
+sync_installation
 systemctl restart $unit
 
 # The gateway does not report to systemd. It ends soon after its start if its token is refused or its port is taken.
+# On a slow machine, that takes longer.
 pid=$(main_pid)
-sleep 5
+sleep $((5 + 3 * program_start_s))
 systemctl is-active --quiet $unit && [ "$(main_pid)" = "$pid" ] || fail "$unit did not start: see 'journalctl -u $unit'"
 end_trial
 echo "$unit runs."

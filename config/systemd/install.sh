@@ -1,25 +1,34 @@
 #!/bin/sh
 # Installs and starts the node that `shiplog init` has prepared in this folder. Run it as root on that node's machine:
 #
-#   sh install.sh [--replace] [--use-package] [--wait SECONDS]
+#   sh install.sh [--replace] [--use-package] [--wait SECONDS] [--uninstall]
 #
 # A later run installs what `shiplog init` has changed since. Only a newer package restarts the node: the script waits
-# until the cluster is ready, lets a primary hand over, and goes back to the old version if the new one does not start.
+# for its turn and a ready cluster, lets a primary hand over, and goes back if the new version does not start.
 #
 #   --replace       also overwrites the key, and the configuration, tokens and credentials that were changed here
 #   --use-package   installs the package even if it is not newer
-#   --wait          limits each wait for the cluster (default: 120)
+#   --wait          limits each wait for the cluster (default: 120, or 10 with --uninstall)
+#   --uninstall     stops the node, and removes all but its data
 set -eu
 CDPATH='' cd -- "$(dirname -- "$0")"
 . ./program.sh
+. ./removal.sh
+
+# All nodes of a machine use the same copy of these.
+shared_files='ca.pem tokens aws-credentials bucket-ca.pem
+  arbiter-credentials arbiter-ca.pem arbiter.client.pem arbiter.client.key'
 
 main() {
   read_arguments "$@"
   begin
   read_folder
-
-  need systemd-sysusers runuser
   check_identity
+  if [ $uninstall = yes ]; then uninstall_node; else install_node; fi
+}
+
+install_node() {
+  need systemd-sysusers runuser
   check_restore
   choose_files
   choose_program
@@ -34,20 +43,24 @@ main() {
 }
 
 read_arguments() {
-  replace=no use_package=no wait_s=120
+  replace=no use_package=no uninstall=no wait_s=
   while [ $# -gt 0 ]; do
     case $1 in
       --replace) replace=yes ;;
       --use-package) use_package=yes ;;
+      --uninstall) uninstall=yes ;;
       --wait)
         case ${2-} in '' | *[!0-9]*) fail "expected a number of seconds after --wait" ;; esac
         wait_s=$2
         shift
         ;;
-      *) fail "expected no argument, or --replace, --use-package or --wait SECONDS" ;;
+      *) fail "expected no argument, or --replace, --use-package, --wait SECONDS or --uninstall" ;;
     esac
     shift
   done
+  [ $uninstall = no ] || [ $use_package = no ] || fail "--uninstall does not go with --use-package"
+  # The last node of a cluster waits in vain for a successor.
+  if [ $uninstall = yes ]; then wait_s=${wait_s:-10}; else wait_s=${wait_s:-120}; fi
 }
 
 read_folder() {
@@ -60,13 +73,18 @@ read_folder() {
   unit=shiplog@$name
   configuration=/etc/shiplog/$name.json
   installed_changes=/etc/shiplog/$name.changes
-  drop_in=/etc/systemd/system/$unit.service.d/init.conf
+  drop_in=$units/$unit.service.d/init.conf
   archive=$(sed -n 's/^ReadWritePaths=-//p' init.conf)
 }
 
-# Returns true if the machine has the file with another content, and may not lose it.
+# Prints the text of the option $2 in the configuration file $1.
+option_in() {
+  sed -n "s/^ *\"$2\": *\"\([^\"]*\)\".*/\1/p" "$1"
+}
+
+# Returns true if the machine has the file with another content, and may not lose it. An empty file is no loss.
 differs() {
-  [ "$replace" = no ] && [ -e "/etc/shiplog/$1" ] && ! cmp -s "$1" "/etc/shiplog/$1"
+  [ "$replace" = no ] && [ -s "/etc/shiplog/$1" ] && ! cmp -s "$1" "/etc/shiplog/$1"
 }
 
 check_identity() {
@@ -80,8 +98,8 @@ check_identity() {
 # A folder from `shiplog init --restore` has to replace the configuration of an earlier installation.
 check_restore() {
   restores=no outdated=
-  restored_id=$(sed -n 's/^ *"newClusterId": "\(.*\)".*/\1/p' "$name.json")
-  data=$(sed -n 's/^ *"dataDir": "\(.*\)".*/\1/p' "$name.json")
+  restored_id=$(option_in "$name.json" newClusterId)
+  data=$(option_in "$name.json" dataDir)
   if [ -z "$restored_id" ] || grep -qs "$restored_id" "$data/CURRENT"; then return; fi
   [ ! -e "$data/CURRENT" ] ||
     fail "this folder restores a cluster, but $data holds the data of another one. To give that up, run" \
@@ -103,8 +121,7 @@ prepare_restore() {
 # `shiplog init`, with the checksum of the content before. So a file with such a checksum holds no edit of the operator.
 choose_files() {
   files=
-  for file in ca.pem "$name.key" "$name.pem" "$name.json" tokens aws-credentials bucket-ca.pem \
-    arbiter-credentials arbiter-ca.pem arbiter.client.pem arbiter.client.key; do
+  for file in $shared_files "$name.key" "$name.pem" "$name.json"; do
     [ -e "$file" ] || continue
     if [ "$file" != "$name.pem" ] && [ "$file" != "$outdated" ] && differs "$file"; then
       if ! has_new_changes " $file required"; then
@@ -126,7 +143,8 @@ has_new_changes() {
 
 record_changes() {
   [ $replace = no ] || rm -f "$installed_changes"
-  if has_new_changes ''; then install -m 600 changes "$installed_changes"; fi
+  if has_new_changes ''; then install_file changes "$installed_changes" -m 600; fi
+  sync /etc/shiplog
 }
 
 has_account() {
@@ -161,13 +179,18 @@ upgrade() {
   "$guide" init --before-restart "$configuration" --wait "$wait_s" ||
     fail "nothing was installed. To upgrade although writes may fail, run 'systemctl stop $unit' first"
 
-  begin_trial /etc/shiplog/* /etc/systemd/system/shiplog@.service "$drop_in"
+  after_old_start() {
+    # The link is back, and the staged program may have moved to its release.
+    if is_older "$version" "$installed" || [ ! -e "$release" ]; then guide=$home/bin/shiplog; else guide=$release/bin/shiplog; fi
+    end_turn "$guide"
+  }
+  begin_trial $units/shiplog@.service /etc/shiplog/* "$drop_in"
   systemctl stop "$unit"
   install_all
   systemctl start "$unit" || fail "$unit did not start: see 'journalctl -u $unit'"
   pid=$(main_pid)
   if is_older "$version" "$installed"; then guide=$previous/bin/shiplog; else guide=$program; fi
-  if "$guide" init --after-restart "$configuration" --wait "$wait_s"; then is_ready=yes; else is_ready=no; fi
+  if end_turn "$guide"; then is_ready=yes; else is_ready=no; fi
   systemctl is-active --quiet "$unit" && [ "$(main_pid)" = "$pid" ] ||
     fail "$unit ended after its start: see 'journalctl -u $unit'"
   end_trial
@@ -175,16 +198,21 @@ upgrade() {
   echo "$unit runs Shiplog ${version:-from $home}, and is ready."
 }
 
+# Lets the program $1 wait until the cluster is ready, and then allow the next machine to restart its node.
+end_turn() {
+  "$1" init --after-restart "$configuration" --wait "$wait_s"
+}
+
 install_and_start() {
   if cmp -s init.conf "$drop_in"; then needs_restart=no; else needs_restart=yes; fi
-  if [ -n "$release" ] && [ -n "$installed" ] && [ -e "$drop_in" ]; then
-    begin_trial /etc/shiplog/* /etc/systemd/system/shiplog@.service "$drop_in"
+  if changes_program_of_stopped_unit; then
+    begin_trial $units/shiplog@.service /etc/shiplog/* "$drop_in"
     # The unit is not active, but it may be starting.
     systemctl stop "$unit"
   fi
   install_all
   if systemctl is-active --quiet "$unit"; then
-    systemctl reload "$unit"
+    systemctl reload "$unit" || fail "$unit has refused its files: see 'journalctl -u $unit'"
     echo "$unit has read its files again."
     [ $needs_restart = no ] || echo "Its unit has changed, which takes a restart: systemctl restart $unit"
   elif systemctl start "$unit"; then
@@ -197,29 +225,37 @@ install_and_start() {
   end_trial
 }
 
+changes_program_of_stopped_unit() {
+  if [ -e "$(pin_file)" ]; then
+    ! systemctl is-active --quiet "$unit"
+  else
+    [ -n "$release" ] && [ -n "$installed" ] && [ -e "$drop_in" ]
+  fi
+}
+
 install_all() {
   install_program
-  install -D -m 644 shiplog.sysusers.conf /usr/lib/sysusers.d/shiplog.conf
+  install_file shiplog.sysusers.conf /usr/lib/sysusers.d/shiplog.conf -m 644
   systemd-sysusers shiplog.conf
+  # The account is on the disk before any file that belongs to it.
+  sync -f /etc
   if [ $account = root ]; then
     (cd / && as_unit runuser -u shiplog -- "$program" --version >/dev/null) || fail "the account shiplog can't run $program"
   fi
   if [ -n "$archive" ]; then
-    [ -e "$archive" ] || install -d -m 700 -o shiplog -g shiplog "$archive"
+    if [ ! -e "$archive" ]; then
+      install -d -m 700 -o shiplog -g shiplog "$archive"
+      sync -f "$archive"
+    fi
     check_archive
   fi
 
-  mkdir -p /etc/shiplog
-  # Each file changes in one step, because a running node may read it at any time.
-  for file in $files; do
-    install -m 640 -g shiplog "$file" "/etc/shiplog/$file.new"
-    mv "/etc/shiplog/$file.new" "/etc/shiplog/$file"
-  done
-
-  install -D -m 644 shiplog@.service /etc/systemd/system/shiplog@.service
-  install -D -m 644 init.conf "$drop_in"
+  for file in $files; do install_file "$file" "/etc/shiplog/$file" -m 640 -g shiplog; done
+  install_file shiplog@.service $units/shiplog@.service -m 644
+  install_file init.conf "$drop_in" -m 644
   systemctl daemon-reload
   systemctl enable "$unit"
+  sync_installation
 }
 
 main "$@"

@@ -2,11 +2,17 @@
 #
 # Each package gets a directory in /opt/shiplog-releases, and /opt/shiplog is a link to one of them. A process keeps
 # to the directory that it was started from, so nothing changes under it.
+. ./durable.sh
+
 umask 022
 PATH=$PATH:/usr/sbin:/sbin
 unit_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 home=/opt/shiplog
 releases=/opt/shiplog-releases
+command_link=/usr/local/bin/shiplog
+units=/etc/systemd/system
+# This drop-in holds one unit on an earlier release. It sorts first, so that the operator's own ExecStart= wins.
+pin_name=00-release.conf
 
 fail() {
   echo "install.sh: $*" >&2
@@ -19,10 +25,15 @@ begin() {
   need systemctl flock
   mkdir -p /opt
   exec 9</opt
-  flock -n 9 || fail "another install.sh runs on this machine: wait until it has ended"
+  if ! flock -n 9; then
+    echo "Waiting for another install script on this machine."
+    flock -w 3600 9 || fail "another install script has been running on this machine for an hour"
+  fi
+  # A script that lost power has left its directory behind.
+  rm -rf /opt/.shiplog-install.*
   stage=$(mktemp -d /opt/.shiplog-install.XXXXXX)
   chmod 755 "$stage"
-  on_trial=no previous='' aside=''
+  on_trial=no previous='' aside='' running=''
   trap finish EXIT
   trap 'exit 1' HUP INT PIPE TERM
 }
@@ -30,7 +41,7 @@ begin() {
 finish() {
   set +e
   trap '' HUP INT PIPE TERM
-  [ $on_trial = no ] || roll_back
+  if [ $on_trial = yes ]; then roll_back; else restore_home; fi
   rm -rf "$stage"
 }
 
@@ -109,73 +120,138 @@ stage_npm_package() {
 runs_other_program() {
   [ -n "$release" ] || { [ -L $home ] && [ -e shiplog.tgz ]; } || return 1
   systemctl is-active --quiet "$unit" || return 1
-  [ -n "$release" ] || ! grep -qsF "$(readlink -f $home)/" "/proc/$(main_pid)/cmdline"
+  [ -n "$release" ] || ! runs_from "$(readlink -f $home)" "$(main_pid)"
+}
+
+# Returns true if a process runs the program in the directory $1. $2 is its id, or a pattern of ids.
+runs_from() {
+  # As an argument, the text would be found in grep's own command line. Only `maps` follows a directory that has moved.
+  echo "$1/" | grep -qsFf - /proc/$2/cmdline /proc/$2/maps
 }
 
 main_pid() {
   systemctl show --property MainPID --value "$unit"
 }
 
-# From here until end_trial, any end of the script brings back the old program and the named files.
+pin_file() {
+  echo "$units/$unit.service.d/$pin_name"
+}
+
+# From here until end_trial, any end of the script brings back the old program and the named files. $1 is the unit's file.
 begin_trial() {
+  unit_file=$1
   mkdir -m 700 "$stage/backup"
-  for path; do
-    [ ! -e "$path" ] || printf '%s\n' "${path#/}"
-  done | tar -cf "$stage/backup/files.tar" -C / -T -
+  for path in "$@" "$(pin_file)"; do
+    [ -f "$path" ] || continue
+    mkdir -p "$stage/backup${path%/*}"
+    cp -a "$path" "$stage/backup$path"
+  done
+  pid=$(main_pid)
+  for directory in "$releases"/* "$home".old-*; do
+    if runs_from "$directory" "$pid"; then running=$directory; fi
+  done
   on_trial=yes
 }
 
-# A script redefines this function if roll_back has more to undo than files.
+# A script redefines these two functions if roll_back has more to undo than files.
 before_old_start() {
+  :
+}
+
+after_old_start() {
   :
 }
 
 roll_back() {
   systemctl stop "$unit"
+  restore_home
+  find "$stage/backup" ! -type d -printf '/%P\n' | while read -r path; do
+    cp -aT "$stage/backup$path" "$path.new" && commit_file "$path"
+  done
+  if [ -n "$running" ] && [ "$running" != "$(readlink $home)" ]; then pin_release; fi
+  systemctl daemon-reload
+  before_old_start
+  sync_installation
+  outcome='does not start either'
+  if systemctl start "$unit"; then
+    outcome='runs again'
+    after_old_start
+  fi
+  old_program=$(grep -so '/opt/[^ ]*/bin/shiplog' "$(pin_file)") || old_program=$home/bin/shiplog
+  echo "install.sh: went back to Shiplog $(as_unit "$old_program" --version), which $outcome." >&2
+}
+
+# A failed first installation of a unit needs this too, because the machine's other units share the link.
+restore_home() {
   if [ -n "$aside" ]; then
-    rm -f $home && mv -T "$aside" $home
+    rm -f $home && mv -T "$aside" $home && sync /opt
   elif [ -n "$previous" ]; then
     link_home "$previous"
   fi
-  tar -xf "$stage/backup/files.tar" -C /
-  systemctl daemon-reload
-  before_old_start
-  if systemctl start "$unit"; then outcome='runs again'; else outcome='does not start either'; fi
-  echo "install.sh: went back to Shiplog $(as_unit $home/bin/shiplog --version), which $outcome." >&2
 }
 
-# Removes all releases but the new one, the one before it, and those that a process still runs.
+# Another unit's script has moved the link on, and that unit's data may need the new release. So only $unit goes back.
+pin_release() {
+  {
+    echo '# An upgrade of this unit has failed. The next one removes this file.'
+    printf '[Service]\nExecStart=\n'
+    sed -n "s|^ExecStart=$home/|ExecStart=$running/|p" "$unit_file"
+  } >"$stage/pin"
+  install_file "$stage/pin" "$(pin_file)" -m 644
+  echo "install.sh: $(pin_file) holds $unit on $running until its next upgrade." >&2
+}
+
 end_trial() {
-  on_trial=no
-  [ -n "$previous" ] || return 0
-  [ -z "$aside" ] || echo "The former program is now in $aside."
-  for directory in "$releases"/*; do
-    [ "$directory" != "$release" ] && [ "$directory" != "$previous" ] || continue
-    # As an argument, the pattern would be found in grep's own command line.
-    echo "$directory/" | grep -qsFf - /proc/[0-9]*/cmdline || rm -rf "$directory"
+  former=$previous former_directory=$aside
+  on_trial=no previous='' aside=''
+  [ -z "$former_directory" ] || echo "The former program is now in $former_directory."
+  [ -z "$former" ] || prune_releases "$release" "$former"
+}
+
+# Removes all releases but the named ones, those that a process still runs, and those that a unit is pinned to.
+prune_releases() {
+  for directory in "$releases"/[0-9a-f]*; do
+    case " $* " in *" $directory "*) continue ;; esac
+    [ -e "$directory" ] || continue
+    if runs_from "$directory" '[0-9]*' || grep -qsF "$directory/" $units/*.d/$pin_name; then continue; fi
+    # A half-removed release must not keep its name, under which it would count as complete.
+    rm -rf "$directory.partial"
+    mv -T "$directory" "$directory.partial"
+    sync $releases
+    rm -rf "$directory.partial"
   done
 }
 
 install_program() {
   if [ -n "$release" ]; then
-    mkdir -p $releases
-    [ -e "$release" ] || mv -T "$stage/release" "$release"
-    sync -f "$release"
+    [ -e "$release" ] || store_release
     if [ -L $home ]; then
       previous=$(readlink $home)
     elif [ -e $home ]; then
-      # This directory may be a checkout with files of the operator, so end_trial must not reach it.
-      aside=$(mktemp -d $home.old-XXXX)
-      mv -T $home "$aside"
-      previous=$aside
+      # This directory may be a checkout with files of the operator, so prune_releases must not reach it.
+      directory=$(mktemp -d $home.old-XXXX)
+      mv -T $home "$directory"
+      aside=$directory previous=$directory
     fi
     link_home "$release"
   fi
+  rm -f "$(pin_file)"
   program=$home/bin/shiplog
-  [ -e /usr/local/bin/shiplog ] || ln -sf $program /usr/local/bin/shiplog
+  [ -e $command_link ] || ln -sf $program $command_link
+}
+
+# A release gets its name only when all of it is on the disk.
+store_release() {
+  mkdir -p $releases
+  rm -rf "$release.partial"
+  mv -T "$stage/release" "$release.partial"
+  sync -f $releases
+  mv -T "$release.partial" "$release"
+  sync $releases
 }
 
 link_home() {
   ln -sfn "$1" "$stage/link"
   mv -T "$stage/link" $home
+  sync /opt
 }

@@ -168,6 +168,7 @@ export class NodeReport {
         step.doubt ??
         (this.role === 'primary' && generation.downstream?.membership.isIsolated === true ? 'alone' : null),
       uptimeMs: Math.round(node.environment.clock.monotonicMs() - this.#startedMs),
+      failoverPriority: node.failoverPriority,
       timeMs: engine?.timeOfDay.shownDeadline(engine.table.nowMs()) ?? undefined,
       upstream: this.#upstreamStatus(),
       members: members.all,

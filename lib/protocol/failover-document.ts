@@ -31,6 +31,8 @@ export interface FailoverStatus {
   /** Each `reason` is a sentence for an operator, which names the nodes and the error concerned. */
   readonly obstacles: readonly { readonly kind: FailoverObstacle; readonly reason: string }[];
   readonly isPaused: boolean;
+  /** The id of the node that this primary would hand over to, pause aside. Releases up to 0.28 omit it. */
+  readonly successorId?: string | undefined;
   /**
    * This is present while the node could not do the work of a primary. The kinds are `disk-hung`, `disk-full`,
    * `disk-slow` and `no-arbiter`.

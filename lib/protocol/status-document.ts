@@ -42,6 +42,8 @@ export interface NodeStatus {
   /** Why reads on this node may be stale, or null if the node knows of no such reason. */
   readonly doubt: StepDoubt | null;
   readonly uptimeMs: number;
+  /** The node's option of this name. Releases up to 0.28 omit it. */
+  readonly failoverPriority?: number | undefined;
   /** The time with which the cluster compares deadlines, in ms since 1970. A node without data has none. */
   readonly timeMs?: number | undefined;
   /** The connection to the node that this replica follows. Null on a primary. */

@@ -64,7 +64,11 @@ describe('changes to a cluster that shiplog init has made', function () {
 
     it('upgrades with the primary first, which hands over', async () => {
       await underWrites(async () => {
-        const said = await follow(linesUnder('Upgrade').join('\n'));
+        const printed = (await site.type(linesUnder('Upgrade').join('\n'))).split('\n');
+        const commands = [FIRST, SECOND].flatMap((address) =>
+          printed.filter((line) => line.includes(`root@${address}`)),
+        );
+        const said = await follow(commands.join('\n'));
         expect(said).to.include('node1 hands over to node2').and.include('node2 hands over to node1');
       });
       for (const address of [FIRST, SECOND]) {
@@ -88,6 +92,16 @@ describe('changes to a cluster that shiplog init has made', function () {
       expect(await on(THIRD, mainPid)).to.equal(pid);
     });
 
+    it('uninstalls the gateway', async () => {
+      await on(THIRD, 'sh client/install-gateway.sh --uninstall && sh client/install-gateway.sh --uninstall');
+      expect(
+        await on(
+          THIRD,
+          'find /etc /opt /usr/local/bin -maxdepth 4 -path /opt/checkout -prune -o -name "shiplog*" -print',
+        ),
+      ).to.equal('');
+    });
+
     it('replaces the dead founder by a machine with another address', async () => {
       await underWrites(async () => {
         await site.kill(FIRST);
@@ -99,6 +113,15 @@ describe('changes to a cluster that shiplog init has made', function () {
       expect(await on(SECOND, 'cat /etc/shiplog/node2.json'))
         .to.include(THIRD)
         .and.not.include(FIRST);
+    });
+
+    it('uninstalls the primary, which hands over, and brings it back with its data', async () => {
+      const { nodeId } = await statusOf(SECOND);
+      await underWrites(async () => {
+        expect(await on(SECOND, 'sh node2/install.sh --uninstall 2>&1')).to.include('hands over to node3');
+        await on(SECOND, 'test ! -e /opt/shiplog && sh node2/install.sh');
+      });
+      expect(await statusOf(SECOND)).to.include({ nodeId, role: 'replica' });
     });
 
     it('founds no second cluster when the disks of all nodes are missing', async () => {
@@ -157,10 +180,15 @@ describe('changes to a cluster that shiplog init has made', function () {
       await untilReadyToFailOver();
     });
 
-    it('upgrades the witness, the replica and the primary', async () => {
+    it('upgrades the witness, and then both nodes at once', async () => {
       await makeBundle('99.0.0');
       await underWrites(async () => {
-        expect(await init(`--package ${BUNDLE}`)).to.include('shiplog@witness runs Shiplog 99.0.0');
+        const commands = await site.type(`bin/shiplog init --package ${BUNDLE}`);
+        const nodeInstall = /^ssh .* node\d\/install.sh$/gm;
+        expect(await follow(commands.replace(nodeInstall, ''))).to.include(
+          'shiplog@witness runs Shiplog 99.0.0',
+        );
+        await Promise.all(commands.match(nodeInstall)!.map(follow));
       });
       for (const address of [FIRST, SECOND]) {
         const isRunning = 'readlink /opt/shiplog | grep -qsFf - /proc/[0-9]*/cmdline';

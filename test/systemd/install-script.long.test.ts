@@ -1,5 +1,5 @@
 /** `config/systemd/install.sh`, in a mount namespace whose changes stay in a temporary directory. */
-import { type SpawnSyncReturns, spawnSync } from 'node:child_process';
+import { type SpawnSyncReturns, spawn, spawnSync } from 'node:child_process';
 import {
   chmodSync,
   cpSync,
@@ -30,13 +30,13 @@ if [ -n "$CHECKOUT" ]; then
 fi
 PATH=$SCRATCH:$PATH exec sh "$@"`;
 
-/** The stand-in records its calls. STATE is `active`, or the exit code of a node that is started. */
+/** The stand-in records its calls. STATE is `active`, or the exit code of a node that is started. A file may hold a property. */
 const SYSTEMCTL = `#!/bin/sh
 echo "$*" >>"$SCRATCH/calls"
 case $1 in
   is-active) [ "$STATE" = active ] ;;
   start) [ "$STATE" = 0 ] || [ "$STATE" = active ] ;;
-  show) echo "$STATE" ;;
+  show) cat "$SCRATCH/$3" 2>/dev/null || echo "$STATE" ;;
 esac`;
 
 describe('config/systemd/install.sh', () => {
@@ -58,11 +58,11 @@ describe('config/systemd/install.sh', () => {
   });
   afterEach(() => folder.remove());
 
-  function install(state: string, args: readonly string[] = []): SpawnSyncReturns<string> {
+  function install(state: string, args: readonly string[] = [], name = 'node1'): SpawnSyncReturns<string> {
     rmSync(onMachine('calls'), { force: true });
     return spawnSync(
       'unshare',
-      ['--mount', 'sh', '-c', IN_NAMESPACE, 'sh', folder.path('node1/install.sh'), ...args],
+      ['--mount', 'sh', '-c', IN_NAMESPACE, 'sh', folder.path(`${name}/install.sh`), ...args],
       {
         // A node would refuse the last variable as an unknown option.
         env: {
@@ -176,6 +176,22 @@ describe('config/systemd/install.sh', () => {
     expect(read('etc/shiplog/tokens')).to.equal(folder.read('shared/tokens'));
   });
 
+  it('syncs each file before it gets its name, and the enabled unit before it starts', () => {
+    chmodSync(folder.userFile('sync', '#!/bin/sh\necho "sync $*" >>"$SCRATCH/calls"'), 0o755);
+    install('0');
+    for (const name of ['node1.key', 'node1.json', 'tokens', 'shiplog@.service', 'init.conf']) {
+      expect(read('calls')).to.include(`/${name}.new\n`);
+    }
+    expect(read('calls'))
+      .to.match(/^enable .*^sync -f \/etc\/systemd\/system$.*^start /ms)
+      .and.not.include('sync \n');
+  });
+
+  it('does not uninstall a program that the operator has installed', () => {
+    install('0');
+    expect(install('0', ['--uninstall']).stdout).to.include('Kept /opt/shiplog, which this script has not');
+  });
+
   describe('with a package', () => {
     beforeEach(() => {
       checkout = '';
@@ -226,6 +242,59 @@ describe('config/systemd/install.sh', () => {
       expect(install('active', ['--use-package']).status).to.equal(0);
       expect(installedManifest()).to.include('1.9.1');
       expect(readdirSync(onMachine('opt/shiplog-releases'))).to.have.length(2);
+    });
+
+    it('uninstalls what two nodes share with the last of them', async () => {
+      await give('1.0.0');
+      install('0');
+      install('0', [], 'node2');
+      expect(install('active', ['--uninstall']).stdout).to.include('stays in /var/lib/shiplog/node1');
+      expect(read('calls')).to.include('stop shiplog@node1').and.include('disable shiplog@node1');
+      expect(readdirSync(onMachine('etc/shiplog'))).to.have.members([
+        'ca.pem',
+        'tokens',
+        'node2.json',
+        'node2.key',
+        'node2.pem',
+      ]);
+      expect(installedManifest()).to.include('1.0.0');
+
+      for (const state of ['active', '0'])
+        expect(install(state, ['--uninstall'], 'node2').status).to.equal(0);
+      const left = ['etc', 'usr', 'opt'].flatMap((name) =>
+        readdirSync(onMachine(name), { recursive: true, encoding: 'utf8' }),
+      );
+      expect(left.join()).not.to.include('shiplog');
+    });
+
+    it('leaves other units their program if a new unit does not start', async () => {
+      await give('1.0.0');
+      install('0');
+      await give('1.1.0');
+      expect(install('70', [], 'node2').status).to.equal(1);
+      expect(installedManifest()).to.include('1.0.0');
+    });
+
+    it("goes back alone if another unit's script has installed the release first", async () => {
+      const pin = 'etc/systemd/system/shiplog@node1.service.d/00-release.conf';
+      await give('1.0.0');
+      install('0');
+      const oldProgram = `${readlinkSync(onMachine('opt/shiplog'))}/bin/shiplog`;
+      await give('1.1.0', { script: '[ "$2" != --after-restart ] || kill -HUP $PPID' });
+      install('0', [], 'node2');
+      const node = spawn('cat', { argv0: oldProgram });
+      folder.userFile('MainPID', String(node.pid));
+      const { stderr } = install('active');
+      node.kill();
+      expect(stderr).to.include('went back to Shiplog 1.0.0');
+      expect(read(pin)).to.include(`ExecStart=${oldProgram} serve`);
+      expect(installedManifest()).to.include('1.1.0');
+
+      await give('1.2.0');
+      install('0', [], 'node2');
+      expect(existsSync(onMachine(oldProgram))).to.equal(true);
+      expect(install('active').status).to.equal(0);
+      expect(existsSync(onMachine(pin))).to.equal(false);
     });
 
     it('stops no node while the cluster is not ready', async () => {

@@ -118,7 +118,7 @@ No key is ever overwritten. For a new key, delete the old one from the machine's
       if (flags.beforeRestart !== undefined) {
         await (await NodeRestart.open(context, flags.beforeRestart)).prepare(flags.wait ?? 0);
       } else if (flags.afterRestart !== undefined) {
-        await (await NodeRestart.open(context, flags.afterRestart)).untilReady(flags.wait ?? 0);
+        await (await NodeRestart.open(context, flags.afterRestart)).finish(flags.wait ?? 0);
       } else if (TOKEN_TASKS.some((task) => task in flags)) {
         await changeTokens(await ClusterTokens.open(context, options), flags);
       } else if (flags.restore !== undefined) await restoreCluster(context, options, machines, flags);

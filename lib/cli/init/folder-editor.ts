@@ -24,8 +24,14 @@ export interface FolderPlace {
 
 export const DROP_IN_FILE = 'init.conf';
 const CHANGES_FILE = 'changes';
-const NODE_FILES = ['install.sh', 'program.sh', 'shiplog@.service', 'shiplog.sysusers.conf'];
-const GATEWAY_FILES = ['install-gateway.sh', 'program.sh', 'shiplog-redis.service', 'shiplog-redis.socket'];
+const SCRIPT_PARTS = ['program.sh', 'durable.sh', 'removal.sh'];
+const NODE_FILES = ['install.sh', ...SCRIPT_PARTS, 'shiplog@.service', 'shiplog.sysusers.conf'];
+const GATEWAY_FILES = [
+  'install-gateway.sh',
+  ...SCRIPT_PARTS,
+  'shiplog-redis.service',
+  'shiplog-redis.socket',
+];
 
 export class FolderEditor {
   readonly #disk: Disk;

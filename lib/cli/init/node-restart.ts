@@ -1,8 +1,7 @@
 /** What install.sh asks of the cluster before and after it restarts a node. This runs on the node's machine. */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
-import { findPrimary } from '../../client/admin/find-primary.ts';
+import { type FoundPrimary, findPrimary } from '../../client/admin/find-primary.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
-import type { StatusDocument } from '../../client/admin/status-document.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { AccessToken } from '../../protocol/access-token.ts';
@@ -13,11 +12,19 @@ import { readTokens } from '../../server/config/token-file.ts';
 import { configInput } from '../arguments/config-flags.ts';
 import type { CommandContext } from '../command-context.ts';
 import { reasonToWithholdToken } from '../connection/withheld-token.ts';
-import { obstacleToRestart, successorsOf } from './restart-readiness.ts';
+import { RestartLock } from './restart-lock.ts';
+import { obstacleToRestart, planHandover, successorsOf } from './restart-readiness.ts';
 import { tokenClient } from './token-client.ts';
 
 const POLL_INTERVAL_MS = 250;
+/** Waiting for the turns of other machines extends a wait by at most this much. */
+const QUEUE_MS_MAX = 3_600_000;
 const SWITCHOVER = { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' } as const;
+
+interface Obstacle {
+  readonly reason: string;
+  readonly isQueued?: boolean;
+}
 
 export class NodeRestart {
   readonly #context: CommandContext;
@@ -45,11 +52,35 @@ export class NodeRestart {
     );
   }
 
-  /** Resolves when the cluster is ready, and the node is not its primary unless it is alone. */
+  /**
+   * Resolves when the node may stop: it has its turn, the cluster is ready, and a primary has handed over.
+   * @throws ShiplogError `timeout` or `no-primary`.
+   */
   async prepare(waitS: number): Promise<void> {
-    const own = await this.untilReady(waitS);
-    const [successor] = successorsOf(own);
-    if (own.role !== 'primary' || successor === undefined) return;
+    try {
+      await this.#untilTurn(waitS);
+      // The roles may have changed just before the lock was free.
+      await this.#handOver(await this.#untilReady(waitS));
+      // This renews the lock for the restart.
+      await this.#untilTurn(waitS);
+    } catch (error) {
+      await this.#endTurn();
+      throw error;
+    }
+  }
+
+  /**
+   * Waits until the cluster is ready again, and lets the next machine go on.
+   * @throws ShiplogError `timeout`.
+   */
+  async finish(waitS: number): Promise<void> {
+    await this.#untilReady(waitS);
+    await this.#endTurn();
+  }
+
+  async #handOver({ start: own, answers }: FoundPrimary): Promise<void> {
+    const successor = planHandover(own, answers);
+    if (successor === undefined) return;
     this.#context.terminal.note(printable(`${own.name} hands over to ${successor.name}.`));
     for await (const event of this.#clientAt(successor.url).promote(SWITCHOVER)) {
       if (event.type === 'refused') {
@@ -59,38 +90,80 @@ export class NodeRestart {
         );
       }
     }
-    await this.untilReady(waitS);
   }
 
-  /**
-   * Resolves with the node's status once the cluster is ready.
-   * @throws ShiplogError `timeout`.
-   */
-  async untilReady(waitS: number): Promise<StatusDocument> {
+  #untilTurn(waitS: number): Promise<FoundPrimary> {
+    return this.#poll(waitS, async (cluster) => {
+      const lock = lockOf(cluster);
+      const holder = await lock?.otherHolder();
+      if (holder !== undefined) return { reason: `${holder} has its turn to restart`, isQueued: true };
+      const obstacle = obstacleIn(cluster);
+      if (obstacle === undefined) await lock?.acquire();
+      return obstacle;
+    });
+  }
+
+  #untilReady(waitS: number): Promise<FoundPrimary> {
+    return this.#poll(waitS, async (cluster) => obstacleIn(cluster));
+  }
+
+  async #endTurn(): Promise<void> {
+    try {
+      await lockOf(await this.#survey())?.release();
+    } catch (error) {
+      this.#context.terminal.note(
+        printable(`If this node holds the restart lock, that will expire by itself: ${messageOf(error)}`),
+      );
+    }
+  }
+
+  /** Resolves with the first survey in which `check` finds no obstacle. An error counts as an obstacle. */
+  async #poll(
+    waitS: number,
+    check: (cluster: FoundPrimary) => Promise<Obstacle | undefined>,
+  ): Promise<FoundPrimary> {
     const { clock } = this.#context.environment;
-    const deadlineMs = clock.monotonicMs() + waitS * 1_000;
-    let lastObstacle: string | undefined;
+    let sinceMs = clock.monotonicMs();
+    const queueEndMs = sinceMs + QUEUE_MS_MAX;
+    let lastReason: string | undefined;
     for (;;) {
-      const found = await this.#statusOrObstacle().catch(messageOf);
-      if (typeof found !== 'string') return found;
-      const obstacle = printable(found);
-      if (clock.monotonicMs() >= deadlineMs) {
-        throw new ShiplogError('timeout', `the cluster is not ready after ${waitS} s: ${obstacle}`);
+      let obstacle: Obstacle | undefined;
+      try {
+        const cluster = await this.#survey();
+        obstacle = await check(cluster);
+        if (obstacle === undefined) return cluster;
+      } catch (error) {
+        obstacle = { reason: messageOf(error) };
       }
-      if (obstacle !== lastObstacle) this.#context.terminal.note(`Waiting for the cluster: ${obstacle}`);
-      lastObstacle = obstacle;
+      const reason = printable(obstacle.reason);
+      if (obstacle.isQueued === true) sinceMs = Math.min(clock.monotonicMs(), queueEndMs);
+      if (clock.monotonicMs() >= sinceMs + waitS * 1_000) {
+        throw new ShiplogError('timeout', `the cluster is not ready after ${waitS} s: ${reason}`);
+      }
+      if (reason !== lastReason) this.#context.terminal.note(`Waiting for the cluster: ${reason}`);
+      lastReason = reason;
       await sleep(clock, POLL_INTERVAL_MS);
     }
   }
 
-  async #statusOrObstacle(): Promise<StatusDocument | string> {
-    const { start, answers } = await findPrimary(this.#clientAt(this.#url), (url) =>
+  #survey(): Promise<FoundPrimary> {
+    return findPrimary(this.#clientAt(this.#url), (url) =>
       reasonToWithholdToken(this.#context, [this.#url], url) === undefined ? this.#clientAt(url) : undefined,
     );
-    return obstacleToRestart(start, answers) ?? start;
   }
 
   #clientAt(url: string): ShiplogClient {
     return tokenClient(this.#context.environment, url, this.#tokens);
   }
+}
+
+function obstacleIn({ start, answers }: FoundPrimary): Obstacle | undefined {
+  const reason = obstacleToRestart(start, answers);
+  return reason === undefined ? undefined : { reason };
+}
+
+/** A node that is alone, such as a witness, needs no lock. */
+function lockOf({ start, primary }: FoundPrimary): RestartLock | undefined {
+  if (primary === undefined || successorsOf(primary.status).length === 0) return undefined;
+  return new RestartLock(primary.client, `${start.name} (${start.nodeId})`);
 }

@@ -1,4 +1,6 @@
 /** Decides whether a cluster can spare a node for a restart. This module is pure. */
+import { ShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
 
 /** A cluster without `ack=step` may have no replica in step, so a small lag counts as well. */
@@ -29,6 +31,34 @@ export function obstacleToRestart(
   }
   if (successors.length === 0) return undefined;
   return primary.failover?.obstacles.find(({ kind }) => kind !== 'paused')?.reason;
+}
+
+/**
+ * Returns the member to promote before `own` stops, if any. With an arbiter, the primary chooses it, as for a stop.
+ * @throws ShiplogError `no-primary` if the operator has to choose.
+ */
+export function planHandover(
+  own: StatusDocument,
+  answers: readonly StatusDocument[],
+): StatusDocument['members'][number] | undefined {
+  const candidates = successorsOf(own);
+  if (own.role !== 'primary' || candidates.length === 0) return undefined;
+  const { failover } = own;
+  if (!failover) {
+    const priorityOf = ({ nodeId }: { readonly nodeId: string }): number =>
+      answers.find((answer) => answer.nodeId === nodeId)?.failoverPriority ?? LIMITS.failoverPriority;
+    const highest = candidates.toSorted((one, other) => priorityOf(other) - priorityOf(one))[0]!;
+    if (priorityOf(highest) > 0) return highest;
+    throw new ShiplogError('no-primary', 'all replicas have a failoverPriority of 0: promote one yourself');
+  }
+  if (candidates.length === 1) return candidates[0];
+  const chosen = candidates.find(({ nodeId }) => nodeId === failover.successorId);
+  // Releases up to 0.28 do not report their choice. They hand over as they stop, unless failover is paused.
+  if (chosen !== undefined || !failover.isPaused) return chosen;
+  throw new ShiplogError(
+    'no-primary',
+    'the primary names no successor: resume failover, or promote a replica',
+  );
 }
 
 /** Returns the members that could take a primary's place. */

@@ -29,6 +29,8 @@ export interface StatusDocument {
   readonly inStep?: boolean;
   readonly doubt?: 'behind' | 'alone' | null;
   readonly uptimeMs: number;
+  /** The node's option of this name. Releases up to 0.28 omit it. */
+  readonly failoverPriority?: number | undefined;
   readonly upstream: {
     readonly url: string;
     readonly connected: boolean;

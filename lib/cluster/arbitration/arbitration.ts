@@ -159,6 +159,7 @@ export class Arbitration {
     });
     this.#monitor = new FailoverMonitor({
       ...parts,
+      successorId: () => this.resignation.successorId,
       arbiterCheck: this.arbiterCheck,
       keeper,
       takeover,

@@ -28,6 +28,7 @@ const LASTING_MS = 3_000;
 export interface FailoverMonitorParts extends ReplicaSurveyParts {
   readonly arbiterUrl: string;
   readonly node: Pick<ClusterOptions, 'environment' | 'logger' | 'failoverPriority'>;
+  readonly successorId: () => string | undefined;
   readonly facts: NodeFacts;
   readonly file: FailoverFile;
   readonly register: RecordRegister;
@@ -59,12 +60,14 @@ export class FailoverMonitor {
     const sinceMs = view.role === 'replica' ? arbiterCheck.passedMs : Number.NEGATIVE_INFINITY;
     const swapFailure = register.swapFailureSince(sinceMs) ?? arbiterCheck.writeFailure;
     const ailment = this.#parts.ailment();
+    const successorId = this.#parts.successorId();
     const obstacles = findObstacles({ reading, known, swapFailure, pause: file.pause, view });
     return {
       arbiter: arbiterUrl,
       isPossible: obstacles.length === 0,
       obstacles,
       isPaused: file.pause.isPaused,
+      ...(successorId !== undefined && { successorId }),
       ...(ailment !== undefined && { sickness: { kind: ailment, reason: AILMENTS[ailment] } }),
       record: known && {
         sequence: known.sequence,

@@ -68,6 +68,11 @@ export class Resignation {
     );
   }
 
+  /** The node that an upgrade promotes. A pause does not count, because the operator has asked for the upgrade. */
+  get successorId(): string | undefined {
+    return this.#choose('stop', { isPaused: false })?.nodeId;
+  }
+
   /** Never rejects. */
   async beforeStop(): Promise<void> {
     const { logger, step } = this.#parts;
@@ -130,12 +135,15 @@ export class Resignation {
     throw new ShiplogError(outcome.code === 'disk-full' ? 'disk-full' : 'promotion-refused', outcome.message);
   }
 
-  #choose(cause: ResignationFacts['cause']): Member | undefined {
-    const { facts, members, file, assertRule } = this.#parts;
+  #choose(
+    cause: ResignationFacts['cause'],
+    { isPaused }: Pick<ResignationFacts, 'isPaused'> = this.#parts.file.pause,
+  ): Member | undefined {
+    const { facts, members, assertRule } = this.#parts;
     if (facts.state !== 'primary') return undefined;
     const chosen = planResignation({
       cause,
-      isPaused: file.pause.isPaused,
+      isPaused,
       isCoolingDown: this.#nowMs() < this.#cooldownEndMs,
       replicas: surveyReplicas(this.#parts).map((replica) => ({
         ...replica,

@@ -105,6 +105,8 @@ describe('shiplog init', () => {
         'ca.pem',
         'install-gateway.sh',
         'program.sh',
+        'durable.sh',
+        'removal.sh',
         'read.token',
         'redis.env',
         'shiplog-redis.service',
@@ -218,9 +220,7 @@ describe('shiplog init', () => {
         'Environment=AWS_SHARED_CREDENTIALS_FILE=/etc/shiplog/aws-credentials',
         'Environment=AWS_CA_BUNDLE=/etc/shiplog/bucket-ca.pem',
       ]);
-      const installed = /^ *for file in .* tokens [^;]*/m
-        .exec(folder.read('node1/install.sh'))![0]
-        .split(/\s+/);
+      const installed = /(?<=^shared_files=')[^']*/m.exec(folder.read('node1/install.sh'))![0].split(/\s+/);
       expect(readdirSync(folder.path('shared'))).to.have.length(7);
       expect(installed).to.include.members(readdirSync(folder.path('shared')));
     });

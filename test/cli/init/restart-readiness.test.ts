@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { obstacleToRestart } from '../../../lib/cli/init/restart-readiness.ts';
+import { obstacleToRestart, planHandover } from '../../../lib/cli/init/restart-readiness.ts';
 import type { StatusDocument } from '../../../lib/client/admin/status-document.ts';
 import { failoverStatus } from '../../support/failover-status.ts';
 
@@ -48,4 +48,27 @@ describe('obstacleToRestart', () => {
       expect(obstacleToRestart(primary, [primary, replica])).to.equal(expected);
     });
   }
+});
+
+describe('planHandover', () => {
+  function successorWith(failover: object | null, priorities: readonly number[] = []): string | undefined {
+    const members = ['a', 'b', 'c'].map((nodeId, index) => ({ nodeId, failoverPriority: priorities[index] }));
+    const primary = { nodeId: 'a', role: 'primary', members, followers: [], failover };
+    return planHandover(primary as unknown as StatusDocument, members as StatusDocument[])?.nodeId;
+  }
+
+  it("follows the primary's choice", () => {
+    expect(successorWith({ successorId: 'c', isPaused: true })).to.equal('c');
+  });
+
+  it('leaves the choice of an earlier release to its stop, or during a pause to the operator', () => {
+    expect(successorWith({ isPaused: false })).to.equal(undefined);
+    expect(() => successorWith({ isPaused: true })).to.throw('names no successor');
+  });
+
+  it('goes by priority without an arbiter', () => {
+    expect(successorWith(null)).to.equal('b');
+    expect(successorWith(null, [1, 0, 1])).to.equal('c');
+    expect(() => successorWith(null, [1, 0, 0])).to.throw('failoverPriority of 0');
+  });
 });

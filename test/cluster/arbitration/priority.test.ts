@@ -23,6 +23,8 @@ describe('failoverPriority', () => {
 
     it(`makes a primary that stops hand over to ${favourite} if it has the highest`, async () => {
       const { cluster, a } = await clusterOf({ b: 1, c: 1, [favourite]: 2 });
+      const { failover, members } = a.node.report.status();
+      expect(failover?.successorId).to.equal(members.find(({ name }) => name === favourite)!.nodeId);
       await cluster.clock.until(a.node.admin.resign());
       expect(cluster.primaries).to.deep.equal([favourite]);
     });

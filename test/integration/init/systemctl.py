@@ -70,6 +70,10 @@ class Unit:
         (ENABLED / self.name).symlink_to(self.template)
         return True
 
+    def disable(self):
+        (ENABLED / self.name).unlink(missing_ok=True)
+        return True
+
     def start(self):
         """Returns whether the service became ready at its first attempt."""
         if self.is_active():
@@ -167,7 +171,7 @@ class Unit:
 def succeeds(arguments):
     os.umask(0o022)
     match [word for word in arguments if word not in ('--quiet', '--value')]:
-        case ['daemon-reload']:
+        case ['daemon-reload'] | ['reset-failed', _]:
             return True
         case ['boot']:
             return all(Unit(link.name).start() for link in ENABLED.glob('shiplog@*'))
@@ -181,7 +185,7 @@ def succeeds(arguments):
             return True
         case ['is-active', name]:
             return Unit(name).is_active()
-        case ['enable' | 'start' | 'stop' | 'restart' | 'reload' | 'supervise' as verb, name]:
+        case ['enable' | 'disable' | 'start' | 'stop' | 'restart' | 'reload' | 'supervise' as verb, name]:
             return getattr(Unit(name), verb)()
     sys.exit(f'the stand-in for systemctl does not know: {shlex.join(arguments)}')
 

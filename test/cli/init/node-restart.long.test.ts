@@ -1,0 +1,49 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { NodeRestart } from '../../../lib/cli/init/node-restart.ts';
+import { LOCK_KEY } from '../../../lib/cli/init/restart-lock.ts';
+import { rejectionOf } from '../../env/rejection.ts';
+import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
+import { createTestContext, until } from '../test-context.ts';
+
+describe('NodeRestart', () => {
+  let cluster: TestCluster;
+
+  before(async () => {
+    cluster = await TestCluster.create();
+    await cluster.startPair();
+  });
+  after(() => cluster.dispose());
+
+  function restartOf({ name, port }: NodeProcess, context = createTestContext()): Promise<NodeRestart> {
+    const file = join(cluster.directory, `${name}.json`);
+    writeFileSync(file, JSON.stringify({ name, port }));
+    return NodeRestart.open(context, file);
+  }
+
+  it('lets two machines that begin at once take turns, and leaves no key', async () => {
+    const context = createTestContext();
+    const steps: string[] = [];
+    await Promise.all(
+      cluster.nodes.map(async (node) => {
+        const restart = await restartOf(node, context);
+        await restart.prepare(60);
+        steps.push(`stop a ${(await node.status()).role}`);
+        await until(() => steps.length > 1 || context.said.stderr.includes('has its turn'));
+        steps.push('start');
+        await restart.finish(60);
+      }),
+    );
+    expect(steps).to.deep.equal(['stop a replica', 'start', 'stop a replica', 'start']);
+    expect(await cluster.nodes[0]!.get(LOCK_KEY)).to.equal(undefined);
+  });
+
+  it("leaves a user's key of the lock's name alone", async () => {
+    const node = cluster.nodes[0]!;
+    await node.set(LOCK_KEY, 'mine');
+    const { message } = await rejectionOf((await restartOf(node)).prepare(0));
+    expect(message).to.include(`upgrades need the key ${LOCK_KEY}`);
+    expect(await node.get(LOCK_KEY)).to.equal('mine');
+  });
+});
