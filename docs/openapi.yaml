@@ -1519,6 +1519,17 @@ components:
               key: { type: string }
               reads: { type: integer }
               writes: { type: integer }
+        tokens:
+          type: array
+          description: The tokens that share their name with another, in the order of the token file.
+          items:
+            type: object
+            required: [token, idleMs, address, logReaders]
+            properties:
+              token: { type: string }
+              idleMs: { type: [integer, 'null'], description: The time since the last use. }
+              address: { type: [string, 'null'] }
+              logReaders: { type: array, items: { type: string } }
         slowCallMs: { type: integer }
         slowCalls:
           type: array

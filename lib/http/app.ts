@@ -18,6 +18,7 @@ import type { HttpState, RouteOptions } from './http-context.ts';
 import { admission } from './middleware/admission.ts';
 import { answers } from './middleware/answers.ts';
 import { metering } from './middleware/metering.ts';
+import { tokenTracking } from './middleware/token-tracking.ts';
 import { unrouted } from './middleware/unrouted.ts';
 import { addConsoleRoute } from './routes/console.ts';
 import { addDataRoutes } from './routes/data.ts';
@@ -83,6 +84,7 @@ export function createApp({
   app.use(metering(options));
   app.use(answers(options));
   app.use(admission(options, new WriteGuard(allowedHosts)));
+  app.use(tokenTracking(options));
   app.use(router.routes());
   app.use(unrouted);
   // Log broken connections at debug level. Without this listener, Koa would print each of them.

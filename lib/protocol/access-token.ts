@@ -31,6 +31,11 @@ export function covers(held: Scope, needed: Scope): boolean {
   return held === needed || INCLUDED[held].includes(needed);
 }
 
+/** Returns what users call a token: its name, or else its scope. */
+export function labelOf({ name, scope }: AccessToken): string {
+  return name ?? scope;
+}
+
 export function isScope(text: unknown): text is Scope {
   return (SCOPES as readonly unknown[]).includes(text);
 }

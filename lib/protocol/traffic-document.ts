@@ -13,6 +13,22 @@ export interface TrafficDocument {
   readonly slowCallMs: number;
   /** The latest slow calls, newest first, however old they are. */
   readonly slowCalls: readonly SlowCall[];
+  /**
+   * Lists the tokens that share their name with another, as during a rotation, in the order of the token file.
+   * Releases up to 0.28 lack it.
+   */
+  readonly tokens?: readonly TokenTraffic[];
+}
+
+export interface TokenTraffic {
+  /** The token's name, or its scope if it has none. */
+  readonly token: string;
+  /** The time since the last use, or null if there was none since the node's start. An open stream is a use. */
+  readonly idleMs: number | null;
+  /** The last use came from this address. */
+  readonly address: string | null;
+  /** The names, or else the addresses, of the followers that stream the log with this token now. */
+  readonly logReaders: readonly string[];
 }
 
 export interface Caller {

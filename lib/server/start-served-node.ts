@@ -184,7 +184,7 @@ export async function startServedNode({
       guard = new WriteGuard(ownHosts(changed));
     },
     applyTokens: (changed) => {
-      access = new AccessGuard(changed);
+      access = new AccessGuard(changed, access);
       meter.setTokens(access.labels);
       peerTokens = peerTokensIn(changed);
       live = { ...live, quotas: quotasOf(changed) };

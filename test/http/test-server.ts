@@ -121,7 +121,7 @@ export class TestServer {
 
   /** Undefined = everything is open. */
   useTokens(tokens: readonly AccessToken[] | undefined): void {
-    this.#access.guard = new AccessGuard(tokens);
+    this.#access.guard = new AccessGuard(tokens, this.#access.guard);
     this.streams.cutUnless((request) => this.#access.guard.allowsStill(request));
   }
 

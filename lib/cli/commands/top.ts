@@ -25,8 +25,8 @@ interface TrafficAnswer extends Omit<NodeAnswer, 'status'> {
 
 const INTERVAL_MS = 2_000;
 const PIPED_ROWS_MAX = 20;
-/** The title, the frames of three tables and the cursor take this many lines of the screen. */
-const FRAME_LINES = 14;
+const TITLE_AND_CURSOR_LINES = 2;
+const TABLE_FRAME_LINES = 4;
 const ACCESS_CODES: ReadonlySet<ErrorCode | undefined> = new Set([
   'token-required',
   'scope-required',
@@ -103,7 +103,9 @@ async function showLive(
     const nodes = nodesIn(answers);
     const failures = failuresIn(answers);
     const title = `The last minute on ${counted(nodes.length, 'node')}; Ctrl-C ends`;
-    const rowsMax = Math.max(1, Math.floor((screen.rows - FRAME_LINES - failures.length) / 3));
+    const tableCount = nodes.some(({ traffic: { tokens = [] } }) => tokens.length > 0) ? 4 : 3;
+    const lineCount = screen.rows - TITLE_AND_CURSOR_LINES - failures.length;
+    const rowsMax = Math.max(1, Math.floor(lineCount / tableCount) - TABLE_FRAME_LINES);
     screen.paint([title, ...failures.map(printable), trafficTables(terminal, nodes, rowsMax)].join('\n'));
     const asking = sleep(environment.clock, INTERVAL_MS).then(() => askAll(context, survey));
     answers = await unlessAborted(asking, end.signal);

@@ -1,6 +1,12 @@
 /** Lays out the traffic of all nodes as the tables of `shiplog top`. */
-import { readableBytes } from '../../base/readable-units.ts';
-import { type SlowCall, type TrafficDocument, sumClients, sumKeys } from '../../protocol/traffic-document.ts';
+import { readableBytes, readableDuration } from '../../base/readable-units.ts';
+import {
+  type SlowCall,
+  type TokenTraffic,
+  type TrafficDocument,
+  sumClients,
+  sumKeys,
+} from '../../protocol/traffic-document.ts';
 import { localTime } from '../terminal/local-time.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
@@ -31,9 +37,34 @@ export function trafficTables(terminal: Terminal, nodes: readonly NodeTraffic[],
     rows.length === 0 ? [] : [terminal.tableText(heading, rows.slice(0, rowsMax), spare)];
   return [
     ...table(['token', 'address', 'calls', 'refused', 'received', 'sent'], clients),
+    ...table(['token', 'secret', 'node', 'last used', 'by'], secretRows(nodes)),
     ...table(['key', 'reads', 'writes'], keys),
     ...table(['time', 'node', 'slow call', 'token', 'took', 'mostly'], slowCalls, ['token', 'node']),
   ].join(terminal.isInteractive ? '' : '\n');
+}
+
+/** Lists the used tokens that share a name. The old ones come first, so that a small screen shows them. */
+function secretRows(nodes: readonly NodeTraffic[]): string[][] {
+  return nodes
+    .flatMap(({ name, traffic: { tokens = [] } }) =>
+      tokens.map((use) => ({ name, ...use, age: ageOf(use, tokens) })),
+    )
+    .filter(({ idleMs }) => idleMs !== null)
+    .sort((one, other) => Number(one.age === 'new') - Number(other.age === 'new'))
+    .map(({ token, age, name, idleMs, logReaders, address }) => [
+      token,
+      age,
+      name,
+      `${readableDuration(idleMs!)} ago`,
+      logReaders.length > 0 ? logReaders.join(', ') : (address ?? '-'),
+    ]);
+}
+
+/** A rotation adds the new token to the end of the file. */
+function ageOf(use: TokenTraffic, all: readonly TokenTraffic[]): string {
+  const namesakes = all.filter(({ token }) => token === use.token);
+  if (use === namesakes.at(-1)) return 'new';
+  return namesakes.length === 2 ? 'old' : `old ${namesakes.indexOf(use) + 1}`;
 }
 
 function slowCallRow(node: string, { time, call, key, token, durationMs, phases }: SlowCall): string[] {

@@ -5,9 +5,11 @@ import { hash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 
 import { type AccessToken, type Scope, covers } from '../../protocol/access-token.ts';
+import type { TokenTraffic } from '../../protocol/traffic-document.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { Grant } from './grant.ts';
 import { scopeOf } from './route-scopes.ts';
+import { TokenUse } from './token-use.ts';
 
 interface KnownToken {
   readonly scopes: readonly Scope[];
@@ -24,9 +26,12 @@ export class AccessGuard {
    */
   readonly #tokens: ReadonlyMap<string, KnownToken> | undefined;
 
-  /** @param tokens undefined if the node has no tokens; every request is then allowed. */
-  constructor(tokens: readonly AccessToken[] | undefined) {
-    this.#tokens = tokens && indexOf(tokens);
+  /**
+   * @param tokens undefined if the node has no tokens; every request is then allowed.
+   * @param previous the guard that this one replaces. Tokens that stay keep the record of their use.
+   */
+  constructor(tokens: readonly AccessToken[] | undefined, previous?: AccessGuard) {
+    this.#tokens = tokens && indexOf(tokens, previous && previous.#tokens);
   }
 
   /**
@@ -59,6 +64,15 @@ export class AccessGuard {
     return [...(this.#tokens?.values() ?? [])].map(({ grant }) => grant.label!);
   }
 
+  /** Describes the use of the tokens that share a label, such as a token and its successor. */
+  describeUse(nowMs: number): readonly TokenTraffic[] {
+    const byLabel = Map.groupBy(this.#tokens?.values() ?? [], ({ grant }) => grant.label);
+    return [...byLabel.values()]
+      .filter((tokens) => tokens.length > 1)
+      .flat()
+      .map(({ grant }) => ({ token: grant.label!, ...grant.use!.describe(nowMs) }));
+  }
+
   /** Returns the label of a request's token, even if that token does not allow the request. */
   labelOf(authorization: string | undefined): string | null {
     return this.#tokens?.get(digestOf(secretIn(authorization) ?? ''))?.grant.label ?? null;
@@ -89,10 +103,14 @@ export class AccessGuard {
 }
 
 /** A secret may be listed for several scopes. The token file ensures that its name and prefixes agree. */
-function indexOf(tokens: readonly AccessToken[]): ReadonlyMap<string, KnownToken> {
+function indexOf(
+  tokens: readonly AccessToken[],
+  previous: ReadonlyMap<string, KnownToken> | undefined,
+): ReadonlyMap<string, KnownToken> {
   const index = new Map<string, KnownToken>();
   for (const [digest, lines] of Map.groupBy(tokens, ({ secret }) => digestOf(secret))) {
-    index.set(digest, { scopes: lines.map(({ scope }) => scope), grant: new Grant(lines[0]!) });
+    const use = previous?.get(digest)?.grant.use ?? new TokenUse();
+    index.set(digest, { scopes: lines.map(({ scope }) => scope), grant: new Grant(lines[0]!, use) });
   }
   return index;
 }

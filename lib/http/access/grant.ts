@@ -4,6 +4,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { type KeyRange, boundsOf } from '../../protocol/key-range.ts';
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import { quoted } from '../request/query.ts';
+import type { TokenUse } from './token-use.ts';
 
 export class Grant {
   /** The grant of a request that needs no token. */
@@ -23,9 +24,12 @@ export class Grant {
    * change.
    */
   readonly namespace: string;
+  /** This is undefined without a token. */
+  readonly use: TokenUse | undefined;
   readonly #encodedPrefixes: readonly Buffer[];
 
-  constructor({ name, prefixes, quotaBytes, scope }: Partial<Omit<AccessToken, 'secret'>>) {
+  constructor({ name, prefixes, quotaBytes, scope }: Partial<Omit<AccessToken, 'secret'>>, use?: TokenUse) {
+    this.use = use;
     this.label = name ?? scope ?? null;
     this.name = name;
     this.quotaName = quotaBytes === undefined ? undefined : name;

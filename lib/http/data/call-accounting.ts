@@ -29,7 +29,9 @@ export class CallAccounting {
   noteAnswer(request: DataRequest, answer: DataAnswer | undefined, nowMs: number): void {
     // The replica has counted a forwarded write, under the address of its client.
     if (request.head.isForwarded) return;
-    const counts = this.meter.sliceAt(nowMs).clients.of(request.grant.label, request.requester.address);
+    const { address } = request.requester;
+    request.grant.use?.note(nowMs, address);
+    const counts = this.meter.sliceAt(nowMs).clients.of(request.grant.label, address);
     counts.calls += 1;
     counts.receivedBytes += request.upload?.bytes ?? request.bodyBytes;
     if (answer === undefined) return;

@@ -7,13 +7,14 @@ import { FRESH } from './status.ts';
 
 export function addTrafficRoute(
   router: Router<HttpState>,
-  { accounting: { meter, slowCalls } }: RouteOptions,
+  { accounting: { meter, slowCalls }, access, clock }: RouteOptions,
 ): void {
   router.get('/traffic', (ctx: HttpContext) => {
     const traffic: TrafficDocument = {
       ...meter.recent(),
       slowCallMs: slowCalls.thresholdMs,
       slowCalls: slowCalls.latest,
+      tokens: access().describeUse(clock.monotonicMs()),
     };
     ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
     ctx.body = `${JSON.stringify(traffic)}\n`;
