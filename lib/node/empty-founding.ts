@@ -22,6 +22,6 @@ export async function warningOfEmptyFounding(
   if (others.length === 0) return undefined;
   return (
     `this cluster was founded empty, but its archive also holds ${others.join(', and ')}. ` +
-    'To get that data back, stop all nodes, and run `shiplog init` again with --restore --cluster ID'
+    'To get that data back, stop all nodes, and run `shiplog init restore` with --cluster ID'
   );
 }

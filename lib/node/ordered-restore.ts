@@ -32,7 +32,7 @@ import type { NodeOptions } from './node-options.ts';
 
 export const RESTORE_ADVICE =
   'If all machines have lost their data, bring it back from the archive: ' +
-  'run `shiplog init` again with --restore, and install its folders';
+  'run `shiplog init restore`, and install its folders';
 
 export class OrderedRestore {
   readonly #node: NodeOptions;

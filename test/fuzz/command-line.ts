@@ -76,10 +76,9 @@ function commandsOf(
   command: Command,
   words: readonly string[],
 ): readonly { readonly words: readonly string[]; readonly flags: readonly string[] }[] {
-  if (command.commands.length === 0) {
-    return [{ words, flags: command.options.flatMap(({ long }) => long ?? []) }];
-  }
-  return command.commands.flatMap((each) => commandsOf(each, [...words, each.name()]));
+  const children = command.commands.flatMap((each) => commandsOf(each, [...words, each.name()]));
+  if (children.length > 0 && command.registeredArguments.length === 0) return children;
+  return [{ words, flags: command.options.flatMap(({ long }) => long ?? []) }, ...children];
 }
 
 export const commandLine: FuzzTarget = {

@@ -169,6 +169,12 @@ describe('changes to a cluster that shiplog init has made', function () {
         expect(await codeOf(FIRST, 'old/tokens.d/shop.token', 'get/blog/a')).to.equal('403');
         expect(await codeOf(FIRST, 'old/client/write.token', 'status')).to.equal('200');
         await site.type('bin/shiplog init --revoke-token shop');
+        const top = `bin/shiplog top https://${FIRST}:4455 --token-file shiplog-cluster/admin.token --ca-file old/ca.pem`;
+        expect(await codeOf(FIRST, 'old/client/write.token', 'get/none')).to.equal('404');
+        expect(await site.type(top)).to.include('client-write\told\tnode1');
+        expect((await rejectionOf(init('retire-tokens'))).message)
+          .to.include('client-write is still in use on node1')
+          .and.not.include('replication is still in use');
         await init('--retire-tokens');
       });
       await site.type(`sed -n 's/^replication //p' old/shared/tokens >old/replication.token`);

@@ -76,7 +76,7 @@ describe('a cluster that shiplog init has made', function () {
 
   it('adds a machine while the first one is not the primary', async () => {
     await site.boot(THIRD);
-    await type(linesUnder('Add a machine'));
+    await typeAndInstall(linesUnder('Add a machine'));
     await eventually(async () => (await statusOf(SECOND)).failover?.record?.holders.length === 3);
     await expectAllWritesOn(THIRD);
   });
@@ -84,7 +84,7 @@ describe('a cluster that shiplog init has made', function () {
   it('serves a renewed certificate without a restart', async () => {
     const mainPid = `ssh root@${FIRST} systemctl show --property MainPID --value shiplog@node1`;
     const [pidBefore, serialBefore] = [await site.type(mainPid), await servedSerialOf(FIRST)];
-    await type(linesUnder('Renew the certificates'));
+    await typeAndInstall(linesUnder('Renew the certificates'));
 
     const renewed = new X509Certificate(readFileSync(join(site.home, 'shiplog-cluster/node1/node1.pem')));
     expect(renewed.serialNumber).not.to.equal(serialBefore);
@@ -103,11 +103,11 @@ describe('a cluster that shiplog init has made', function () {
     for (const address of [FIRST, THIRD, SECOND]) await site.kill(address);
     await Promise.all([site.boot(NEW_FIRST), site.boot(NEW_SECOND)]);
 
-    // The operator has lost the folder too, and first installs without --restore.
+    // The operator has lost the folder too, and first installs without restoring.
     await site.type('mv shiplog-cluster lost');
-    await type(restore.map((line) => line.replace(' --restore', '')));
-    await eventually(() => site.journals().includes('run `shiplog init` again with --restore'));
-    await type(restore);
+    await typeAndInstall(restore.map((line) => line.replace('init restore', 'init')));
+    await eventually(() => site.journals().includes('run `shiplog init restore`'));
+    await typeAndInstall(restore);
     await untilReadyToFailOver(NEW_FIRST);
     await expectAllWritesOn(NEW_SECOND);
 
@@ -126,6 +126,12 @@ describe('a cluster that shiplog init has made', function () {
   function type(lines: readonly string[]): Promise<string> {
     const adapted = lines.map((line) => withSiteBucket(line).replace(/ --package \S+/, ''));
     return site.type(['set -e', ...adapted].join('\n'));
+  }
+
+  /** Types an `init` command, and then the scp and ssh commands that it prints. */
+  async function typeAndInstall(lines: readonly string[]): Promise<void> {
+    const printed = await type(lines);
+    await type(printed.split('\n').filter((line) => /^(scp|ssh) /.test(line)));
   }
 
   async function expectAllWritesOn(address: string): Promise<void> {

@@ -40,10 +40,10 @@ describe('a node without data beside an archived cluster', () => {
     };
   });
 
-  it('points to init --restore if the record names machines that are gone', async () => {
+  it('points to init restore if the record names machines that are gone', async () => {
     loseOldMachines();
     expect((await rejectionOf(first.start())).message)
-      .to.include('--restore')
+      .to.include('init restore')
       .and.not.include('delete');
   });
 

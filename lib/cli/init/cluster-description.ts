@@ -8,7 +8,7 @@ import { readConfigFile } from '../../server/config/config-file.ts';
 import { MACHINE_NAME, type Machine, parseHost } from './machine.ts';
 
 export interface ClusterDescription {
-  /** The first node founds the cluster, unless `isFounded` is set. */
+  /** The first node creates the cluster, unless `isFounded` is set. */
   readonly nodes: readonly Machine[];
   /** The removal of a node sets this, and only a restore clears it. */
   readonly isFounded?: boolean | undefined;

@@ -73,7 +73,7 @@ export class ClusterFolder {
       throw new ShiplogError(
         'bad-flag',
         `${options.directory} exists, and init overwrites no key: ` +
-          'use --add or --renew for that cluster, or name a new folder with --dir',
+          'use `init add` or `init renew` for that cluster, or name a new folder with --dir',
       );
     }
     await createFolder(options.directory, async (directory) => {
@@ -149,7 +149,10 @@ export class ClusterFolder {
 
   /** @throws ShiplogError `bad-config` if the machine's folder lacks what install.sh needs. */
   checkRenewable(machine: Machine): Promise<void> {
-    return this.#editor.checkComplete([machine], 'put it back, or name the other machines after --renew');
+    return this.#editor.checkComplete(
+      [machine],
+      'put it back, or name the other machines after `init renew`',
+    );
   }
 
   /**

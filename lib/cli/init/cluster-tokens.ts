@@ -6,17 +6,17 @@
  * the file `retiring` lists the old secrets.
  */
 import { join } from 'node:path';
-import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
-import { type AccessToken, type Scope, isScope } from '../../protocol/access-token.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { type AccessToken, type Scope, isScope, labelOf } from '../../protocol/access-token.ts';
 import { formatToken, newToken } from '../../server/config/token-file.ts';
 import { type TokenTerms, formatTerms, parseTerms } from '../../server/config/token-terms.ts';
 import type { CommandContext } from '../command-context.ts';
 import { type ClusterDescription, readDescription } from './cluster-description.ts';
 import { FolderEditor, type FolderPlace } from './folder-editor.ts';
-import { WITNESS_NAME, urlOfMachine } from './machine.ts';
+import { WITNESS_NAME } from './machine.ts';
 import { initCommand, suggestInstalling } from './next-commands.ts';
+import { RetirementCheck, type WhenInUse } from './retirement-check.ts';
 import { SHARED_FILES } from './shared-files.ts';
-import { tokenClient } from './token-client.ts';
 import { TokenSet } from './token-set.ts';
 
 export type TokenRights = Omit<TokenTerms, 'name'> & { readonly scope?: Scope };
@@ -69,7 +69,7 @@ export class ClusterTokens {
     if (isTaken || isBuiltIn(name)) {
       throw new ShiplogError(
         'bad-flag',
-        `the name ${name} is taken: choose another, or use --change-token or --rotate-token`,
+        `the name ${name} is taken: choose another, or use \`init change-token\` or \`init rotate-token\``,
       );
     }
     const token = checked(newToken(scope, environment.random, { name, ...terms }));
@@ -83,7 +83,7 @@ export class ClusterTokens {
   async change(name: string, rights: TokenRights): Promise<void> {
     this.#checkNamed(name);
     if (Object.keys(rights).length === 0) {
-      throw new ShiplogError('bad-flag', '--change-token needs --scope, --prefix or --quota');
+      throw new ShiplogError('bad-flag', 'change-token needs --scope, --prefix or --quota');
     }
     await this.#nodes.replace((token) => (token.name === name ? checked({ ...token, ...rights }) : token));
     this.#context.terminal.success(`${name} has its new rights once the nodes are installed`);
@@ -111,11 +111,11 @@ export class ClusterTokens {
       set === this.#nodes && file !== undefined ? [this.#editor.path(file)] : [],
     );
     if (files.length > 0) terminal.note(`\nOnly then, hand out ${files.join(', ')}.`);
-    terminal.note(`Last, end the old tokens: ${initCommand(this.#editor.path(), '--retire-tokens')}`);
+    terminal.note(`Last, end the old tokens: ${initCommand(this.#editor.path(), 'retire-tokens')}`);
   }
 
   /** Ends all rotations. */
-  async retire(): Promise<void> {
+  async retire(whenInUse: WhenInUse): Promise<void> {
     const secrets = await this.#retiringSecrets();
     const isOld = ({ secret }: AccessToken): boolean => secrets.includes(secret);
     const witness = await this.#openWitness();
@@ -123,21 +123,17 @@ export class ClusterTokens {
       tokens.some(isOld),
     );
     if (sets.length === 0) {
-      throw new ShiplogError('bad-flag', 'no token waits to be retired: begin with --rotate-token');
+      throw new ShiplogError('bad-flag', 'no token waits to be retired: begin with `init rotate-token`');
     }
 
     this.#context.useTls({ ...this.#context.tls(), serverCas: await this.#editor.read('ca.pem') });
-    for (const set of sets) {
-      const labels = new Set(set.tokens.filter(isOld).map(labelOf));
-      // A machine that has the token of the latest rotation has those of the earlier ones, too.
-      await this.#checkInstalled(
-        set,
-        set.tokens.findLast((token) => labels.has(labelOf(token)))!,
-      );
-    }
+    const isUnused = await new RetirementCheck(this.#context, this.#cluster, secrets).run(sets, whenInUse);
     for (const set of sets) await set.replace((token) => (isOld(token) ? undefined : token));
     await this.#editor.remove(RETIRING_FILE);
-    this.#context.terminal.success('the machines refuse the old tokens once they are installed');
+    const { terminal } = this.#context;
+    const outcome = 'the machines refuse the old tokens once they are installed';
+    if (isUnused) terminal.success(outcome);
+    else terminal.warn(`${outcome}: first make sure that all programs have the new ones`);
     this.#suggestInstalling(sets);
   }
 
@@ -172,25 +168,6 @@ export class ClusterTokens {
     if (file !== undefined) await this.#editor.write(file, `${token.secret}\n`);
   }
 
-  /** A machine that does not answer gets only a warning, because it must not keep a leaked token valid. */
-  async #checkInstalled({ machines }: TokenSet, token: AccessToken): Promise<void> {
-    const { terminal, environment } = this.#context;
-    for (const machine of machines) {
-      try {
-        await tokenClient(environment, urlOfMachine(machine), [token]).status();
-      } catch (cause) {
-        if (isShiplogError(cause, 'token-required')) {
-          throw new ShiplogError(
-            'bad-config',
-            `${machine.name} does not accept the new tokens yet: install its folder first`,
-            { cause },
-          );
-        }
-        terminal.warn(`${machine.name} can't be asked whether it has the new tokens: ${messageOf(cause)}`);
-      }
-    }
-  }
-
   async #openWitness(): Promise<TokenSet | undefined> {
     const { witness } = this.#cluster;
     return witness && TokenSet.open(this.#editor, witness.name, [witness]);
@@ -216,7 +193,7 @@ export class ClusterTokens {
     if (isBuiltIn(name)) {
       throw new ShiplogError(
         'bad-flag',
-        `${name} is one of the cluster's own tokens: replace it with --rotate-token`,
+        `${name} is one of the cluster's own tokens: replace it with \`init rotate-token\``,
       );
     }
     this.#labelled(name);
@@ -230,10 +207,6 @@ export class ClusterTokens {
       sets.flatMap(({ machines }) => machines),
     );
   }
-}
-
-function labelOf({ name, scope }: AccessToken): string {
-  return name ?? scope;
 }
 
 function isBuiltIn(label: string): boolean {

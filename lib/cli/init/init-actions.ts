@@ -8,7 +8,7 @@ import { type ClusterDescription, machinesOf, readDescription } from './cluster-
 import { ClusterFolder, type FolderOptions } from './cluster-folder.ts';
 import { FolderEditor } from './folder-editor.ts';
 import { type Machine, WITNESS_NAME, machineNamed, parseHost, parseMachine } from './machine.ts';
-import { suggestFounding, suggestInstalling } from './next-commands.ts';
+import { suggestInstallingAll, suggestInstalling } from './next-commands.ts';
 import { type RestoreFlags, bucketFlagsOf, orderRestore, ownUrlsOf } from './order-restore.ts';
 import { readPackage } from './package-file.ts';
 import { type FileFlags, SHARED_FILES, collectSharedFiles } from './shared-files.ts';
@@ -40,7 +40,7 @@ export async function setUpCluster(
 
   terminal.success(`wrote ${directory}, with a folder for each machine and one for clients`);
   terminal.note(
-    "Keep it private, and off the machines: it holds the CA's key, which --add and --renew need.",
+    "Keep it private, and off the machines: it holds the CA's key, which `init add` and `init renew` need.",
   );
   if (cluster.arbiter === undefined) {
     terminal.note('Without --bucket, --witness or --arbiter, no replica takes over by itself.');
@@ -52,8 +52,8 @@ export async function setUpCluster(
     );
   }
   warnOfPublicNames(context, cluster);
-  // The first node comes last. It founds the cluster when the others answer, so it then need not wait.
-  suggestFounding(context, directory, cluster);
+  // The first node comes last. It creates the cluster when the others answer, so it then need not wait.
+  suggestInstallingAll(context, directory, cluster);
 }
 
 /** Prepares a restore. If the lost cluster's folder exists, its CA and tokens stay, so clients can go on. */
@@ -78,7 +78,7 @@ export async function restoreCluster(
 
   terminal.success(`prepared ${directory} for the restore; clients keep their tokens and the CA`);
   warnOfPublicNames(context, cluster);
-  suggestFounding(context, directory, cluster);
+  suggestInstallingAll(context, directory, cluster);
 }
 
 /** What the command line leaves out stays as it was. Machines may move, but the stores may not. */

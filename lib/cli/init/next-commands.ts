@@ -9,7 +9,7 @@ import { type Machine, bracketed, urlOfMachine } from './machine.ts';
 const PROGRAM = IS_CHECKOUT ? 'bin/shiplog' : 'shiplog';
 
 /** Suggests installing all machines of a new or restored cluster, which is not ready at once. */
-export function suggestFounding(
+export function suggestInstallingAll(
   context: CommandContext,
   directory: string,
   cluster: ClusterDescription,
@@ -40,8 +40,8 @@ export function adminCommand(directory: string, words: readonly string[]): strin
   );
 }
 
-export function initCommand(directory: string, flag: string): string {
-  return commandLine([PROGRAM, 'init', flag], { dir: directory });
+export function initCommand(directory: string, subcommand: string): string {
+  return commandLine([PROGRAM, 'init', subcommand], { dir: directory });
 }
 
 /** Returns the commands that copy a machine's folder to that machine, and install it there. */

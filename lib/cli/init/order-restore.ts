@@ -1,4 +1,4 @@
-/** Looks into the archive for `shiplog init --restore`, and decides what the first node will restore. */
+/** Looks into the archive for `shiplog init restore`, and decides what the first node will restore. */
 import { join } from 'node:path';
 import { findCatalog, loadCatalogs } from '../../archive/load-catalog.ts';
 import { countKeys, describeKeys } from '../../archive/count-keys.ts';
@@ -43,12 +43,12 @@ export async function orderRestore(
   if (archive === undefined) {
     throw new ShiplogError(
       'bad-flag',
-      "--restore needs the lost cluster's archive: name it with --bucket or --archive",
+      "a restore needs the lost cluster's archive: name it with --bucket or --archive",
     );
   }
   const moment =
     typeof flags.restore === 'object' ? momentAt(flags.restore, environment.clock.wallMs()) : undefined;
-  showMoment(context, '--restore', moment);
+  showMoment(context, 'The moment', moment);
   if (arbiter === undefined) {
     terminal.warn('Without an arbiter, nothing stops the old machines from taking writes. Keep them off.');
   }

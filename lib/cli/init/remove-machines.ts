@@ -1,4 +1,4 @@
-/** `shiplog init --remove` takes nodes out of a cluster's folder, and says how the running cluster lets them go. */
+/** `shiplog init remove` takes nodes out of a cluster's folder, and says how the running cluster lets them go. */
 import { ShiplogError } from '../../base/errors.ts';
 import type { CommandContext } from '../command-context.ts';
 import { type ClusterDescription, machinesOf, readDescription } from './cluster-description.ts';
@@ -23,14 +23,14 @@ export async function removeMachines(
   await editor.listMachines(cluster);
 
   for (const { name } of removed) terminal.success(`removed ${name} from ${place.directory}`);
-  terminal.note('From now on, a node without data only joins this cluster, and never founds one.');
-  if (cluster.nodes.length === 1) terminal.warn('One node is left. Give it a replica with --add.');
+  terminal.note('From now on, a node without data only joins this cluster, and never creates one.');
+  if (cluster.nodes.length === 1) terminal.warn('One node is left. Give it a replica with `init add`.');
   suggestForgetting(context, place.directory, cluster, removed);
   const changed = allowsSameNetworks(before, cluster) ? cluster.nodes : machinesOf(cluster);
   suggestInstalling(context, place.directory, cluster, changed);
   terminal.note(
     `\nGive applications the new ${editor.path('client')}. ` +
-      'If others can get at a removed disk, replace all tokens with --rotate-token, and the keys of your stores.',
+      'If others can get at a removed disk, replace all tokens with `init rotate-token`, and the keys of your stores.',
   );
 }
 
@@ -48,7 +48,7 @@ function without(cluster: ClusterDescription, removed: readonly Machine[]): Clus
   if (nodes.length === 0) {
     throw new ShiplogError(
       'bad-flag',
-      'no node would be left: first add one with --add, or use --restore if all are lost',
+      'no node would be left: first add one with `init add`, or use `init restore` if all are lost',
     );
   }
   const networks = cluster.networks.filter((network) => !removed.some(({ host }) => host === network));

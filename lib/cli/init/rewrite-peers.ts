@@ -4,8 +4,8 @@ import { urlOfMachine } from './machine.ts';
 import { jsonText } from './private-files.ts';
 
 /**
- * Gives the nodes that stay in a founded cluster their new `peers`, and takes away each option by which they could
- * found another. No node inherits `firstPrimary`: with its disk unmounted, and only new machines or none as its
+ * Gives the nodes that stay in an existing cluster their new `peers`, and takes away each option by which they could
+ * create another. No node inherits `firstPrimary`: with its disk unmounted, and only new machines or none as its
  * peers, it would start an empty cluster. `peers` is never empty, because that has the same effect.
  */
 export async function rewritePeers(

@@ -66,7 +66,7 @@ async function bucketFiles(
   if (!needsKey && !isRestore && flags.bucketCredentialsFile !== undefined) {
     throw new ShiplogError(
       'bad-flag',
-      'a bucket with credentials=role takes no --bucket-credentials-file, except with --restore',
+      'a bucket with credentials=role takes no --bucket-credentials-file, except for `init restore`',
     );
   }
   const { serverCas } = await readTls(context.environment.disk, {

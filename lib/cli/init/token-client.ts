@@ -11,7 +11,8 @@ export function tokenClient(
   url: string,
   tokens: readonly AccessToken[],
 ): ShiplogClient {
-  const secrets = tokens.map(({ secret }) => secret);
+  // The newest comes first, so that these calls do not keep an old token in use.
+  const secrets = tokens.map(({ secret }) => secret).toReversed();
   return new ShiplogClient({
     transport: new BearerTransport(transport, () => secrets),
     clock,

@@ -33,11 +33,14 @@ export class TokenSet {
    * @throws ShiplogError `bad-config` if one of the files is missing or invalid.
    */
   static async open(editor: FolderEditor, folder: string, machines: readonly Machine[]): Promise<TokenSet> {
-    const tokensIn = async (name: string): Promise<readonly AccessToken[]> =>
-      parseTokens(editor.path(name, FILE), await editor.read(name, FILE));
     await editor.checkComplete(machines);
-    for (const { name } of machines) await tokensIn(name);
-    return new TokenSet(editor, folder, machines, await tokensIn(folder));
+    for (const { name } of machines) await tokensIn(editor, name);
+    return new TokenSet(editor, folder, machines, await tokensIn(editor, folder));
+  }
+
+  /** Reads a machine's copy, which may have further lines by the operator. */
+  tokensOf({ name }: Machine): Promise<readonly AccessToken[]> {
+    return tokensIn(this.#editor, name);
   }
 
   add(token: AccessToken): Promise<void> {
@@ -66,4 +69,8 @@ export class TokenSet {
     }
     await editor.write(join(this.#folder, FILE), original);
   }
+}
+
+async function tokensIn(editor: FolderEditor, folder: string): Promise<readonly AccessToken[]> {
+  return parseTokens(editor.path(folder, FILE), await editor.read(folder, FILE));
 }

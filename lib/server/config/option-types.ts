@@ -67,7 +67,7 @@ export function duration(from: number, through: number): OptionType<number> {
 export function restoreOrder(): OptionType<RestoreOrder> {
   const objectOrText = v.union([RESTORE_ORDER, v.pipe(v.string(), v.parseJson(), RESTORE_ORDER)]);
   return optionType(
-    'the JSON object that `shiplog init --restore` writes',
+    'the JSON object that `shiplog init restore` writes',
     (raw) => validated(objectOrText, raw) ?? REFUSED,
   );
 }

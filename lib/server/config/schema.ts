@@ -261,7 +261,7 @@ export const OPTIONS = {
     type: restoreOrder(),
     group: 'archive',
     description:
-      'what to restore, once, instead of founding an empty cluster; `shiplog init --restore` writes it',
+      'what to restore, once, instead of creating an empty cluster; `shiplog init restore` writes it',
   }),
 
   segmentBytes: option({

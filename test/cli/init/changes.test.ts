@@ -94,12 +94,44 @@ describe("shiplog init, when it changes a cluster's folder", () => {
     }
   });
 
+  it('does each task as a subcommand', async () => {
+    await folder.init('10.0.0.1');
+    await folder.init('add', `127.0.0.1:${await freePort()}`, '--listen', '0.0.0.0');
+    expect(folder.configuration('node2')).to.include({ host: '0.0.0.0' });
+    await folder.init('remove', 'node1');
+    expect((await folder.init('renew')).stderr)
+      .to.include('certificate of node2')
+      .and.not.include('node1');
+    await folder.init('upgrade', fakePackage(folder.scratch, '2.0.0'));
+    expect(folder.files()).to.include.keys('node2/shiplog.tgz');
+    await folder.init('add-token', 'add', '--prefix', 'a/');
+    await folder.init('change-token', 'add', '--quota', '2GiB');
+    const old = folder.read('tokens.d/add.token');
+    expect((await folder.init('rotate-token', 'add')).stderr).to.include('init retire-tokens');
+    expect(folder.read('node2/tokens')).to.include(`name=add prefix=a/ quota=2GiB ${old}`);
+    expect((await folder.init('retire-tokens')).stderr).to.include('first make sure');
+    expect(filesWith(old)).to.deep.equal([]);
+    await folder.init('revoke-token', 'add');
+    expect(filesWith('name=add')).to.deep.equal([]);
+  });
+
+  it('takes the name of a subcommand for a machine if an option shows that', async () => {
+    expect((await rejectionOf(folder.init('add', 'db2'))).message).to.include('there is no');
+    expect((await folder.init('add', '--alias', 'kv')).stderr).to.include('"add" is taken as a machine');
+    await folder.init('upgrade', '--add');
+    expect(folder.read('client/urls')).to.equal('https://add:4455\nhttps://upgrade:4455\n');
+  });
+
   it('refuses bad input, and changes nothing', async () => {
     await folder.init('10.0.0.1', '10.0.0.2', '--witness', '10.0.0.9');
     await folder.init('--add-token', 'shop', '--prefix', 'shop/');
     rmSync(folder.path('witness/init.conf'));
     const before = folder.files();
     for (const [line, expected] of [
+      ['remove', 'missing required argument'],
+      ['rotate-token shop --prefix a/', 'takes no --prefix'],
+      ['retire-tokens shop', 'too many arguments'],
+      ['renew --force', 'unknown option'],
       ['--remove', 'no machine is named'],
       ['--remove node1 node7', 'expected one of node1, node2'],
       ['--remove node1 node2', 'no node would be left'],
@@ -115,8 +147,8 @@ describe("shiplog init, when it changes a cluster's folder", () => {
       ['--change-token shop --scope admin', 'has a prefix'],
       ['--rotate-token shop blog', 'no such token'],
       ['--rotate-token shop witness', 'init.conf is missing'],
-      ['--rotate-token shop --prefix a/', 'needs --add-token'],
-      ['--revoke-token shop replication', 'replace it with --rotate-token'],
+      ['--rotate-token shop --prefix a/', 'needs `init add-token`'],
+      ['--revoke-token shop replication', 'replace it with `init rotate-token`'],
       ['--package file --alias kv', 'cannot be used with --alias'],
     ] as const) {
       expect((await rejectionOf(folder.init(...line.split(' ')))).message, line).to.include(expected);

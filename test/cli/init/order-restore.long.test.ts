@@ -37,7 +37,7 @@ describe('shiplog init --restore', () => {
   it('orders the last write or a moment, and says how many keys that has', async () => {
     const latest = await folder.init('10.0.0.1', '--archive', archive, '--restore');
     expect(latest.stderr).to.include(`(position ${positions[1]}), with 2 keys`);
-    expect((await folder.init('--restore', positions[0]!)).stderr).to.include('with 1 key.');
+    expect((await folder.init('restore', '--at', positions[0]!)).stderr).to.include('with 1 key.');
     expect(folder.configuration('node1')['restore']).to.include({ position: positions[0] });
     await folder.init('--renew');
     expect(folder.configuration('node1')).not.to.have.property('restore');
@@ -106,7 +106,7 @@ describe('shiplog init --restore', () => {
     const refusal = async (...flags: string[]): Promise<string> =>
       (await rejectionOf(folder.init('10.0.0.1', ...flags))).message;
     expect(await refusal('--restore')).to.include('--bucket or --archive');
-    expect(await refusal('--cluster', 'ab')).to.include('add --restore');
+    expect(await refusal('--cluster', 'ab')).to.include('use `init restore`');
     expect(await refusal('--archive', archive, '--restore', '1d ago')).to.include('does not reach back');
     expect(existsSync(folder.path())).to.equal(false);
   });
