@@ -6,7 +6,7 @@
  * whether the machine needs the change.
  */
 import { hash } from 'node:crypto';
-import { readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
@@ -14,7 +14,7 @@ import { parseOptions } from '../../server/config/parse-options.ts';
 import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
 import { dropInOf } from './machine-settings.ts';
 import { type Machine, urlOfMachine } from './machine.ts';
-import { type Files, createFiles, jsonText, readFiles, replaceFiles } from './private-files.ts';
+import { type Files, createFiles, jsonText, readFiles, removePath, replaceFiles } from './private-files.ts';
 
 export interface FolderPlace {
   readonly directory: string;
@@ -60,7 +60,7 @@ export class FolderEditor {
   }
 
   remove(name: string): Promise<void> {
-    return rm(this.path(name), { recursive: true, force: true });
+    return removePath(this.path(name));
   }
 
   /** Replaces files in a folder, unless the operator has removed that folder. */
