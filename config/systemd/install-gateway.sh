@@ -78,7 +78,7 @@ done
 choose_program
 asked_at_s=$(date +%s)
 as_unit "$program" redis --help | grep -q -e --url-file ||
-  fail "this folder's unit needs a newer Shiplog than $(as_unit "$program" --version): run 'shiplog init --package FILE'"
+  fail "this folder's unit needs a newer Shiplog than $(as_unit "$program" --version): run 'shiplog init upgrade FILE'"
 program_start_s=$(($(date +%s) - asked_at_s))
 
 if systemctl is-active --quiet $unit; then

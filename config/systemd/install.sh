@@ -95,7 +95,7 @@ check_identity() {
   done
 }
 
-# A folder from `shiplog init --restore` has to replace the configuration of an earlier installation.
+# A folder from `shiplog init restore` has to replace the configuration of an earlier installation.
 check_restore() {
   restores=no outdated=
   restored_id=$(option_in "$name.json" newClusterId)

@@ -66,7 +66,7 @@ is_older() {
 choose_program() {
   program=$home/bin/shiplog release='' version='' installed=''
   if [ ! -e shiplog.tgz ]; then
-    [ -e $program ] || fail "$program is missing: run 'shiplog init --package FILE', or install Shiplog there"
+    [ -e $program ] || fail "$program is missing: run 'shiplog init upgrade FILE', or install Shiplog there"
     return
   fi
   need tar gzip
@@ -110,7 +110,7 @@ stage_npm_package() {
   found=$(as_unit node --version 2>/dev/null) || found=
   if [ -z "$found" ] || is_older "${found#v}" "$needed"; then
     fail "npm's package needs Node.js $needed or newer, but this machine has ${found:-none}:" \
-      "give 'shiplog init --package' the bundle, which brings its own"
+      "give 'shiplog init upgrade' the bundle, which brings its own"
   fi
   need npm
   npm install --global --prefix "$stage/release" ./shiplog.tgz

@@ -17,7 +17,7 @@ uninstall_node() {
   if [ -z "$(option_in "$name.json" ackDefault)" ]; then
     echo "A cluster that has this witness as its arbiter can't fail over without it."
   else
-    echo "If the cluster goes on without it, run 'shiplog init --remove $name' and the steps that it prints," \
+    echo "If the cluster goes on without it, run 'shiplog init remove $name' and the steps that it prints," \
       "which include 'shiplog forget $name'."
   fi
 }
