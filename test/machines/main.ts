@@ -1,0 +1,37 @@
+/**
+ * `npm run test:machines` runs the manual's steps on emulated Debian machines, under systemd and Docker.
+ *
+ *   node test/machines/main.ts [mocha option…]
+ */
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { bundleArchive } from '../support/release-bundle.ts';
+import { missingOf } from '../support/requires.ts';
+import { containerBase, guestImage, previousRelease } from './images/images.ts';
+
+const TEST_TIMEOUT = '45m';
+
+const missing = missingOf([
+  'root',
+  'curl',
+  'ip',
+  'micromamba',
+  'minio',
+  'mkfs.ext4',
+  'mmdebstrap',
+  'openssl',
+  'qemu-img',
+  'qemu-system-x86_64',
+  'ssh',
+]);
+if (missing.length > 0) {
+  console.error(`These tests need ${missing.join(', ')}.`);
+  process.exit(2);
+}
+
+await Promise.all([guestImage(), containerBase(), previousRelease(), bundleArchive()]);
+
+const suites = join(import.meta.dirname, '*.suite.ts');
+const mocha = ['mocha', suites, '--timeout', TEST_TIMEOUT, ...process.argv.slice(2)];
+// From here on, the tests have a network of their own, without a way out.
+process.exitCode = spawnSync('unshare', ['--net', ...mocha], { stdio: 'inherit' }).status ?? 1;

@@ -1,0 +1,60 @@
+import type { Guest } from './guest.ts';
+import { BUCKET_FLAGS, type Lab } from './lab.ts';
+import { Pair } from './pair.ts';
+
+export const PRINT_JOURNAL = "journalctl --unit 'shiplog*' --lines 40 --no-hostname";
+
+/** A guest that runs one node of `shiplog init` under systemd. */
+export class Machine {
+  readonly guest: Guest;
+  readonly name: string;
+  readonly unit: string;
+
+  constructor(guest: Guest, name: string) {
+    this.guest = guest;
+    this.name = name;
+    this.unit = `shiplog@${name}`;
+  }
+
+  /** Copies the node's folder as it is now, and runs its script. */
+  async install(flags = ''): Promise<string> {
+    await this.guest.receive(`shiplog-cluster/${this.name}`);
+    return this.guest.run(`sh ${this.name}/install.sh ${flags}`);
+  }
+
+  async installGateway(): Promise<string> {
+    await this.guest.receive('shiplog-cluster/client');
+    return this.guest.run('sh client/install-gateway.sh');
+  }
+
+  systemctl(verb: string): Promise<string> {
+    return this.guest.run(`systemctl ${verb} ${this.unit}`);
+  }
+
+  property(name: string): Promise<string> {
+    return this.systemctl(`show --value --property ${name}`);
+  }
+
+  /** Returns a function that reads the unit's journal from now on, with further flags of `journalctl`. */
+  async followJournal(): Promise<(flags?: string) => Promise<string>> {
+    const now = await this.guest.run('date +%s');
+    return (flags = '') => this.guest.run(`journalctl --unit ${this.unit} --since @${now} ${flags}`);
+  }
+}
+
+export interface InstalledPair {
+  readonly machines: readonly [Machine, Machine];
+  readonly pair: Pair<Machine>;
+}
+
+/** Boots two machines, the second with an old systemd, and sets them up as docs/production.md says. */
+export async function installPair(lab: Lab, program: string, bundle: string): Promise<InstalledPair> {
+  await lab.type(`'${program}' init 10.0.0.1 10.0.0.2 --package '${bundle}' ${BUCKET_FLAGS}`);
+  const [first, second] = await Promise.all([
+    lab.addGuest('10.0.0.1'),
+    lab.addGuest('10.0.0.2', { systemd: 247 }),
+  ]);
+  const machines = [new Machine(first, 'node1'), new Machine(second, 'node2')] as const;
+  await Promise.all(machines.map((machine) => machine.install()));
+  return { machines, pair: new Pair(machines, lab.clientAccess()) };
+}
