@@ -17,8 +17,9 @@ const ZONE_IN_PARENTHESES = / ?\(([A-Z]{2,5}|ChST|utc|gmt|(?:UTC|GMT)? ?[+-][\d:
 /** JavaScript ends a date with the name of its offset, in the user's language. */
 const JAVASCRIPT_COMMENT = /(?<=GMT[+-]\d{4}) \([^()]+\)$/;
 /** Go and mail programs print the zone's name after its offset. Any other word there belongs to the day. */
-const NAME_OF_OFFSET =
-  /^ (?!SAT|SEPT|OCT|LAST)(?:[A-Z]{1,4}T|ChST|UTC|MSK|WIB|WITA|\([A-Za-z ]+ Time\))(?= |$)/;
+const NAME_OF_OFFSET = /^ (?!SAT|SEPT|OCT|LAST)(?:[A-Z]{1,4}T|ChST|UTC|MSK|WIB|WITA)(?= |$)/;
+/** A comment such as "(New York)" may name the offset too, unless it would change the day or the hour. */
+const COMMENT_ON_OFFSET = /^ \((?![^)]*(?:day|\b(?:[ap]m|ago|last|next|tomorrow))\b)[a-z ]+\)(?= |$)/i;
 const OFFSET_CALLED_UTC = /[+-][0:]*[1-9][\d:]* \((?:UTC|GMT)\)/;
 
 /** Each locale knows only the abbreviations that are common in its country. */
@@ -36,7 +37,10 @@ export function splitZone(typed: string): ZoneAndRest {
   const text = typed.replace(JAVASCRIPT_COMMENT, '').replaceAll(ZONE_IN_PARENTHESES, ' $1');
   const offset = OFFSET.exec(text);
   if (offset !== null) {
-    const after = text.slice(offset.index + offset[0].length).replace(NAME_OF_OFFSET, '');
+    const after = text
+      .slice(offset.index + offset[0].length)
+      .replace(NAME_OF_OFFSET, '')
+      .replace(COMMENT_ON_OFFSET, '');
     const offsetMs = offsetMsOf(offset);
     const rest = text.slice(0, offset.index) + after;
     // The same zone may be given twice, as in Go's "+0300 +03".
