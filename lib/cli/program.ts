@@ -47,6 +47,7 @@ export async function createProgram(
     .hook('preAction', (_program, command) => {
       options.useClientFiles(command.opts());
     });
+  if (wanted === '--version') return program;
 
   const groups: Readonly<Record<string, Readonly<Record<string, () => Promise<void>>>>> = {
     'Nodes:': {
