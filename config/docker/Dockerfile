@@ -9,7 +9,8 @@ FROM ${BASE} AS build
 WORKDIR /opt/shiplog
 COPY package.json package-lock.json ./
 # No install script is needed: SQLite and the compiler come as binaries, and the base has Node.js.
-RUN npm ci --ignore-scripts --include=dev --no-audit --no-fund
+# TypeScript is installed in spite of --omit=dev, because it is an optional peer of Valibot.
+RUN npm ci --ignore-scripts --omit=dev --no-audit --no-fund
 COPY tsconfig.json tsconfig.build.json ./
 COPY bin bin
 COPY lib lib
@@ -17,12 +18,10 @@ COPY LICENSE ./
 COPY docs/openapi.yaml docs/
 COPY config/docker/healthcheck.js config/docker/
 COPY config/systemd config/systemd
-# `npm prune` keeps TypeScript, because it is an optional peer of Valibot.
 # The last command lets every user read the program, whatever umask the checkout was made with.
-RUN sh bin/build \
-    && npm prune --omit=dev --ignore-scripts --no-audit --no-fund \
+RUN sh bin/build --command \
     && rm -rf node_modules/typescript node_modules/@typescript node_modules/.bin/tsc \
-    && rm -r lib dist/commonjs tsconfig.json tsconfig.build.json \
+    && rm -r lib tsconfig.json tsconfig.build.json \
     && chmod -R a+rX,go-w .
 
 FROM ${BASE}
@@ -47,7 +46,8 @@ VOLUME /var/lib/shiplog
 EXPOSE 4455
 
 # Failures in the start period don't count. It leaves time to recover the log on a slow disk.
-HEALTHCHECK --interval=10s --timeout=5s --start-period=10m \
+# The timeout includes the start of Node.js, which takes seconds in a throttled container. The node itself gets less.
+HEALTHCHECK --interval=10s --timeout=30s --start-period=10m \
     CMD ["node", "/opt/shiplog/config/docker/healthcheck.js"]
 
 # The launcher execs Node.js, so the signals for the container reach the node itself.

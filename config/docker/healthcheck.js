@@ -2,11 +2,10 @@
  * The image's health check. It exits with 0 if the node in this container answers 200 at /healthz, and else
  * with 1. The container engine keeps what it prints.
  */
-import http from 'node:http';
-import https from 'node:https';
 import { text } from 'node:stream/consumers';
 
 const DEFAULT_PORT = 4455;
+const TIMEOUT_MS = 5_000;
 
 const request = {
   host: process.env.SHIPLOG_HOST,
@@ -20,7 +19,7 @@ const request = {
 
 try {
   // A node with a certificate closes a plain connection without a response.
-  const response = await get(http).catch(() => get(https));
+  const response = await get('http').catch(() => get('https'));
   console.log(response.statusCode, (await text(response)).trim());
   process.exitCode = response.statusCode === 200 ? 0 : 1;
 } catch (error) {
@@ -29,5 +28,8 @@ try {
 }
 
 function get(protocol) {
-  return new Promise((resolve, reject) => protocol.get(request, resolve).once('error', reject));
+  // An `import` of node:http would also load `fetch`, which takes longer than all the rest.
+  const client = process.getBuiltinModule(protocol);
+  const options = { ...request, signal: AbortSignal.timeout(TIMEOUT_MS) };
+  return new Promise((resolve, reject) => client.get(options, resolve).once('error', reject));
 }

@@ -6,6 +6,7 @@ import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import lock from '../../package-lock.json' with { type: 'json' };
 import { makeTemporaryDirectory } from '../env/temporary-directory.ts';
 import { freePort } from '../support/free-port.ts';
 import { requires } from '../support/requires.ts';
@@ -21,6 +22,10 @@ describe('the Dockerfile', () => {
 
     expect(sources.filter((source) => !existsSync(join(PROJECT, source)))).to.deep.equal([]);
     expect(patterns).to.have.members(['*', ...sources.map((source) => `!${source}`)]);
+  });
+
+  it('gets the compiler although it omits the development packages', () => {
+    expect(lock.packages['node_modules/typescript']).not.to.have.property('dev');
   });
 });
 
@@ -66,6 +71,11 @@ describe("the image's health check", () => {
   it('fails and prints the answer when /healthz is 503', async () => {
     const port = await listen(createServer(answering(503, 'recovering')));
     expect(await check(port)).to.deep.equal({ exitCode: 1, output: '503 recovering\n' });
+  });
+
+  it('fails by itself when the node is silent (slow)', async () => {
+    const port = await listen(createServer(() => {}));
+    expect(await check(port)).to.include({ exitCode: 1 });
   });
 
   it('fails and names the port when nothing listens', async () => {
