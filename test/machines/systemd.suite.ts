@@ -139,7 +139,7 @@ describe('a pair under systemd', () => {
       const oldToken = readFileSync(lab.clientAccess().tokenFile, 'utf8');
       await whileCounting(host.guest, () =>
         pair.underWrites(async () => {
-          await lab.type('bin/shiplog init --rotate-token client-write replication');
+          await lab.type('bin/shiplog init rotate-token client-write replication');
           await onBoth((machine) => machine.install());
           expect(await host.installGateway()).to.include('reloaded');
           await lab.type('bin/shiplog init --retire-tokens');

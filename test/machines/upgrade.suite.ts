@@ -29,7 +29,7 @@ describe('an upgrade', () => {
   after(() => lab.close());
 
   it('restarts one node at a time, even if both scripts start together', async () => {
-    await lab.type(`bin/shiplog init --package '${await bundleArchive()}'`);
+    await lab.type(`bin/shiplog init upgrade '${await bundleArchive()}'`);
     await pair.underWrites(() =>
       whileCounting(gatewayHost.guest, async () => {
         await Promise.all(machines.map((machine) => machine.install('--wait 600')));
@@ -42,7 +42,7 @@ describe('an upgrade', () => {
   });
 
   it('goes back if the new node does not start, although the gateway already runs that version', async () => {
-    await lab.type(`bin/shiplog init --package ${await makeBrokenBundle()}`);
+    await lab.type(`bin/shiplog init upgrade ${await makeBrokenBundle()}`);
     await gatewayHost.installGateway();
     await pair.underWrites(async () => {
       const failure = await gatewayHost.install().then(() => 'none', String);

@@ -26,7 +26,7 @@ install "$checkout/node_modules/.bin/node" system/usr/local/bin
 # An installation fills npm's cache in the image.
 mkdir project
 cp "$checkout/package.json" "$checkout/package-lock.json" project
-npm ci --prefix "$PWD/project" --cache "$PWD/system/root/.npm" --ignore-scripts --include=dev --no-audit
+npm ci --prefix "$PWD/project" --cache "$PWD/system/root/.npm" --ignore-scripts --omit=dev --no-audit
 echo offline=true >system/root/.npmrc
 
 tar --create --file base.tar --directory system .

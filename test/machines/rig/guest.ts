@@ -11,13 +11,17 @@ export interface GuestOptions {
   readonly extraDisk?: string;
 }
 
+/** With random addresses, QEMU would translate the code of each new process again. */
+const FOR_SPEED = 'norandmaps mitigations=off init_on_alloc=0';
+/** Longer commands are printed, so that a test of many minutes shows progress. */
+const SILENT_SECONDS_MAX = 15;
 const SSH_OPTIONS = [
   'BatchMode=yes',
   'IdentitiesOnly=yes',
   'StrictHostKeyChecking=no',
   'UserKnownHostsFile=/dev/null',
   'LogLevel=error',
-  'ConnectTimeout=60',
+  'ConnectTimeout=15',
   'ServerAliveInterval=30',
   // The default exchange takes seconds under emulation.
   'KexAlgorithms=curve25519-sha256',
@@ -119,7 +123,7 @@ export class Guest {
       ['qemu-system-x86_64', '-nodefaults', '-display', 'none'],
       ['-machine', 'q35,accel=tcg', '-cpu', 'Westmere', '-smp', String(processors), '-m', String(memoryMib)],
       ['-kernel', join(this.#image, 'vmlinuz'), '-initrd', join(this.#image, 'initrd.img')],
-      ['-append', `root=/dev/vda rw quiet mitigations=off console=ttyS0 ${network}`],
+      ['-append', `root=/dev/vda rw quiet console=ttyS0 ${FOR_SPEED} ${network}`],
       ['-drive', `${disk},format=qcow2,file=${this.#file('system')}`],
       ['-drive', `${disk},format=raw,id=data,file=${this.#file('data')}`],
       extraDisk === undefined ? [] : ['-drive', `${disk},format=raw,readonly=on,file=${extraDisk}`],
@@ -130,8 +134,12 @@ export class Guest {
   }
 
   async #outputOf(command: readonly string[], description: string): Promise<string> {
+    const startMs = performance.now();
     const child = this.#spawn(command);
-    if ((await child.exited) === 0) return child.stdout.trim();
+    const exitCode = await child.exited;
+    const seconds = Math.round((performance.now() - startMs) / 1_000);
+    if (seconds > SILENT_SECONDS_MAX) console.log(`      ${this.address}, ${seconds} s: ${description}`);
+    if (exitCode === 0) return child.stdout.trim();
     throw new Error(`${description} failed on ${this.address} with ${child.ending}:\n${child.output}`);
   }
 
