@@ -1,5 +1,5 @@
 /**
- * Asserts the rules of a takeover, which ARCHITECTURE.md lists. An assertion compares what this node is about
+ * Asserts the rules of a takeover, which ./README.md lists. An assertion compares what this node is about
  * to do with the facts on which it has decided. So only a bug can fail one, and no input can.
  */
 import { AssertionError } from 'node:assert';

@@ -16,7 +16,7 @@ const SHORT_ROWS = ROWS.filter(({ rounds }) => rounds.short > 0);
 /** Whoever picks some tests gets those rows and no others, one after the other. */
 const IS_PICKED = process.argv.some((argument) => /^(-f|-g|--fgrep|--grep)\b/.test(argument));
 
-/** `npm run torture` runs all rounds; docs/reliability.md describes the rows. */
+/** `npm run torture` runs all rounds; README.md describes the rows. */
 describe('torture, a few rounds of it', () => {
   const run = (row: Row): Promise<RowReport> =>
     runRow(row, { rounds: row.rounds.short, jobs: JOBS_DEFAULT, seed: SEED });

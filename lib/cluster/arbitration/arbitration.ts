@@ -1,6 +1,6 @@
 /**
  * Holds the parts of automatic failover on one node. It exists only if the node has an arbiter.
- * ARCHITECTURE.md has the rules.
+ * ../README.md has the rules.
  *
  *   RecordRegister    reads and swaps the record
  *   RecordKeeper      on the primary: keeps the record's holders true, and decides for whom writes wait
