@@ -20,7 +20,7 @@ import { lookForRivals } from '../cluster/failover/primary-start.ts';
 import { VoteBook } from '../cluster/failover/vote-book.ts';
 import { MemberList } from '../cluster/membership/member-list.ts';
 import { FailoverFile } from '../cluster/record/failover-file.ts';
-import { type RoleEvent, type RoleState, commitsWrites, isEnding } from '../cluster/role-machine.ts';
+import { type RoleEvent, type RoleState, isEnding } from '../cluster/role-machine.ts';
 import type { StepReads } from '../cluster/step/step-reads.ts';
 import { type DataServices, createDataServices } from '../data/data-services.ts';
 import { BearerTransport } from '../env/network/bearer-transport.ts';
@@ -393,15 +393,13 @@ export class Node implements NodeApi {
   /**
    * Resolves when this node has shown that it still works. If the promise does not resolve, the systemd
    * watchdog restarts the node.
-   * - A primary, or a replica that is replicating, must complete a disk write.
-   * - Any other node needs no proof, because it appends nothing to its log and a restart would not help it.
-   *   An example is a node that waits for an operator.
+   *
+   * The proof is a disk write. A fenced node owes it too, since a primary is fenced soon after its disk hangs.
+   * A node that fetches a snapshot or rewinds needs none, because a restart would make it begin again.
    */
   async proveAlive(): Promise<void> {
-    const state = this.#state;
     const { engine } = this.#cluster.generation;
-    const isKeepingLog = commitsWrites(state) || state === 'following';
-    if (engine !== undefined && isKeepingLog) await this.#writeProbe.run(engine.committer);
+    if (engine !== undefined && this.#state !== 'bootstrapping') await this.#writeProbe.run(engine.committer);
   }
 
   // ——— stop ———

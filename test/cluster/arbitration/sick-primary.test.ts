@@ -80,6 +80,20 @@ describe('a sick primary', () => {
     expect(await cluster.untilWritesAreBack(b)).to.be.below(6_000);
   });
 
+  it('does not feed the watchdog once it is replaced, if its disk still hangs', async () => {
+    const { cluster, a, b, diskA } = await pairWithSickDisks();
+    await cluster.clock.until(a.node.proveAlive());
+    diskA.isHung = true;
+    void writing(a, 'hung', 'local');
+    await cluster.untilWritesAreBack(b);
+    await cluster.until(() => a.node.report.status().state === 'fenced');
+
+    let isProven = false;
+    void a.node.proveAlive().then(() => (isProven = true));
+    await cluster.clock.advance(5_000);
+    expect(isProven).to.equal(false);
+  });
+
   it('resigns if it alone has lost the arbiter, and one of two replicas dies', async () => {
     const { cluster, b, c } = await ArbitratedCluster.of(3);
     cluster.arbiter.faults.set('a', 'silent');
