@@ -49,6 +49,18 @@ copy_files() {
   sync $target
 }
 
+# With credentials, an old systemd can't run the unit's ExecStartPre=. Only a drop-in of the operator may need them.
+omit_unused_credentials() {
+  drop_in=$units/$unit.service.d/00-old-systemd.conf
+  systemd_version=$(systemd-sysusers --version | sed -n 's/^systemd \([0-9]*\).*/\1/p')
+  if [ "$systemd_version" -ge 251 ] || grep -qsE 'CREDENTIALS_DIRECTORY|/run/credentials' $units/$unit.service.d/*.conf; then
+    rm -f "$drop_in"
+  else
+    printf '[Service]\nLoadCredential=\n' >"$stage/drop-in"
+    install_file "$stage/drop-in" "$drop_in" -m 644
+  fi
+}
+
 remove_socket() {
   systemctl stop $unit.socket
   systemctl disable $unit.socket
@@ -98,6 +110,7 @@ if systemctl is-active --quiet $unit; then
 fi
 install_program
 copy_files
+omit_unused_credentials
 systemd-sysusers --inline 'u shiplog-gateway - "Shiplog gateway"'
 systemctl enable $target/$unit.service
 systemctl daemon-reload
@@ -111,7 +124,7 @@ elif [ $had_socket = no ] || has_changed $unit.socket; then
   systemctl start $unit.socket || fail "the gateway's port is taken, perhaps by Redis: see 'journalctl -u $unit.socket'"
 fi
 sync_installation
-systemctl restart $unit
+systemctl restart $unit || fail "$unit did not start: see 'journalctl -u $unit'"
 
 # The gateway does not report to systemd. It ends soon after its start if its token is refused or its port is taken.
 # On a slow machine, that takes longer.
