@@ -1,7 +1,8 @@
 /** The life of a pair as docs/production.md describes it. The tests run in this order, on the same machines. */
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect } from 'chai';
-import { bundleArchive } from '../support/release-bundle.ts';
+import { PROJECT } from '../package/user-machine.ts';
 import { Lab } from './rig/lab.ts';
 import { installPair, type Machine, PRINT_JOURNAL } from './rig/machine.ts';
 import type { Pair } from './rig/pair.ts';
@@ -17,7 +18,7 @@ describe('a pair under systemd', () => {
 
   before(async () => {
     lab = await Lab.open();
-    ({ machines, pair } = await installPair(lab, 'bin/shiplog', await bundleArchive()));
+    ({ machines, pair } = await installPair(lab, 'bin/shiplog', await lab.makeBundle()));
   });
   afterEach(async function () {
     await onBoth(({ guest }) => guest.powerOn());
@@ -141,8 +142,12 @@ describe('a pair under systemd', () => {
         pair.underWrites(async () => {
           await lab.type('bin/shiplog init rotate-token client-write replication');
           await onBoth((machine) => machine.install());
+          expect(await lab.type('bin/shiplog init retire-tokens').catch(String)).to.include(
+            'nothing is retired',
+          );
           expect(await host.installGateway()).to.include('reloaded');
-          await lab.type('bin/shiplog init --retire-tokens');
+          // The JavaScript client keeps to the old token until a node refuses it.
+          await lab.type('bin/shiplog init retire-tokens --force');
           await onBoth((machine) => machine.install());
         }),
       );
@@ -151,7 +156,7 @@ describe('a pair under systemd', () => {
       }
     });
 
-    it('uninstalls all but the data, and takes the node back later', () =>
+    it('uninstalls all but the data, and takes the node back with its tokens as a credential', () =>
       pair.underWrites(async (_, writer) => {
         const { nodeId } = await pair.statusOf(host);
         await host.guest.run(
@@ -165,8 +170,12 @@ describe('a pair under systemd', () => {
           /:(4455|6379) /,
         );
 
+        await host.guest.receive(join(PROJECT, 'config/systemd/credentials.conf'));
+        await host.guest.run('install -D -m 644 -t /etc/systemd/system/shiplog@.service.d credentials.conf');
         await host.install();
         expect(await pair.statusOf(host)).to.include({ nodeId });
+        await host.guest.run('chmod 600 /etc/shiplog/tokens');
+        await host.systemctl('reload');
       }));
   });
 });

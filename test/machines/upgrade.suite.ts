@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { expect } from 'chai';
 import manifest from '../../package.json' with { type: 'json' };
-import { BUNDLE_NAME, bundleArchive, unpackBundle } from '../support/release-bundle.ts';
+import { BUNDLE_NAME, unpackBundle } from '../support/release-bundle.ts';
 import { previousRelease } from './images/images.ts';
 import { Lab } from './rig/lab.ts';
 import { installPair, type Machine, PRINT_JOURNAL } from './rig/machine.ts';
@@ -20,7 +20,7 @@ describe('an upgrade', () => {
     const release = await previousRelease();
     const program = join(release, 'program/bin/shiplog');
     ({ machines, pair } = await installPair(lab, program, join(release, 'shiplog.tar.gz')));
-    gatewayHost = machines[1];
+    gatewayHost = machines[0];
     await gatewayHost.installGateway();
   });
   afterEach(function () {
@@ -29,7 +29,7 @@ describe('an upgrade', () => {
   after(() => lab.close());
 
   it('restarts one node at a time, even if both scripts start together', async () => {
-    await lab.type(`bin/shiplog init upgrade '${await bundleArchive()}'`);
+    await lab.type(`bin/shiplog init upgrade ${await lab.makeBundle()}`);
     await pair.underWrites(() =>
       whileCounting(gatewayHost.guest, async () => {
         await Promise.all(machines.map((machine) => machine.install('--wait 600')));

@@ -6,7 +6,7 @@ set -eu
 source=$(mktemp -d)
 trap 'rm -rf "$source"' EXIT
 git -C "$(dirname "$0")/../../.." archive "$1" | tar --extract --directory "$source"
-(cd "$source" && npm run bundle -- --no-compression)
+(cd "$source" && npm run bundle)
 mv "$source"/shiplog-*.tar.gz shiplog.tar.gz
 mkdir program
 tar --extract --file shiplog.tar.gz --directory program --strip-components 1

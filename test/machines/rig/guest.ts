@@ -116,7 +116,7 @@ export class Guest {
 
   #qemuCommand(): readonly string[] {
     const { processors = 1, memoryMib = 2_048, extraDisk } = this.#options;
-    const network = `net.ifnames=0 ip=${this.address}:::255.255.255.0::eth0:off`;
+    const network = `ipv6.disable=1 net.ifnames=0 ip=${this.address}:::255.255.255.0::eth0:off`;
     // The host keeps its power, so QEMU need not pass a sync on to it.
     const disk = 'if=virtio,cache=unsafe';
     return [

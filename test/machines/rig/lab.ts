@@ -4,6 +4,7 @@ import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { BRIDGE, Lan } from '../../integration/init/lan.ts';
 import { BUCKET_ORIGIN, startBucket } from '../../integration/init/site-bucket.ts';
+import { bundleArchive } from '../../support/release-bundle.ts';
 import { NetworkNamespace } from '../../torture/rig/network-namespace.ts';
 import { Workbench } from '../../torture/rig/workbench.ts';
 import { guestImage } from '../images/images.ts';
@@ -33,6 +34,12 @@ export class Lab extends Lan {
     await guest.create();
     await guest.powerOn();
     return guest;
+  }
+
+  /** Returns the file of this checkout's bundle. It is compressed, because guests copy and hash it slowly. */
+  async makeBundle(): Promise<string> {
+    await this.type(`zcat '${await bundleArchive()}' | gzip --fast >shiplog.tar.gz`);
+    return 'shiplog.tar.gz';
   }
 
   /** Returns what the folder `client` of `shiplog init` gives an application. */

@@ -2,7 +2,8 @@ import type { Guest } from './guest.ts';
 import { BUCKET_FLAGS, type Lab } from './lab.ts';
 import { Pair } from './pair.ts';
 
-export const PRINT_JOURNAL = "journalctl --unit 'shiplog*' --lines 40 --no-hostname";
+export const PRINT_JOURNAL =
+  "journalctl --unit 'shiplog*' --no-hostname | grep -v 'a call was slow' | tail -n 40";
 
 /** A guest that runs one node of `shiplog init` under systemd. */
 export class Machine {

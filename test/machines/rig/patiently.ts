@@ -5,5 +5,5 @@ export const PATIENCE_MS = 240_000;
 
 /** Waits for a condition on an emulated machine. A rejection counts as false. */
 export function patiently(condition: () => boolean | Promise<boolean>): Promise<void> {
-  return eventually(condition, PATIENCE_MS);
+  return eventually(condition, { withinMs: PATIENCE_MS, intervalMs: 1_000 });
 }

@@ -1,8 +1,8 @@
 import { setTimeout } from 'node:timers/promises';
 import { patiently } from './patiently.ts';
 
-const INTERVAL_MS = 100;
-const WRITES_AS_PROOF = 10;
+const INTERVAL_MS = 300;
+const WRITES_AS_PROOF = 5;
 
 /** Repeats a write until it is disposed of. The first failure ends it. */
 export class Writer implements AsyncDisposable {
