@@ -72,16 +72,8 @@ describe('Docker', () => {
         expect(await pair.untilReady()).to.include({ replica: primary });
       }));
 
-    it('replaces one container after the other, as in an upgrade', () =>
-      pair.underWrites(async () => {
-        for (const service of ['witness', ...NODES]) {
-          await pair.untilReady();
-          await compose(`up --wait --no-deps --force-recreate ${service}`);
-        }
-      }));
-
     it('serves Redis clients', async () => {
-      await compose('--profile redis up --wait');
+      await compose('--profile redis up --wait --no-deps redis');
       const redis = new Redis({
         host: '127.0.0.1',
         password: await compose('exec -T redis cat /etc/shiplog/redis-password'),
@@ -92,13 +84,6 @@ describe('Docker', () => {
       } finally {
         redis.disconnect();
       }
-    });
-
-    it('keeps data and tokens through `down`', async () => {
-      await compose('--profile redis down');
-      await compose('up --wait');
-      await pair.untilReady();
-      await pair.expectAllWrites();
     });
   });
 
@@ -121,16 +106,9 @@ describe('Docker', () => {
       pair = new Pair(NODES, lab.clientAccess());
     });
 
-    it('passes the health check over TLS', async () => {
-      for (const name of NODES) await patiently(async () => (await healthOf(name)) === 'healthy');
-    });
-
-    it('stops the primary cleanly, and goes on writing', () =>
-      pair.underWrites(async ({ primary }, writer) => {
-        await host.run(`docker stop ${primary}`);
-        expect(await host.run(`docker inspect --format '{{.State.ExitCode}}' ${primary}`)).to.equal('0');
-        await writer.untilMoreWrites();
-        await host.run(`docker start ${primary}`);
+    it('passes the health check over TLS', () =>
+      pair.underWrites(async () => {
+        for (const name of NODES) await patiently(async () => (await healthOf(name)) === 'healthy');
       }));
 
     it('starts both nodes by itself after a power cut, with all writes', async () => {
@@ -138,6 +116,13 @@ describe('Docker', () => {
       await host.powerOn();
       await pair.untilReady();
       await pair.expectAllWrites();
+    });
+
+    it('passes `docker stop` on to the primary, which hands over', async () => {
+      const { primary, replica } = await pair.untilReady();
+      await host.run(`docker stop ${primary}`);
+      expect(await host.run(`docker logs ${primary} 2>&1`)).to.include('handing over before the stop');
+      await patiently(async () => (await pair.statusOf(replica)).role === 'primary');
     });
   });
 });

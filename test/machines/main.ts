@@ -9,6 +9,7 @@ import { bundleArchive } from '../support/release-bundle.ts';
 import { missingOf } from '../support/requires.ts';
 import { containerBase, guestImage, previousRelease } from './images/images.ts';
 
+const SUITES = ['upgrade', 'docker', 'systemd'];
 const TEST_TIMEOUT = '45m';
 
 const missing = missingOf([
@@ -31,7 +32,7 @@ if (missing.length > 0) {
 
 await Promise.all([guestImage(), containerBase(), previousRelease(), bundleArchive()]);
 
-const suites = join(import.meta.dirname, '*.suite.ts');
-const mocha = ['mocha', suites, '--timeout', TEST_TIMEOUT, ...process.argv.slice(2)];
+const suites = SUITES.map((name) => join(import.meta.dirname, `${name}.suite.ts`));
+const mocha = ['mocha', ...suites, '--timeout', TEST_TIMEOUT, ...process.argv.slice(2)];
 // From here on, the tests have a network of their own, without a way out.
 process.exitCode = spawnSync('unshare', ['--net', ...mocha], { stdio: 'inherit' }).status ?? 1;

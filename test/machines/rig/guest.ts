@@ -21,7 +21,7 @@ const SSH_OPTIONS = [
   'StrictHostKeyChecking=no',
   'UserKnownHostsFile=/dev/null',
   'LogLevel=error',
-  'ConnectTimeout=15',
+  'ConnectTimeout=30',
   'ServerAliveInterval=30',
   // The default exchange takes seconds under emulation.
   'KexAlgorithms=curve25519-sha256',

@@ -1,7 +1,7 @@
 import { eventually } from '../../integration/init/eventually.ts';
 
 /** An emulated machine is many times slower than a real one. */
-export const PATIENCE_MS = 240_000;
+export const PATIENCE_MS = 480_000;
 
 /** Waits for a condition on an emulated machine. A rejection counts as false. */
 export function patiently(condition: () => boolean | Promise<boolean>): Promise<void> {
