@@ -45,7 +45,7 @@ describe('an upgrade', () => {
     await lab.type(`bin/shiplog init upgrade ${await makeBrokenBundle()}`);
     await gatewayHost.installGateway();
     await pair.underWrites(async () => {
-      const failure = await gatewayHost.install().then(() => 'none', String);
+      const failure = await gatewayHost.install('--wait 600').then(() => 'none', String);
       expect(failure).to.include(`went back to Shiplog ${manifest.version}, which runs again`);
     });
     expect(await pair.statusOf(gatewayHost)).to.include({ version: manifest.version });

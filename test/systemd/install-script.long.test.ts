@@ -259,8 +259,9 @@ describe('config/systemd/install.sh', () => {
       ]);
       expect(installedManifest()).to.include('1.0.0');
 
-      for (const state of ['active', '0'])
+      for (const state of ['active', '0']) {
         expect(install(state, ['--uninstall'], 'node2').status).to.equal(0);
+      }
       const left = ['etc', 'usr', 'opt'].flatMap((name) =>
         readdirSync(onMachine(name), { recursive: true, encoding: 'utf8' }),
       );

@@ -33,6 +33,8 @@ export class Lab extends Lan {
     this.#guests.push(guest);
     await guest.create();
     await guest.powerOn();
+    // A copy or a script would otherwise take half of the processor from a node.
+    await guest.run('systemctl set-property ssh CPUWeight=30');
     return guest;
   }
 

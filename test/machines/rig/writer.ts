@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { patiently } from './patiently.ts';
 
-const INTERVAL_MS = 300;
+const INTERVAL_MS = 500;
 const WRITES_AS_PROOF = 5;
 
 /** Repeats a write until it is disposed of. The first failure ends it. */
