@@ -9,6 +9,7 @@ uninstall_node() {
   for suffix in key pem changes json.old json; do rm -f "/etc/shiplog/$name.$suffix"; done
   if ! has_nodes; then
     remove_files /etc/shiplog $shared_files
+    remove_files /run/shiplog
     rm -rf $units/shiplog@.service $units/shiplog@.service.d /usr/lib/sysusers.d/shiplog.conf
   fi
   finish_removal
