@@ -25,7 +25,8 @@ describe('the Dockerfile', () => {
   });
 
   it('gets the compiler although it omits the development packages', () => {
-    expect(lock.packages['node_modules/typescript']).not.to.have.property('dev');
+    expect(lock.packages[''].dependencies).to.have.property('valibot');
+    expect(lock.packages['node_modules/valibot'].peerDependencies).to.have.property('typescript');
   });
 });
 
