@@ -61,14 +61,22 @@ export function dayOf(wallMs: number): string {
   return new Date(wallMs).toISOString().slice(0, 'YYYY-MM-DD'.length);
 }
 
+/** Returns true if any of the words names a day or a time of day. */
+export function mentionsTime(words: string): boolean {
+  return /\b[ap]m\b/i.test(words) || loadParser().parse(words).length > 0;
+}
+
 function parseWhole(text: string, nowMs: number): ParsedComponents | undefined {
-  // The library takes a while to load, and most moments do without it.
-  const { casual } = createRequire(import.meta.url)('chrono-node/en') as { readonly casual: Chrono };
-  const parser = casual.clone();
+  const parser = loadParser().clone();
   // These refiners would consume a zone that nothing applies. Without them, a text with a zone is refused.
   parser.refiners = parser.refiners.filter(
     (refiner) => !refiner.constructor.name.startsWith('ExtractTimezone'),
   );
   const [result] = parser.parse(text, { instant: new Date(nowMs), timezone: 0 });
   return result?.text === text && !result.end ? result.start : undefined;
+}
+
+/** The library takes a while to load, and most moments do without it. */
+function loadParser(): Chrono {
+  return (createRequire(import.meta.url)('chrono-node/en') as { readonly casual: Chrono }).casual;
 }

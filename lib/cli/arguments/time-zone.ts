@@ -1,5 +1,6 @@
 /** Reads the zone of a time on the command line, and applies this machine's zone where there is no offset. */
 import { InvalidArgumentError } from 'commander';
+import { mentionsTime } from './english-dates.ts';
 
 export interface ZoneAndRest {
   readonly offsetMs?: number;
@@ -18,8 +19,9 @@ const ZONE_IN_PARENTHESES = / ?\(([A-Z]{2,5}|ChST|utc|gmt|(?:UTC|GMT)? ?[+-][\d:
 const JAVASCRIPT_COMMENT = /(?<=GMT[+-]\d{4}) \([^()]+\)$/;
 /** Go and mail programs print the zone's name after its offset. Any other word there belongs to the day. */
 const NAME_OF_OFFSET = /^ (?!SAT|SEPT|OCT|LAST)(?:[A-Z]{1,4}T|ChST|UTC|MSK|WIB|WITA)(?= |$)/;
-/** A comment such as "(New York)" may name the offset too, unless it would change the day or the hour. */
-const COMMENT_ON_OFFSET = /^ \((?![^)]*(?:day|\b(?:[ap]m|ago|last|next|tomorrow))\b)[a-z ]+\)(?= |$)/i;
+/** A comment such as "(New York)" may name the offset too. */
+const COMMENT_ON_OFFSET = /^ \([a-z ]+\)(?= |$)/i;
+const WORDS_IN_PARENTHESES = /\([a-z ]+\)/gi;
 const OFFSET_CALLED_UTC = /[+-][0:]*[1-9][\d:]* \((?:UTC|GMT)\)/;
 
 /** Each locale knows only the abbreviations that are common in its country. */
@@ -34,6 +36,8 @@ const DAY_MS = 86_400_000;
  */
 export function splitZone(typed: string): ZoneAndRest {
   if (OFFSET_CALLED_UTC.test(typed)) throw new InvalidArgumentError('Expected UTC or an offset, not both.');
+  // A comment such as "(in the evening)" names no zone, so it must not be dropped.
+  if (typed.match(WORDS_IN_PARENTHESES)?.some(mentionsTime)) return { rest: typed };
   const text = typed.replace(JAVASCRIPT_COMMENT, '').replaceAll(ZONE_IN_PARENTHESES, ' $1');
   const offset = OFFSET.exec(text);
   if (offset !== null) {
