@@ -28,7 +28,7 @@ describe('an upgrade', () => {
   });
   after(() => lab.close());
 
-  it('restarts one node at a time, even if both scripts start together', async () => {
+  it('loses no write, even if the scripts of both machines start together', async () => {
     await lab.type(`bin/shiplog init upgrade ${await lab.makeBundle()}`);
     await pair.underWrites(() =>
       whileCounting(gatewayHost.guest, async () => {
