@@ -11,7 +11,9 @@ import { JOBS_DEFAULT, type RowReport, SHORT_ROWS_AT_ONCE, runInTurn, runRow } f
 import type { Row } from './runner/row.ts';
 import { ROWS } from './rows/rows.ts';
 
-const FIGURES = new URL('../../docs/reliability.md', import.meta.url);
+const ROOT = new URL('../../', import.meta.url);
+const FIGURES = new URL('docs/reliability.md', ROOT);
+const PROGRAM_PATHS = ['bin', 'lib', 'package-lock.json', ':!*.md'];
 
 const HELP = `npm run torture -- [--only ROW[,ROW]] [--rounds N] [--long|--short] [--jobs N] [--seed S] [--directory D] [--record]
 
@@ -24,7 +26,7 @@ missing and no refused one is there. Exit code 1 on any loss, 2 when it can't ru
   --short      a few rounds of each, several rows side by side, as in CI
   --jobs       clusters at once, each with a share of the rounds (default: ${JOBS_DEFAULT}, two for each processor)
   --seed       repeats the choices of an earlier run (not its timing)
-  --record     writes the results into docs/reliability.md; runs of the same row and commit are added up
+  --record     writes the results into docs/reliability.md; runs of the same commit are added up
   --directory  on the disk to test (default: ${tmpdir()})
 
 ${ROWS.map((row) => `  ${row.name.padEnd(18)} ${String(row.rounds.full).padStart(4)} rounds  ${row.summary}`).join('\n')}
@@ -52,6 +54,7 @@ async function main(): Promise<number> {
   // The workbench tidies up when the process exits, and a signal alone would not let it.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
 
+  const commit = order.isRecorded ? testedCommit() : undefined;
   process.stdout.write(`seed ${order.seed}\n`);
   const progress = new ProgressReport(process.stdout);
   const reports = await Promise.all(
@@ -59,16 +62,20 @@ async function main(): Promise<number> {
   );
   progress.end();
   process.stdout.write(`${renderDetails(reports)}\n${renderTable(reports)}\n`);
-  if (order.isRecorded) record(reports);
+  if (commit !== undefined) record(reports, commit);
   return reports.every(isClean) ? 0 : 1;
 }
 
-function record(reports: readonly RowReport[]): void {
+function record(reports: readonly RowReport[], commit: string): void {
+  writeFileSync(FIGURES, withFigures(readFileSync(FIGURES, 'utf8'), { commit, rows: ROWS, reports }));
+}
+
+/** Returns the last commit that changed the program, so that a change to tests or docs outdates no result. */
+function testedCommit(): string {
   const git = (...args: readonly string[]): string =>
-    execFileSync('git', args, { cwd: import.meta.dirname, encoding: 'utf8' }).trim();
-  const isChanged = git('status', '--porcelain', '--untracked-files=no', '--', ':!*.md') !== '';
-  const commit = `${git('rev-parse', '--short', 'HEAD')}${isChanged ? ' and changes' : ''}`;
-  writeFileSync(FIGURES, withFigures(readFileSync(FIGURES, 'utf8'), reports, commit));
+    execFileSync('git', [...args, '--', ...PROGRAM_PATHS], { cwd: ROOT, encoding: 'utf8' }).trim();
+  const isChanged = git('status', '--porcelain') !== '';
+  return `${git('log', '-1', '--format=%h')}${isChanged ? ' and changes' : ''}`;
 }
 
 function runShown(row: Row, { roundsOf, ...options }: Order, progress: ProgressReport): Promise<RowReport> {

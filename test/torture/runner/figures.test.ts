@@ -3,63 +3,59 @@ import { expect } from 'chai';
 import { withFigures } from './figures.ts';
 import type { RowReport } from './row-run.ts';
 
-const DOCUMENT = `# Torture
+const rows = [
+  { name: 'pause', rounds: { full: 1_000, short: 1 } },
+  { name: 'clock', rounds: { full: 50, short: 1 } },
+];
 
-| row | commit | rounds | acknowledged | refused | unknown | lost | phantom | time |
-|---|---|--:|--:|--:|--:|--:|--:|--:|
-| \`pause\` | aaaaaaa | 3 | 9412 | 0 | 0 | 0 | 0 | 15 s |
-| \`clock\` | aaaaaaa | 2 | 5350 | 0 | 0 | 0 | 0 | 18 s |
+const DOCUMENT = `# Reliability
 
-- \`pause\`: a note.
+| campaign, at aaaaaaa | rounds run/planned | acknowledged writes | lost | other failures |
+|---|--:|--:|--:|--:|
+| \`pause\` | 3/1,000 | 9,412 | 0 | 2 |
+| \`clock\` | 2/50 | 5,350 | 0 | 0 |
+
+A note.
 `;
 
+const NEW_TABLE = `| campaign, at bbbbbbb | rounds run/planned | acknowledged writes | lost | other failures |
+|---|--:|--:|--:|--:|
+| \`pause\` | 100/1,000 | 1,000 | 1 | 0 |
+| \`clock\` | 0/50 | 0 | 0 | 0 |
+`;
+
+const RUN = { name: 'pause', elapsedMs: 61_000, keptDirectories: [] };
+const LOSS: RowReport = {
+  ...RUN,
+  result: {
+    rounds: 100,
+    acknowledged: 1_000,
+    refused: 2,
+    unknown: 3,
+    findings: [{ kind: 'lost', key: 'key', detail: 'is gone' }],
+    notes: [],
+  },
+};
+
 describe('withFigures', () => {
-  it('puts a row that has run in the place of its line, and a new one at the end', () => {
-    const changed = withFigures(DOCUMENT, [reportOf('pause', 100), reportOf('chaos', 5)], 'bbbbbbb');
-    expect(changed).to.equal(
-      DOCUMENT.replace(
-        '| `pause` | aaaaaaa | 3 | 9412 | 0 | 0 | 0 | 0 | 15 s |',
-        '| `pause` | bbbbbbb | 100 | 1000 | 2 | 3 | 1 | 0 | 61 s |',
-      ).replace('18 s |\n', '18 s |\n| `chaos` | bbbbbbb | 5 | 1000 | 2 | 3 | 1 | 0 | 61 s |\n'),
-    );
+  it('drops all results of another commit', () => {
+    const changed = withFigures(DOCUMENT, { commit: 'bbbbbbb', rows, reports: [LOSS] });
+    expect(changed).to.equal(`# Reliability\n\n${NEW_TABLE}\nA note.\n`);
   });
 
   it('appends the table to a page that has none', () => {
-    expect(withFigures('# Reliability\n', [reportOf('pause', 100)], 'bbbbbbb').split('\n')).to.deep.equal([
-      '# Reliability',
-      '',
-      '## Latest results',
-      '',
-      ...DOCUMENT.split('\n').slice(2, 4),
-      '| `pause` | bbbbbbb | 100 | 1000 | 2 | 3 | 1 | 0 | 61 s |',
-      '',
-    ]);
+    const changed = withFigures('# Reliability\n', { commit: 'bbbbbbb', rows, reports: [LOSS] });
+    expect(changed).to.equal(`# Reliability\n\n${NEW_TABLE}`);
   });
 
-  it('adds to a line of the same commit', () => {
-    const changed = withFigures(DOCUMENT, [reportOf('pause', 100)], 'aaaaaaa');
-    expect(changed).to.equal(
-      DOCUMENT.replace('| 3 | 9412 | 0 | 0 | 0 | 0 | 15 s |', '| 103 | 10412 | 2 | 3 | 1 | 0 | 76 s |'),
-    );
+  it('adds to the results of the same commit', () => {
+    const changed = withFigures(DOCUMENT, { commit: 'aaaaaaa', rows, reports: [LOSS] });
+    expect(changed).to.equal(DOCUMENT.replace('3/1,000 | 9,412 | 0 | 2', '103/1,000 | 10,412 | 1 | 2'));
   });
 
-  it('leaves the line of a row that could not tell', () => {
-    expect(
-      withFigures(
-        DOCUMENT,
-        [{ name: 'pause', elapsedMs: 1, keptDirectories: [], failures: [new Error('no start')] }],
-        'bbbbbbb',
-      ),
-    ).to.equal(DOCUMENT);
+  it('counts a run that could not finish as a failure', () => {
+    const reports = [{ ...RUN, failures: [new Error('no start')] }];
+    const changed = withFigures(DOCUMENT, { commit: 'aaaaaaa', rows, reports });
+    expect(changed).to.equal(DOCUMENT.replace('9,412 | 0 | 2', '9,412 | 0 | 3'));
   });
 });
-
-function reportOf(name: string, rounds: number): RowReport {
-  const findings = [{ kind: 'lost', key: 'key', detail: 'is gone' }] as const;
-  return {
-    name,
-    elapsedMs: 61_000,
-    keptDirectories: [],
-    result: { rounds, acknowledged: 1_000, refused: 2, unknown: 3, findings, notes: [] },
-  };
-}

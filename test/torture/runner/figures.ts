@@ -1,52 +1,59 @@
 /**
- * Writes results into a table in docs/reliability.md. A row's result replaces its line, or is added to it if
- * both are of the same commit, so that a long run can be made in parts.
+ * Writes results into the table in docs/reliability.md. The table shows one commit. Runs of that commit add
+ * up, so a long run can be made in parts, and a run that passes never hides one that failed.
  */
 import type { RowReport } from './row-run.ts';
-import { lostOf, phantomOf } from './row.ts';
+import { type Row, lostOf, phantomOf } from './row.ts';
 
-const HEAD = '| row | commit | rounds |';
-const EMPTY_SECTION = `## Latest results
+const TABLE = /^\| campaign, at (?<commit>[^|]+) \|.*\n(?:\|.*\n)*/m;
 
-${HEAD} acknowledged | refused | unknown | lost | phantom | time |
-|---|---|--:|--:|--:|--:|--:|--:|--:|
-`;
+type ListedRow = Pick<Row, 'name' | 'rounds'>;
 
-/**
- * Returns the document with the reports in its table. A document without the table gets one at its end.
- * @param commit the commit that was tested.
- */
-export function withFigures(document: string, reports: readonly RowReport[], commit: string): string {
-  const lines = (
-    document.includes(`\n${HEAD}`) ? document : `${document.trimEnd()}\n\n${EMPTY_SECTION}`
-  ).split('\n');
-  const head = lines.findIndex((line) => line.startsWith(HEAD));
-  for (const report of reports) {
-    if ('failures' in report) continue;
-    const { rounds, acknowledged, refused, unknown, findings } = report.result;
-    const name = `\`${report.name}\``;
-    const end = lines.findIndex((line, index) => index > head && !line.startsWith('|'));
-    const old = lines.findIndex(
-      (line, index) => index > head && index < end && line.startsWith(`| ${name} |`),
-    );
-    const before = figuresOf(lines[old], commit);
-    const figures = [
-      rounds,
-      acknowledged,
-      refused,
-      unknown,
-      lostOf(findings),
-      phantomOf(findings),
-      Math.round(report.elapsedMs / 1000),
-    ];
-    const cells = [name, commit, ...figures.map((figure, index) => figure + (before?.[index] ?? 0))];
-    lines.splice(old === -1 ? end : old, old === -1 ? 0 : 1, `| ${cells.join(' | ')} s |`);
-  }
-  return lines.join('\n');
+/** The columns: rounds, acknowledged writes, lost writes, and other failures. */
+type Figures = readonly number[];
+const NO_FIGURES: Figures = [0, 0, 0, 0];
+
+export interface RecordedRun {
+  /** The commit that was tested. */
+  readonly commit: string;
+  /** All rows. Each gets a line, so that the table also shows what has not run. */
+  readonly rows: readonly ListedRow[];
+  readonly reports: readonly RowReport[];
 }
 
-/** Returns the line's figures, or undefined if the line is of another commit. */
-function figuresOf(line: string | undefined, commit: string): readonly number[] | undefined {
-  const cells = line?.split('|').map((cell) => cell.trim()) ?? [];
-  return cells[2] === commit ? cells.slice(3, -1).map((cell) => Number.parseInt(cell, 10)) : undefined;
+/** Returns the document with the run in its table. A document without the table gets one at its end. */
+export function withFigures(document: string, { commit, rows, reports }: RecordedRun): string {
+  const oldTable = TABLE.exec(document);
+  const oldLines = oldTable?.groups!['commit'] === commit ? oldTable[0].split('\n') : [];
+  const lines = rows.map((row) => {
+    const before = parseLine(oldLines.find((line) => line.startsWith(`| \`${row.name}\` |`)));
+    const added = figuresOf(reports.find(({ name }) => name === row.name));
+    const sums = before.map((figure, column) => figure + added[column]!);
+    return renderLine(row, sums);
+  });
+  const table = [
+    `| campaign, at ${commit} | rounds run/planned | acknowledged writes | lost | other failures |`,
+    '|---|--:|--:|--:|--:|',
+    ...lines,
+    '',
+  ].join('\n');
+  return oldTable === null ? `${document}\n${table}` : document.replace(TABLE, table);
+}
+
+function figuresOf(report: RowReport | undefined): Figures {
+  if (report === undefined) return NO_FIGURES;
+  if ('failures' in report) return [0, 0, 0, report.failures.length];
+  const { rounds, acknowledged, findings } = report.result;
+  return [rounds, acknowledged, lostOf(findings), phantomOf(findings)];
+}
+
+function parseLine(line: string | undefined): Figures {
+  if (line === undefined) return NO_FIGURES;
+  const cells = line.split('|').slice(2, -1);
+  return cells.map((cell) => Number.parseInt(cell.replaceAll(',', ''), 10));
+}
+
+function renderLine(row: ListedRow, figures: Figures): string {
+  const [planned, rounds, ...counts] = [row.rounds.full, ...figures].map((each) => each.toLocaleString('en'));
+  return `| \`${row.name}\` | ${rounds}/${planned} | ${counts.join(' | ')} |`;
 }
