@@ -17,6 +17,11 @@ export const DEFAULT_URL = 'http://127.0.0.1:4455';
 /** Parses a node's URL from the command line. A bare `host:port` means HTTP. */
 export function parseUrl(text: string): string {
   if (urlsIn(text).length > 1) throw new InvalidArgumentError('Expected the URL of one node, not a list.');
+  // The URL parser would take a number for an IPv4 address: 4466 is 0.0.17.114.
+  const port = /^(?:https?:\/\/)?(\d{1,5})$/.exec(text)?.[1];
+  if (port !== undefined) {
+    throw new InvalidArgumentError(`Expected a host before the port, like 127.0.0.1:${port}.`);
+  }
   const url = parseNodeUrl(text.includes('://') ? text : `http://${text}`);
   if (url === undefined) throw new InvalidArgumentError('Expected a URL like http://127.0.0.1:4455.');
   return url;
