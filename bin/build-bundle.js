@@ -118,7 +118,8 @@ function requireVersion(path, expected) {
  * @param {string} bundle
  */
 function addProgram(bundle) {
-  for (const path of [...manifest.files, 'package.json', 'README.md', 'LICENSE']) {
+  const patterns = [...manifest.files, 'package.json', 'README.md', 'LICENSE'];
+  for (const path of fs.globSync(patterns, { cwd: ROOT })) {
     if (path !== 'dist') fs.cpSync(join(ROOT, path), join(bundle, path), { recursive: true });
   }
   execFileSync('sh', [join(ROOT, 'bin/build'), bundle], { stdio: 'inherit' });

@@ -12,6 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { expect } from 'chai';
+import manifest from '../../package.json' with { type: 'json' };
 import { TypingShell } from './typing-shell.ts';
 
 /**
@@ -91,11 +92,7 @@ describe('the manual', () => {
 
   it('leads to files and headings that are there, as all documents beside it do', () => {
     const documents = globSync(['*.md', 'docs/*.md', 'examples/*.md'], { cwd: PROJECT });
-    const links = documents.flatMap((name) =>
-      [
-        ...readFileSync(join(PROJECT, name), 'utf8').matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)/g),
-      ].map(([, path, heading]) => ({ from: name, path: path!, heading })),
-    );
+    const links = documents.flatMap(linksOf);
     expect(links.length).to.be.greaterThan(10);
     const broken = links.filter(({ from, path, heading }) => {
       const target = path === '' ? join(PROJECT, from) : resolve(PROJECT, dirname(from), path);
@@ -105,6 +102,14 @@ describe('the manual', () => {
       );
     });
     expect(broken).to.deep.equal([]);
+  });
+
+  it('links only to files that the package has', () => {
+    const patterns = ['README.md', ...manifest.files].flatMap((pattern) => [pattern, `${pattern}/**`]);
+    const packed = new Set(globSync(patterns, { cwd: PROJECT }));
+    const links = PAGES.flatMap(({ name }) => linksOf(name));
+    const missing = links.filter(({ from, path }) => path !== '' && !packed.has(join(dirname(from), path)));
+    expect(missing).to.deep.equal([]);
   });
 
   for (const { name, blocks, lines } of PAGES) {
@@ -197,4 +202,11 @@ function ready(cluster: ChildProcess): Promise<void> {
     cluster.stderr!.on('data', onData);
     cluster.once('exit', (code) => reject(new Error(`npm start ended with ${code}: ${output}`)));
   });
+}
+
+/** Returns a document's relative links. A link within the document has an empty path. */
+function linksOf(name: string): { from: string; path: string; heading: string | undefined }[] {
+  const text = readFileSync(join(PROJECT, name), 'utf8');
+  const links = [...text.matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)/g)];
+  return links.map(([, path, heading]) => ({ from: name, path: path!, heading }));
 }

@@ -1,5 +1,6 @@
 /** Tests the package in a user's project, where it uses nothing from this checkout except its Node.js. */
 import { execFile } from 'node:child_process';
+import { globSync } from 'node:fs';
 import { readFile, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -29,6 +30,7 @@ export function testInProject(machine: UserMachine): void {
     expect(await readdir(installed('shiplog'))).to.have.members([
       'ARCHITECTURE.md',
       'CHANGELOG.md',
+      'CONTRIBUTING.md',
       'LICENSE',
       'README.md',
       'SECURITY.md',
@@ -36,9 +38,15 @@ export function testInProject(machine: UserMachine): void {
       'config',
       'dist',
       'docs',
+      'examples',
+      'lib',
       'node_modules',
       'package.json',
+      'test',
     ]);
+    // The package has only the documents of these two folders, because the manual links to them.
+    const entries = globSync('{lib,test}/**', { cwd: installed('shiplog'), withFileTypes: true });
+    expect(entries.filter((entry) => entry.isFile() && !entry.name.endsWith('.md'))).to.deep.equal([]);
     const { messages, pkg } = await publint({ pkgDir: installed('shiplog'), pack: false, strict: true });
     expect(messages.map((message) => formatMessage(message, pkg, { color: false }))).to.deep.equal([]);
   });
