@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { isShiplogError } from '../../base/errors.ts';
+import { isShiplogError, messageOf } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { type TableComparison, compareTables } from '../../client/admin/table-comparison.ts';
 import type { CommandContext } from '../command-context.ts';
@@ -43,8 +43,18 @@ Exit code 5: there is damage, or the nodes differ. 9: nothing wrong was found, b
       if (targets.length < 2) {
         verify.error('error: expected at least two URLs, a node is always equal to itself');
       }
-      return compareNodes(context, targets.map(parseUrl), options.json === true);
+      const urls = targets.map((target) => parseTarget(verify, target));
+      return compareNodes(context, urls, options.json === true);
     });
+}
+
+/** Commander prints a parser's error only if it has called the parser itself. */
+function parseTarget(verify: Command, target: string): string {
+  try {
+    return parseUrl(target);
+  } catch (error) {
+    return verify.error(`error: '${target}' is invalid. ${messageOf(error)}`);
+  }
 }
 
 async function compareNodes(

@@ -109,6 +109,7 @@ describe('shiplog', () => {
       [['bench', '--reads', '101'], /Expected an integer from 0 to 100/],
       [['bench', '--seconds', '0'], /Expected seconds, 0\.1 to 86400/],
       [['verify', 'http://127.0.0.1:1'], /^shiplog: expected at least two URLs/],
+      [['verify', 'http://127.0.0.1:1', 'http://127.0.0.1:99999'], /99999' is invalid. Expected a URL/],
       [['verify', '/tmp', 'http://127.0.0.1:1'], /^shiplog: expected one directory, or URLs/],
       // What Node makes of arguments that are no UTF-8.
       [['set', 'k', 'caf\uFFFD'], /^shiplog: .* is invalid for argument 'value'. Expected UTF-8 text/],
