@@ -81,7 +81,8 @@ export class UserMachine {
 async function commitProjectTo(repository: string): Promise<void> {
   const listing = ['ls-files', '--cached', '--others', '--exclude-standard', '-z'];
   const files = (await run('git', listing, { cwd: PROJECT })).stdout.split('\0');
-  for (const file of files.filter((name) => name !== '' && !name.startsWith('test/'))) {
+  const isTest = (name: string): boolean => name.startsWith('test/') && !name.endsWith('.md');
+  for (const file of files.filter((name) => name !== '' && !isTest(name))) {
     await mkdir(dirname(join(repository, file)), { recursive: true });
     await copyFile(join(PROJECT, file), join(repository, file));
   }
