@@ -9,6 +9,7 @@ import { freePort } from '../../support/free-port.ts';
 import type { GeneratedLoad } from '../generated-load.ts';
 import { PEER_READY, peerCommand, storeLabel } from '../peer.ts';
 import { type Rig, until } from '../rows/rig.ts';
+import { NODE_NAMES, type Scheme, initPair, nodeUrl, serveCommand } from './pair-folder.ts';
 
 const SHIPLOG = join(import.meta.dirname, '../../../bin/shiplog');
 const POLL_MS = 200;
@@ -19,37 +20,19 @@ export interface Pair {
   readonly target: Pick<GeneratedLoad, 'url' | 'protocol' | 'replicas' | 'tokenFile' | 'caFile'>;
 }
 
-/** The nodes have the tokens and certificates of `shiplog init`, and directories as arbiter and archive. */
 export async function startShiplogPair(
   rig: Rig,
-  scheme: 'http' | 'https',
+  scheme: Scheme,
   launcher: readonly string[] = [],
 ): Promise<Pair & { readonly replicaUrl: string }> {
   const folder = rig.newPath('cluster');
-  const ports = { a: await freePort(), b: await freePort() };
-  const machines = Object.entries(ports).map(([name, port]) => `${name}=127.0.0.1:${port}`);
-  execFileSync(SHIPLOG, ['init', '--dir', folder, ...machines], { stdio: 'pipe' });
-  const url = `${scheme}://127.0.0.1:${ports.a}`;
+  await initPair(folder);
+  const url = nodeUrl(folder, 'a', scheme);
   const caFile = `${folder}/ca.pem`;
   const pids = [];
-  for (const [name, port] of Object.entries(ports)) {
-    const own = `${folder}/${name}`;
-    const tls = [
-      '--cert-file',
-      `${own}/${name}.pem`,
-      '--key-file',
-      `${own}/${name}.key`,
-      '--ca-file',
-      caFile,
-    ];
-    const command = [
-      ...[SHIPLOG, 'serve', '--name', name, '--port', String(port), '--data-dir', `${own}/data`],
-      ...['--token-file', `${own}/tokens`, '--ack-default', 'step'],
-      ...['--arbiter', `file://${folder}/arbiter`, '--archive', `file://${folder}/archive`],
-      ...(scheme === 'https' ? tls : []),
-      ...(name === 'b' ? ['--follow', url] : []),
-    ];
-    const node = rig.start([...launcher, ...command], undefined);
+  for (const name of NODE_NAMES) {
+    const follow = name === 'b' ? ['--follow', url] : [];
+    const node = rig.start([...launcher, ...serveCommand(folder, name, scheme), ...follow], undefined);
     await node.readyUrl();
     pids.push(node.pid);
   }
@@ -67,7 +50,7 @@ export async function startShiplogPair(
   return {
     label: scheme === 'https' ? 'Shiplog with TLS' : 'Shiplog',
     pids,
-    replicaUrl: `${scheme}://127.0.0.1:${ports.b}`,
+    replicaUrl: nodeUrl(folder, 'b', scheme),
     // With `ack=1` a write fails if the replica has dropped out, so no figure counts a single copy.
     target: { url, protocol: 'http', replicas: 1, tokenFile: `${folder}/client/write.token`, caFile },
   };

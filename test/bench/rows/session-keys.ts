@@ -10,7 +10,7 @@ export function sessionKey(index: number): string {
 }
 
 /** The finalizer of MurmurHash3, which permutes the 32-bit integers. */
-function scramble(value: number): number {
+export function scramble(value: number): number {
   let bits = Math.imul(value ^ (value >>> 16), 0x85ebca6b);
   bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35);
   return (bits ^ (bits >>> 16)) >>> 0;
@@ -19,6 +19,6 @@ function scramble(value: number): number {
 const HEX_BYTES = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
 /** A table is several times faster than `toString(16)`, and the generator must outrun the server. */
-function hex(bits: number): string {
+export function hex(bits: number): string {
   return `${HEX_BYTES[bits >>> 24]}${HEX_BYTES[(bits >>> 16) & 255]}${HEX_BYTES[(bits >>> 8) & 255]}${HEX_BYTES[bits & 255]}`;
 }

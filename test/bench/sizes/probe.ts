@@ -1,0 +1,33 @@
+/** A light load through the gateway, which shows what an application notices of a step. */
+import { randomUUID } from 'node:crypto';
+import { setTimeout as wait } from 'node:timers/promises';
+import type { Redis } from 'ioredis';
+import { messageOf } from '../../../lib/base/errors.ts';
+
+export const PROBE_DATABASE = 0;
+const PAUSE_MS = 20;
+
+export interface ProbeFigures {
+  /** The longest time for a SET and the GET after it. */
+  readonly longestMs: number;
+  readonly errors: readonly string[];
+}
+
+export async function probeUntil(redis: Redis, signal: AbortSignal): Promise<ProbeFigures> {
+  let longestMs = 0;
+  const errors: string[] = [];
+  while (!signal.aborted) {
+    const startMs = performance.now();
+    await writeAndRead(redis, 'probe').catch((error: unknown) => errors.push(messageOf(error)));
+    longestMs = Math.max(longestMs, performance.now() - startMs);
+    await wait(PAUSE_MS);
+  }
+  return { longestMs, errors };
+}
+
+export async function writeAndRead(redis: Redis, key: string): Promise<void> {
+  const value = randomUUID();
+  await redis.set(key, value);
+  const read = await redis.get(key);
+  if (read !== value) throw new Error(`GET ${key} returned ${read}, expected ${value}`);
+}
