@@ -29,7 +29,10 @@ async function measureSizes(options: SizesOptions): Promise<void> {
   console.log(table(['sessions', ...options.keys.map(whole)], rows).join('\n'));
 }
 
-async function measureSize(keys: number, { dir, memory, steps, keep }: SizesOptions): Promise<Figures> {
+async function measureSize(
+  keys: number,
+  { dir, memory, steps, shuffled, keep }: SizesOptions,
+): Promise<Figures> {
   const figures = new Map<string, string>();
   const report = (label: string, figure: string): void => {
     figures.set(label, figure);
@@ -45,7 +48,7 @@ async function measureSize(keys: number, { dir, memory, steps, keep }: SizesOpti
   try {
     await site.open(memory);
     for (const step of steps) {
-      const faults = await measureStep(step, { site, keys, report });
+      const faults = await measureStep(step, { site, keys, shuffled, report });
       if (faults.length === 0) continue;
       report(`${step.name}: FAILED`, faults.join('; '));
       process.exitCode = 1;

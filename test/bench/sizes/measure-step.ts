@@ -9,7 +9,7 @@ import { PROBE_DATABASE, probeUntil } from './probe.ts';
 import type { Site } from './site.ts';
 import type { Step, StepContext } from './steps.ts';
 
-type Measurement = Pick<StepContext, 'site' | 'keys' | 'report'>;
+type Measurement = Pick<StepContext, 'site' | 'keys' | 'shuffled' | 'report'>;
 
 /** Returns what went wrong: the step's own error, errors of the probe, and unplanned failovers. */
 export async function measureStep(step: Step, measurement: Measurement): Promise<readonly string[]> {

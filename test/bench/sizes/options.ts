@@ -12,6 +12,7 @@ export interface SizesOptions {
   /** The limit for each node and command, in bytes. */
   readonly memory?: number;
   readonly steps: readonly Step[];
+  readonly shuffled: boolean;
   readonly dir: string;
   readonly keep?: boolean;
 }
@@ -30,6 +31,7 @@ export function readOptions(): SizesOptions {
     )
     .addOption(new Option('--steps <names>', 'what to run').argParser(parseSteps).default(STEPS, STEP_NAMES))
     .option('--dir <directory>', 'a directory on a real disk', (path) => resolve(path), DEFAULT_DIRECTORY)
+    .option('--shuffled', 'fill in random order, which scatters neighbouring keys over the disk', false)
     .option('--keep', 'keep data and logs, so that the next run can repeat single steps')
     .parse()
     .opts<SizesOptions>();

@@ -7,6 +7,8 @@ import { DAY_S } from '../rows/sustained-load.ts';
 export interface SessionFolder {
   readonly prefix: string;
   readonly count: number;
+  /** Times to live are multiples of this. With few different ones, the index of deadlines fills faster. */
+  readonly ttlUnitS?: number;
 }
 
 export const FLUSHED_DATABASE = 1;
@@ -20,19 +22,25 @@ export function foldersOf(keys: number): Readonly<Record<'prefixed' | 'database'
   return {
     prefixed: { prefix: 'guest/', count: tenth },
     database: { prefix: `redis/${FLUSHED_DATABASE}/`, count: tenth },
-    rest: { prefix: 'session/', count: keys - 2 * tenth },
+    rest: { prefix: 'session/', count: keys - 2 * tenth, ttlUnitS: 3_600 },
   };
 }
 
-/** The ids look random but come in key order, which fills a table faster. The deadlines are random. */
-export function sessionLines({ prefix, count }: SessionFolder): AsyncIterable<Buffer> {
+/**
+ * The ids look random, and the times to live are random.
+ * @param shuffled lets the ids come in random order, as real sessions do. Key order fills a table faster.
+ */
+export function sessionLines(
+  { prefix, count, ttlUnitS = 1 }: SessionFolder,
+  shuffled = false,
+): AsyncIterable<Buffer> {
   return linesOf(count, (index) => {
-    const rising = Math.floor((index / count) * 2 ** 32);
+    const first = shuffled ? scramble(index + 1) : Math.floor((index / count) * 2 ** 32);
     const start = randomInt(TEXT.length - VALUE_LENGTH.max);
     return {
-      key: prefix + [rising, scramble(rising), scramble(~rising), scramble(index)].map(hex).join(''),
+      key: prefix + [first, scramble(first), scramble(~first), scramble(index)].map(hex).join(''),
       value: TEXT.slice(start, start + randomInt(VALUE_LENGTH.min, VALUE_LENGTH.max + 1)),
-      ttlS: randomInt(DAY_S, 14 * DAY_S),
+      ttlS: ttlUnitS * randomInt(DAY_S / ttlUnitS, (14 * DAY_S) / ttlUnitS),
     };
   });
 }

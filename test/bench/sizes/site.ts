@@ -27,6 +27,7 @@ export class Site {
   readonly #processes = new Map<Machine, BenchProcess>();
   readonly #clients = new Map<NodeName, ShiplogClient>();
   readonly #connections: Redis[] = [];
+  #isClosed = false;
 
   constructor(folder: string) {
     this.folder = folder;
@@ -48,6 +49,7 @@ export class Site {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     for (const connection of this.#connections) connection.disconnect();
     await Promise.all([...this.#processes.values()].map((each) => each.stop()));
     for (const group of this.#groups.values()) group.remove();
@@ -84,6 +86,7 @@ export class Site {
 
   /** Starts the machine's one process, and appends its output to MACHINE.log. */
   start(machine: Machine, command: readonly string[]): BenchProcess {
+    if (this.#isClosed) throw new Error('the benchmark was interrupted');
     const started = new BenchProcess(this.#groups.get(machine)?.wrap(command) ?? command, undefined);
     for (const stream of [started.child.stdout!, started.child.stderr!]) {
       stream.on('data', (text: string) => appendFileSync(`${this.folder}/${machine}.log`, text));

@@ -17,6 +17,7 @@ import { POLL_MS, type Roles, type Site, WAIT_MS_MAX } from './site.ts';
 export interface StepContext extends Roles {
   readonly site: Site;
   readonly keys: number;
+  readonly shuffled: boolean;
   readonly report: (label: string, figure: string) => void;
   /** Runs the action, and reports its time. */
   readonly time: <Result>(label: string, action: () => Promise<Result>) => Promise<Result>;
@@ -45,12 +46,12 @@ const FEW_KEYS = 100;
 const SMALL_DATABASE = 2;
 
 /** On data that an earlier run has kept, this step fills only the folders that were cleared. */
-async function fill({ site, keys, primary, time }: StepContext): Promise<void> {
+async function fill({ site, keys, shuffled, primary, time }: StepContext): Promise<void> {
   const client = site.client(primary);
   await time('import', async () => {
     for (const folder of Object.values(foldersOf(keys))) {
       if ((await client.countKeys({ prefix: folder.prefix })) === folder.count) continue;
-      await importAll(client.url, folder.count, sessionLines(folder), site.access);
+      await importAll(client.url, folder.count, sessionLines(folder, shuffled), site.access);
     }
     await untilArchived(client);
   });
