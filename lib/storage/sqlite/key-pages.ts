@@ -23,6 +23,11 @@ import {
  */
 export type SentKeyPage = Omit<KeyPage, 'entries'> & { readonly entries: readonly (ListedKey | string)[] };
 
+const WITHIN_BOUNDS = 'key >= CAST(? AS TEXT) AND key < CAST(? AS TEXT)';
+const EXPIRED = 'expires_at_ms <= ?';
+const FEW_EXPIRED_KEYS_MAX = 10_000;
+const SMALL_RANGE_KEYS_MAX = 1_000;
+
 export function readKeyPage(database: Database, request: KeyPageRequest): SentKeyPage {
   return inOneState(database, () => {
     const page = new PageBuilder(database, request);
@@ -37,7 +42,7 @@ export function countKeys(
 ): { readonly lsn: number; readonly count: number } {
   return inOneState(database, () => {
     const count = database
-      .prepare<unknown[], number>(`SELECT count(*) FROM kv WHERE ${conditionOf(range)}`)
+      .prepare<unknown[], number>(`SELECT count(*) FROM kv WHERE ${conditionOf(database, range)}`)
       .pluck()
       .get(...parametersOf(range))!;
     return { lsn: readAppliedState(database).lsn, count };
@@ -48,7 +53,7 @@ export function readUsageSlice(database: Database, request: UsageSliceRequest): 
   // The query includes expired keys, so that a long run of them can't prolong the read.
   const range = { bounds: request.bounds, nowMs: undefined };
   const statement = database.prepare<unknown[], SizedRow>(
-    `SELECT key, ${BYTES_FIELD}, expires_at_ms FROM kv WHERE ${conditionOf(range)} ORDER BY key`,
+    `SELECT key, ${BYTES_FIELD}, expires_at_ms FROM kv WHERE ${conditionOf(database, range)} ORDER BY key`,
   );
   return usageSliceOf(statement.raw().iterate(...parametersOf(range)), request);
 }
@@ -58,15 +63,27 @@ export function readUsageSlice(database: Database, request: UsageSliceRequest): 
  *
  * The range's bounds are bytes, and may be invalid UTF-8. They are cast to text so that SQLite can use the
  * key index.
- *
- * A subquery finds the expired keys in the expiry index, and excludes them. Usually few keys are expired, so
- * this is cheaper than reading the expiry time of every listed row.
  */
-function conditionOf({ nowMs, throughLsn }: ListedRange): string {
-  return (
-    'key >= CAST(? AS TEXT) AND key < CAST(? AS ' +
-    `TEXT)${nowMs === undefined ? '' : ' AND key NOT IN (SELECT key FROM kv WHERE expires_at_ms <= ?)'}${throughLsn === undefined ? '' : ' AND lsn <= ?'}`
-  );
+function conditionOf(database: Database, { bounds, nowMs, throughLsn }: ListedRange): string {
+  const conditions = [WITHIN_BOUNDS];
+  if (nowMs !== undefined) conditions.push(unexpiredCondition(database, bounds, nowMs));
+  if (throughLsn !== undefined) conditions.push('lsn <= ?');
+  return conditions.join(' AND ');
+}
+
+/**
+ * Usually few keys are expired, so finding them all in the expiry index is cheaper than reading each listed
+ * row. After an outage or a restore, millions may be expired. A small range then reads its own rows.
+ */
+function unexpiredCondition(database: Database, { low, high }: KeyBounds, nowMs: number): string {
+  const exceeds = (count: number, condition: string, ...parameters: unknown[]): boolean => {
+    const sql = `SELECT key FROM kv WHERE ${condition} LIMIT 1 OFFSET ${count}`;
+    return statementOf(database, sql).get(...parameters) !== undefined;
+  };
+  return exceeds(FEW_EXPIRED_KEYS_MAX, EXPIRED, nowMs) &&
+    !exceeds(SMALL_RANGE_KEYS_MAX, WITHIN_BOUNDS, low, high)
+    ? `(${EXPIRED}) IS NOT TRUE`
+    : `key NOT IN (SELECT key FROM kv WHERE ${EXPIRED})`;
 }
 
 function parametersOf({
@@ -101,7 +118,7 @@ class PageBuilder {
     const { detail, isReverse, prefix, delimiter, limit } = this.#request;
     const statement = statementOf(
       this.#database,
-      `SELECT ${COLUMNS[detail]} FROM kv WHERE ${conditionOf(this.#request)} ORDER BY ` +
+      `SELECT ${COLUMNS[detail]} FROM kv WHERE ${conditionOf(this.#database, this.#request)} ORDER BY ` +
         `key${isReverse ? ' DESC' : ''} LIMIT ?`,
     );
     if (delimiter === undefined && detail !== 'value') {

@@ -1,0 +1,59 @@
+import SqliteDatabase, { type Database } from 'better-sqlite3';
+import { expect } from 'chai';
+import { boundsOf } from '../../../lib/protocol/key-range.ts';
+import { countKeys, readKeyPage } from '../../../lib/storage/sqlite/key-pages.ts';
+import { allowDeadlines, createSchema } from '../../../lib/storage/sqlite/schema.ts';
+import type { ListedRange } from '../../../lib/storage/table/store.ts';
+import { TEST_CLUSTER_ID } from './store-suite.ts';
+
+const NOW_MS = 1_000;
+const EXPIRED_KEYS = 30_000;
+
+describe('listing keys while many expired keys wait for their deletion', () => {
+  let database: Database;
+  let rowsVisited: number;
+
+  before(() => {
+    database = new SqliteDatabase(':memory:');
+    createSchema(database, TEST_CLUSTER_ID);
+    allowDeadlines(database);
+    const insert = database.prepare("INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', 0, ?)");
+    for (let index = 0; index < EXPIRED_KEYS; index += 1) insert.run(`large/${index}`, NOW_MS);
+    for (const prefix of ['large/', 'small/']) {
+      insert.run(`${prefix}expired`, NOW_MS);
+      insert.run(`${prefix}later`, NOW_MS + 1);
+      insert.run(`${prefix}never`, null);
+    }
+    // This view hides the table, and counts the rows that queries look at.
+    database.function('visit', (_key: unknown) => (rowsVisited += 1));
+    database.exec('CREATE TEMP VIEW kv AS SELECT * FROM main.kv WHERE visit(key)');
+  });
+
+  beforeEach(() => {
+    rowsVisited = 0;
+  });
+
+  after(() => database.close());
+
+  const rangeOf = (prefix: string): ListedRange => ({ bounds: boundsOf({ prefix }), nowMs: NOW_MS });
+
+  function list(prefix: string): readonly unknown[] {
+    const page = { limit: 10, detail: 'key', isReverse: false, delimiter: undefined, bytesMax: 0 } as const;
+    return readKeyPage(database, { ...rangeOf(prefix), ...page, prefix }).entries;
+  }
+
+  it('lists a small prefix without reading all of them', () => {
+    expect(list('small/')).to.deep.equal(['small/later', 'small/never']);
+    expect(rowsVisited).to.be.within(1, EXPIRED_KEYS / 2);
+  });
+
+  it('counts a small prefix without reading all of them', () => {
+    expect(countKeys(database, rangeOf('small/')).count).to.equal(2);
+    expect(rowsVisited).to.be.within(1, EXPIRED_KEYS / 2);
+  });
+
+  it('leaves them out of a large prefix', () => {
+    expect(list('large/')).to.deep.equal(['large/later', 'large/never']);
+    expect(countKeys(database, rangeOf('large/')).count).to.equal(2);
+  });
+});
