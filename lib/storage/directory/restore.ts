@@ -44,10 +44,11 @@ export async function restoreDirectory(
   path: string,
   env: RestoreEnvironment,
 ): Promise<RestoredDirectory> {
+  const verifiedMark = markOfClosedTable(snapshotPath);
   await verifySnapshot(snapshotPath);
   const { disk } = env.environment;
   const { clusterId, lsn } = await restoreInto(path, env, (table) =>
-    restoreSnapshot({ disk, snapshotPath, ...table }),
+    restoreSnapshot({ disk, snapshotPath, verifiedMark, ...table }),
   );
   return { clusterId, lsn };
 }

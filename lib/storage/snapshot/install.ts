@@ -9,6 +9,8 @@ import { isId } from '../../base/id.ts';
 import { MIB } from '../../base/limits.ts';
 import { type Disk, writeFully } from '../../env/disk/disk.ts';
 import { type AppliedRecord, stateOf } from '../sqlite/applied-record.ts';
+import { markOfClosedTable } from '../sqlite/closed-table.ts';
+import type { FileCheck } from '../sqlite/store-calls.ts';
 import { StoreThread } from '../sqlite/store-thread.ts';
 import type { AppliedState } from '../table/store.ts';
 
@@ -80,6 +82,11 @@ export interface RestoreSnapshotOptions {
   readonly databasePath: string;
   /** The id of the new cluster. */
   readonly clusterId: string;
+  /**
+   * The backup's `markOfClosedTable` from before the caller verified it. If the backup is unchanged since, the
+   * slow check of the indexes is not repeated on the copy.
+   */
+  readonly verifiedMark?: string | undefined;
 }
 
 /**
@@ -90,7 +97,7 @@ export interface RestoreSnapshotOptions {
  * @throws ShiplogError `data-directory-invalid`, `disk-full`.
  */
 export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<AppliedState> {
-  const { disk, snapshotPath, databasePath, clusterId } = options;
+  const { disk, snapshotPath, databasePath, clusterId, verifiedMark } = options;
   assert(isId(clusterId), `cluster id ${clusterId} is not 32 hex digits`);
   if (await disk.exists(databasePath)) {
     throw new ShiplogError(
@@ -107,16 +114,17 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
   if (await disk.exists(`${snapshotPath}-wal`)) {
     await copyFile(disk, `${snapshotPath}-wal`, `${temporary}-wal`);
   }
-  const state = stateOf(await adopt(temporary, clusterId));
+  const isVerified = verifiedMark !== undefined && verifiedMark === markOfClosedTable(snapshotPath);
+  const state = stateOf(await adopt(temporary, clusterId, isVerified ? 'pages' : 'all'));
   await disk.rename(temporary, databasePath);
   await disk.syncDirectory(dirname(databasePath));
   return state;
 }
 
-async function adopt(path: string, clusterId: string): Promise<AppliedRecord> {
+async function adopt(path: string, clusterId: string, check: FileCheck): Promise<AppliedRecord> {
   const thread = new StoreThread('install');
   try {
-    return await thread.call('adoptFile', { path, clusterId });
+    return await thread.call('adoptFile', { path, clusterId, check });
   } finally {
     await thread.close();
   }

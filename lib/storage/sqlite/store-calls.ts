@@ -90,7 +90,7 @@ export interface StoreCalls {
     readonly result: AppliedRecord;
   };
   readonly adoptFile: {
-    readonly request: { readonly path: string; readonly clusterId: string };
+    readonly request: { readonly path: string; readonly clusterId: string; readonly check: FileCheck };
     readonly result: AppliedRecord;
   };
   readonly rewindFile: { readonly request: RewindRequest; readonly result: void };
