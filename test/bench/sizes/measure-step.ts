@@ -37,8 +37,9 @@ async function runStep(step: Step, measurement: Measurement): Promise<void> {
   report(`${step.name}: footprint`, footprintOf(site));
   const failovers = (await site.recover()).epoch - before.epoch;
   const { plannedFailovers = 0 } = step;
-  if (failovers !== plannedFailovers)
+  if (failovers !== plannedFailovers) {
     throw new Error(`saw ${failovers} failovers, expected ${plannedFailovers}`);
+  }
 }
 
 /** Describes the larger of the two nodes. */
