@@ -41,7 +41,7 @@ export function startBucket(lan: Lan): Promise<ServerProcess> {
 }
 
 /** Returns the shell command that sends a signed request without a body. */
-function bucketRequest(method: string, path: string): string {
+export function bucketRequest(method: string, path: string): string {
   const signature = `--aws-sigv4 aws:amz:us-east-1:s3 --user ${KEY_ID}:${SECRET_KEY}`;
   const payload = `-H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'`;
   return `curl -fsS --cacert $AWS_CA_BUNDLE ${signature} ${payload} -X ${method} ${BUCKET_ORIGIN}/${path}`;

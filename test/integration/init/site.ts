@@ -33,8 +33,9 @@ export class Site extends Lan {
     this.variables['TEST_MACHINES'] = workbench.path('machines');
   }
 
-  static async open(): Promise<Site> {
-    const workbench = Workbench.open();
+  /** @param parent is the directory in which the site keeps its disks. */
+  static async open(parent?: string): Promise<Site> {
+    const workbench = Workbench.open(parent);
     const workstation = await NetworkNamespace.open(workbench);
     for (const name of ['layers', 'cache']) mkdirSync(workbench.path(name));
     // All users of all machines share one compile cache, which halves the time of each start.
@@ -79,6 +80,11 @@ export class Site extends Lan {
     // The kernel kills all processes of a PID namespace when its first process ends.
     machine.stdin!.end();
     await once(machine, 'close');
+  }
+
+  /** Returns the path by which this process reaches a file of a running machine. */
+  pathOn(address: string, path: string): string {
+    return `/proc/${this.#machines.get(address)!.pid}/root${path}`;
   }
 
   /** Returns the last messages of each unit, to explain a failure. */

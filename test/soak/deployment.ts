@@ -1,0 +1,101 @@
+/** The pair, its bucket and two gateways, installed from the folders that `shiplog init` writes. */
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { NodeStatus } from '../../lib/protocol/status-document.ts';
+import { eventually } from '../integration/init/eventually.ts';
+import { BUCKET_ORIGIN, startBucket } from '../integration/init/site-bucket.ts';
+import type { Site } from '../integration/init/site.ts';
+import { Service } from './service.ts';
+
+/** A Unix socket lets the load reach a gateway from outside the site's network. */
+export const GATEWAY_SOCKET = '/run/shiplog-redis/redis.sock';
+/** The soak waits long, for a busy machine, and polls slowly, because each poll starts a process. */
+export const PATIENTLY = { withinMs: 180_000, intervalMs: 1_000 };
+
+const CA_FILE = 'shiplog-cluster/ca.pem';
+const TOKEN_FILE = 'shiplog-cluster/admin.token';
+
+export type Settings = Readonly<Record<string, string>>;
+
+export class Deployment {
+  readonly site: Site;
+  readonly nodes: readonly Service[];
+  readonly gateways: readonly Service[];
+  /** Kills strike only this node, because a process that restarts shows no leak. */
+  readonly killableNode: Service;
+  /** These processes must live through the whole run. */
+  readonly survivors: readonly Service[];
+
+  constructor(site: Site) {
+    this.site = site;
+    this.nodes = [
+      new Service(site, { name: 'node1', address: '10.0.0.1', unit: 'shiplog@node1' }),
+      new Service(site, { name: 'node2', address: '10.0.0.2', unit: 'shiplog@node2' }),
+    ];
+    this.gateways = [
+      new Service(site, { name: 'gateway1', address: '10.0.0.11', unit: 'shiplog-redis' }),
+      new Service(site, { name: 'gateway2', address: '10.0.0.12', unit: 'shiplog-redis' }),
+    ];
+    this.killableNode = this.nodes[1]!;
+    this.survivors = this.services.filter((service) => service !== this.killableNode);
+  }
+
+  get services(): readonly Service[] {
+    return [...this.nodes, ...this.gateways];
+  }
+
+  /** @param settings are added to the configuration of both nodes. */
+  async install(settings: Settings): Promise<void> {
+    const { site, nodes, gateways } = this;
+    await startBucket(site);
+    site.variables['AWS_SHARED_CREDENTIALS_FILE'] = join(site.home, 'aws-credentials');
+    const addresses = nodes.map(({ address }) => address).join(' ');
+    await site.type(`bin/shiplog init ${addresses} --bucket 's3://backups/soak?endpoint=${BUCKET_ORIGIN}'`);
+
+    const folder = join(site.home, 'shiplog-cluster');
+    for (const { name } of nodes) {
+      const file = join(folder, name, `${name}.json`);
+      writeFileSync(
+        file,
+        JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), ...settings }, null, 2),
+      );
+    }
+    appendFileSync(join(folder, 'client/redis.env'), `GATEWAY_FLAGS=--socket ${GATEWAY_SOCKET}\n`);
+
+    await Promise.all(nodes.map((node) => node.install(node.name, 'install.sh')));
+    await this.untilReady();
+    await Promise.all(gateways.map((gateway) => gateway.install('client', 'install-gateway.sh')));
+  }
+
+  /** Waits until the pair could fail over, and returns the roles. */
+  async untilReady(): Promise<{ primary: Service; replica: Service; epochNumber: number }> {
+    let statuses: readonly NodeStatus[] = [];
+    await eventually(async () => {
+      statuses = await Promise.all(this.nodes.map((node) => this.statusOf(node)));
+      const hasBothRoles = statuses[0]!.role !== statuses[1]!.role;
+      return hasBothRoles && statuses.every(({ inStep, failover }) => inStep && failover?.isPossible);
+    }, PATIENTLY);
+    const index = statuses.findIndex(({ role }) => role === 'primary');
+    return {
+      primary: this.nodes[index]!,
+      replica: this.nodes[1 - index]!,
+      epochNumber: statuses[index]!.epoch!.number,
+    };
+  }
+
+  async statusOf(node: Service): Promise<NodeStatus> {
+    const access = `--cacert ${CA_FILE} -H "Authorization: Bearer $(cat ${TOKEN_FILE})"`;
+    return JSON.parse(
+      await this.site.type(`curl -fsS --max-time 5 ${access} ${urlOf(node)}/status?count=true`),
+    );
+  }
+
+  /** Runs a command of `shiplog` with the operator's token. */
+  shiplog(command: string): Promise<string> {
+    return this.site.type(`bin/shiplog ${command} --token-file ${TOKEN_FILE} --ca-file ${CA_FILE}`);
+  }
+}
+
+export function urlOf(node: Service): string {
+  return `https://${node.address}:4455`;
+}

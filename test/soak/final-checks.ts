@@ -1,0 +1,52 @@
+/** The checks of the pair after the load has stopped. Each throws if it fails. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { eventually } from '../integration/init/eventually.ts';
+import { ServerProcess } from '../support/server-process.ts';
+import { type Deployment, PATIENTLY, urlOf } from './deployment.ts';
+import { keyCountOf } from './gauges.ts';
+
+export async function checkExpiry(deployment: Deployment, lastingKeyCount: number): Promise<void> {
+  for (const node of deployment.nodes) {
+    await eventually(async () => {
+      const count = await keyCountOf(deployment, node);
+      assert.equal(count, lastingKeyCount, `${node.name} has ${count} keys, expected ${lastingKeyCount}`);
+      return true;
+    }, PATIENTLY);
+  }
+}
+
+export async function checkDigests(deployment: Deployment): Promise<void> {
+  await deployment.shiplog(`verify ${deployment.nodes.map(urlOf).join(' ')}`);
+}
+
+/** Restores the archive on the workstation, and compares keys, values and deadlines with the primary's. */
+export async function checkRestore(deployment: Deployment): Promise<void> {
+  const { site } = deployment;
+  await eventually(async () => {
+    const { primary } = await deployment.untilReady();
+    const { archive, positions } = await deployment.statusOf(primary);
+    return archive?.position === positions.visible;
+  }, PATIENTLY);
+  await deployment.shiplog(`export table.ndjson --url ${deployment.nodes.map(urlOf).join()}`);
+
+  const { archive } = JSON.parse(readFileSync(join(site.home, 'shiplog-cluster/node1/node1.json'), 'utf8'));
+  await site.type(`bin/shiplog restore --from '${archive}' restored`);
+  const serve = [join(site.home, 'bin/shiplog'), 'serve', '--data-dir', join(site.home, 'restored')];
+  await ServerProcess.start({
+    command: [...site.workstation.launcher, ...serve],
+    onSpawn: (child) => site.workbench.addProcess(child),
+    isReady: () => site.type('curl -fsS http://127.0.0.1:4455/primary').then(() => true),
+  });
+  await site.type('bin/shiplog export restored.ndjson --url http://127.0.0.1:4455');
+
+  const rows = rowsOf(join(site.home, 'table.ndjson'));
+  assert.ok(rows.length > 0, 'the table is empty');
+  assert.deepEqual(rowsOf(join(site.home, 'restored.ndjson')), rows);
+}
+
+/** Returns the lines of an export without its header and footer. */
+function rowsOf(file: string): readonly string[] {
+  return readFileSync(file, 'utf8').trimEnd().split('\n').slice(1, -1);
+}
