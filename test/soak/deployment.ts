@@ -83,11 +83,10 @@ export class Deployment {
     };
   }
 
-  async statusOf(node: Service): Promise<NodeStatus> {
+  async statusOf(node: Service, { countsKeys = false } = {}): Promise<NodeStatus> {
+    const url = `${urlOf(node)}/status?count=${countsKeys}`;
     const access = `--cacert ${CA_FILE} -H "Authorization: Bearer $(cat ${TOKEN_FILE})"`;
-    return JSON.parse(
-      await this.site.type(`curl -fsS --max-time 5 ${access} ${urlOf(node)}/status?count=true`),
-    );
+    return JSON.parse(await this.site.type(`curl -fsS --max-time 5 ${access} ${url}`));
   }
 
   /** Runs a command of `shiplog` with the operator's token. */

@@ -37,8 +37,9 @@ export class Failovers {
     const after = await this.#deployment.untilReady();
     const readyMs = performance.now();
     await eventually(() => this.#load.hasWrittenSince(readyMs), PATIENTLY);
-    if (after.epochNumber === epochNumber)
+    if (after.epochNumber === epochNumber) {
       throw new Error(`no new epoch followed the ${kind} of ${primary.name}`);
+    }
 
     const pauseMs = this.#load.takeLongestPauseMs();
     this.pausesMs[kind].push(pauseMs);

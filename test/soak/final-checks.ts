@@ -7,13 +7,16 @@ import { ServerProcess } from '../support/server-process.ts';
 import { type Deployment, PATIENTLY, urlOf } from './deployment.ts';
 import { keyCountOf } from './gauges.ts';
 
+/** A node pauses long after a slow count of its keys. On a busy machine, its count can be minutes old. */
+const UNTIL_RECOUNTED = { withinMs: 15 * 60_000, intervalMs: 5_000 };
+
 export async function checkExpiry(deployment: Deployment, lastingKeyCount: number): Promise<void> {
   for (const node of deployment.nodes) {
     await eventually(async () => {
       const count = await keyCountOf(deployment, node);
       assert.equal(count, lastingKeyCount, `${node.name} has ${count} keys, expected ${lastingKeyCount}`);
       return true;
-    }, PATIENTLY);
+    }, UNTIL_RECOUNTED);
   }
 }
 

@@ -29,7 +29,7 @@ export function gaugesOf(deployment: Deployment): readonly Gauge[] {
 
 /** The count includes keys that have expired, until the primary has deleted them. */
 export async function keyCountOf(deployment: Deployment, node: Service): Promise<number> {
-  const { keyCount } = await deployment.statusOf(node);
+  const { keyCount } = await deployment.statusOf(node, { countsKeys: true });
   if (typeof keyCount !== 'number') throw new Error(`${node.name} has not counted its keys`);
   return keyCount;
 }
