@@ -83,10 +83,14 @@ export class Deployment {
     };
   }
 
-  async statusOf(node: Service, { countsKeys = false } = {}): Promise<NodeStatus> {
-    const url = `${urlOf(node)}/status?count=${countsKeys}`;
-    const access = `--cacert ${CA_FILE} -H "Authorization: Bearer $(cat ${TOKEN_FILE})"`;
-    return JSON.parse(await this.site.type(`curl -fsS --max-time 5 ${access} ${url}`));
+  statusOf(node: Service): Promise<NodeStatus> {
+    return this.get(node, '/status');
+  }
+
+  async get<Answer>(node: Service, target: string): Promise<Answer> {
+    const headers = `-H 'Accept: application/json' -H "Authorization: Bearer $(cat ${TOKEN_FILE})"`;
+    const curl = `curl -fsS --max-time 5 --cacert ${CA_FILE} ${headers}`;
+    return JSON.parse(await this.site.type(`${curl} '${urlOf(node)}${target}'`));
   }
 
   /** Runs a command of `shiplog` with the operator's token. */

@@ -23,15 +23,14 @@ export function gaugesOf(deployment: Deployment): readonly Gauge[] {
     ...nodes.flatMap(diskGauges),
     { name: 'archive size', unit: 'bytes', read: async () => sum(await objectSizes(site)) },
     { name: 'archive objects', unit: 'count', read: async () => (await objectSizes(site)).length },
-    { name: 'keys', unit: 'count', read: () => keyCountOf(deployment, nodes[0]!) },
+    { name: 'live keys', unit: 'count', read: () => liveKeyCount(deployment) },
   ];
 }
 
-/** The count includes keys that have expired, until the primary has deleted them. */
-export async function keyCountOf(deployment: Deployment, node: Service): Promise<number> {
-  const { keyCount } = await deployment.statusOf(node, { countsKeys: true });
-  if (typeof keyCount !== 'number') throw new Error(`${node.name} has not counted its keys`);
-  return keyCount;
+/** The count in a node's status includes expired keys, but can be too old for a sample. */
+async function liveKeyCount(deployment: Deployment): Promise<number> {
+  const { count } = await deployment.get<{ count: number }>(deployment.nodes[0]!, '/keys?count=true');
+  return count;
 }
 
 function processGauges(service: Service, restarts: boolean): readonly Gauge[] {
