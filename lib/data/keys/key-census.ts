@@ -5,7 +5,7 @@ import { countKeys, listedOf } from './key-listing.ts';
 /**
  * The interval between two counts of the keys, as a multiple of how long the last count took. For example, a
  * count that takes 1 s is repeated after 200 s at the earliest. Counting must be rare, because it scans all
- * keys and blocks key listings.
+ * keys.
  */
 const PAUSE_FACTOR = 200;
 

@@ -141,8 +141,11 @@ const SMALL_CHECKPOINT_BYTES = 16 * MIB;
 /** Up to this size, the buffer that passes transactions to the writer thread is never shrunk. */
 const SHARED_BYTES_KEPT = 16 * MIB;
 
+/** A larger table gets a thread for counting keys, because listings could wait for seconds behind a count. */
+const QUICKLY_COUNTED_BYTES_MAX = 256 * MIB;
+
 /** The names of the worker threads that start on first use and then keep running. */
-type LastingThread = 'checkpointer' | 'lister' | `prefetcher ${number}`;
+type LastingThread = 'checkpointer' | 'lister' | 'counter' | `prefetcher ${number}`;
 
 export class SqliteStore implements Store {
   readonly #path: string;
@@ -570,8 +573,9 @@ export class SqliteStore implements Store {
     };
   }
 
-  countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }> {
-    return this.#list((thread) => thread.call('countKeys', range));
+  async countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }> {
+    const name = this.sizeBytes() > QUICKLY_COUNTED_BYTES_MAX ? 'counter' : 'lister';
+    return this.#list((thread) => thread.call('countKeys', range), name);
   }
 
   usageSlice(request: UsageSliceRequest): Promise<UsageSlice> {
@@ -672,7 +676,8 @@ export class SqliteStore implements Store {
   async #beginTask(name: string, mode: OpenRequest['mode'] = 'read'): Promise<StoreThread> {
     while (this.#exchange !== undefined) await this.#exchange;
     if (this.#closed !== undefined) throw new ShiplogError('store-failed', 'the store is closed');
-    const thread = new StoreThread(name, { isAwaited: name === 'lister' || name.startsWith('prefetcher') });
+    const isAwaited = name === 'lister' || name === 'counter' || name.startsWith('prefetcher');
+    const thread = new StoreThread(name, { isAwaited });
     this.#tasks.add(thread);
     try {
       await thread.call('open', { path: this.#path, mode });
