@@ -92,23 +92,38 @@ async function* batchesOf(parts: RemovalParts, range: KeyRange): AsyncGenerator<
   let page = await pageAfter();
   // Keys that are written after this LSN are not deleted.
   const throughLsn = page.lsn;
+  let lastPageOfTurn = PAGES_PER_TURN;
   for (let pageCount = 1; ; pageCount += 1) {
     const { entries, lsn, isLast } = page;
     const readNext = (): Promise<KeyPage> => pageAfter(entries.at(-1)!.key, throughLsn);
-    const next = isLast || pageCount % PAGES_PER_TURN === 0 ? undefined : readNext();
+    const next = isLast || pageCount === lastPageOfTurn ? undefined : readNext();
     // Prevent an unhandled rejection. If deleting the current page fails, `next` is never awaited.
     next?.catch(() => {});
     for (let at = 0; at < entries.length; at += BATCH_KEYS) {
       yield { keys: entries.slice(at, at + BATCH_KEYS).map(({ key }) => key), foundAtLsn: lsn };
     }
     if (isLast) return;
-    page = await (next ?? untilStoreApplied(parts).then(readNext));
+    if (next === undefined) lastPageOfTurn += await pauseForStore(parts);
+    page = await (next ?? readNext());
   }
 }
 
-async function untilStoreApplied({ table, clock }: RemovalParts): Promise<void> {
+/**
+ * Lets SQLite apply the deletes, and returns how many pages may follow before the next pause. While SQLite is
+ * behind, that is one page. Its backlog would otherwise grow to minutes, and all listings wait for it.
+ */
+async function pauseForStore({ table, clock }: RemovalParts): Promise<number> {
+  const { lsn } = table.visible;
   const deadline = deadlineAfter(clock, STORE_TURN_MS_MAX, () => new Error('the store takes too long'));
-  await table.appliedThrough(table.visible.lsn, deadline.signal).then(deadline.cancel, () => {});
+  try {
+    await table.appliedOrFull(lsn, deadline.signal);
+  } catch {
+    if (deadline.signal.aborted) return 1;
+    // A full disk gets the whole pause, but does not slow down the deletion that is to free it.
+    await table.appliedThrough(lsn, deadline.signal).catch(() => {});
+  }
+  deadline.cancel();
+  return PAGES_PER_TURN;
 }
 
 function sumOf(before: KeyRemoval, { deleted, position }: KeyRemoval): KeyRemoval {
