@@ -5,11 +5,12 @@
  *   writer         makes all changes, in one transaction per apply()
  *   checkpointer   copies SQLite's WAL into the database file while the writer continues
  *   lister         reads pages of keys, and their sizes
+ *   counter        counts the keys of a large table
  *   prefetchers    load rows into memory ahead of get(); used only when reads have been slow
  *   temporary      one thread for each export, digest or count
  *
- * The checkpointer, lister and prefetchers start on first use. No write, sync or checkpoint runs on the main
- * thread, so none of them blocks the event loop.
+ * All worker threads but the writer start on first use. No write, sync or checkpoint runs on the main thread,
+ * so none of them blocks the event loop.
  */
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { DAMAGE_REMEDY } from '../damage-remedy.ts';
