@@ -35,7 +35,7 @@ async function liveKeyCount(deployment: Deployment): Promise<number> {
 
 function processGauges(service: Service, restarts: boolean): readonly Gauge[] {
   return [
-    { name: `${service.name} memory (RSS)`, unit: 'bytes', read: () => service.residentBytes(), restarts },
+    { name: `${service.name} memory`, unit: 'bytes', read: () => service.anonymousBytes(), restarts },
     { name: `${service.name} open files`, unit: 'count', read: () => service.openFileCount(), restarts },
   ];
 }

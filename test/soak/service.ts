@@ -21,9 +21,10 @@ export class Service {
   }
 
   /** @throws Error while the process is not running. */
-  residentBytes(): number {
+  /** Mapped files are left out. The kernel reclaims their pages at any time, which could hide a leak. */
+  anonymousBytes(): number {
     const status = readFileSync(this.path(`/proc/${this.pid}/status`), 'utf8');
-    const kib = /^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1];
+    const kib = /^RssAnon:\s+(\d+) kB$/m.exec(status)?.[1];
     if (kib === undefined) throw new Error(`${this.name} has ended`);
     return 1024 * Number(kib);
   }
