@@ -17,6 +17,7 @@ describe('the touches of the client', () => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let db: Client;
+  /** The route of each write. A retry, as after a slow sync, is not listed again. */
   let routes: string[];
   let send: Fetch;
 
@@ -44,9 +45,14 @@ describe('the touches of the client', () => {
   beforeEach(() => {
     routes = [];
     send = fetch;
+    const seenKeys = new Set<string>();
     db = connect(node.url, {
       fetch: (url, init) => {
-        routes.push(new URL(url).pathname.split('/')[1]!);
+        const idempotencyKey = new Headers(init.headers).get('idempotency-key');
+        if (idempotencyKey !== null && !seenKeys.has(idempotencyKey)) {
+          seenKeys.add(idempotencyKey);
+          routes.push(new URL(url).pathname.split('/')[1]!);
+        }
         return send(url, init);
       },
     });
@@ -99,7 +105,8 @@ describe('the touches of the client', () => {
       throw new TypeError('fetch failed');
     };
     expect(await touchAll([key!, 'lost/later'])).to.deep.equal([true, false]);
-    expect(routes).to.deep.equal(['batch', 'batch']);
+    expect(await db.get('lost/later')).to.equal('v');
+    expect(routes).to.deep.equal(['batch']);
   });
 
   it('can be operations of a batch', async () => {
