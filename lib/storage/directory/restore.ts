@@ -4,7 +4,7 @@ import type { Disk } from '../../env/disk/disk.ts';
 import type { Environment } from '../../env/environment.ts';
 import { randomId } from '../../env/random.ts';
 import type { Logger } from '../../env/observe/logger.ts';
-import { restoreSnapshot, verifySnapshot } from '../snapshot/install.ts';
+import { restoreSnapshot, verifyBackup } from '../snapshot/install.ts';
 import { markOfClosedTable } from '../sqlite/closed-table.ts';
 import type { AppliedState } from '../table/store.ts';
 import { type Current, DataDirectory, type Generation, RESTORE_MARK_FILE } from './data-directory.ts';
@@ -44,11 +44,10 @@ export async function restoreDirectory(
   path: string,
   env: RestoreEnvironment,
 ): Promise<RestoredDirectory> {
-  const verifiedMark = markOfClosedTable(snapshotPath);
-  await verifySnapshot(snapshotPath);
+  const verifiedSha256 = await verifyBackup(snapshotPath);
   const { disk } = env.environment;
   const { clusterId, lsn } = await restoreInto(path, env, (table) =>
-    restoreSnapshot({ disk, snapshotPath, verifiedMark, ...table }),
+    restoreSnapshot({ disk, snapshotPath, verifiedSha256, ...table }),
   );
   return { clusterId, lsn };
 }

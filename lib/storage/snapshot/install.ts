@@ -9,8 +9,6 @@ import { isId } from '../../base/id.ts';
 import { MIB } from '../../base/limits.ts';
 import { type Disk, writeFully } from '../../env/disk/disk.ts';
 import { type AppliedRecord, stateOf } from '../sqlite/applied-record.ts';
-import { markOfClosedTable } from '../sqlite/closed-table.ts';
-import type { FileCheck } from '../sqlite/store-calls.ts';
 import { StoreThread } from '../sqlite/store-thread.ts';
 import type { AppliedState } from '../table/store.ts';
 
@@ -49,16 +47,6 @@ export class SnapshotVerifier {
   }
 }
 
-/** Verifies one snapshot in a temporary thread (see `SnapshotVerifier.verify`). */
-export async function verifySnapshot(path: string, expected?: ExpectedSnapshot): Promise<AppliedState> {
-  const verifier = new SnapshotVerifier();
-  try {
-    return await verifier.verify(path, expected);
-  } finally {
-    await verifier.close();
-  }
-}
-
 function assertExpected(path: string, state: AppliedState, expected: ExpectedSnapshot): void {
   const epoch = state.history.epochAt(state.lsn);
   const got =
@@ -82,11 +70,24 @@ export interface RestoreSnapshotOptions {
   readonly databasePath: string;
   /** The id of the new cluster. */
   readonly clusterId: string;
-  /**
-   * The backup's `markOfClosedTable` from before the caller verified it. If the backup is unchanged since, the
-   * slow check of the indexes is not repeated on the copy.
-   */
-  readonly verifiedMark?: string | undefined;
+  /** The result of `verifyBackup`. A copy with this hash is not verified again. */
+  readonly verifiedSha256?: string | undefined;
+}
+
+/**
+ * Verifies a backup, and returns the SHA-256 that its file had before the check.
+ * @throws ShiplogError `data-directory-invalid`.
+ */
+export async function verifyBackup(path: string): Promise<string | undefined> {
+  const thread = new StoreThread('install');
+  try {
+    // If the file can't be read, the check below reports that.
+    const sha256 = await thread.call('digestFile', { path }).catch(() => undefined);
+    await thread.call('verifyFile', { path, check: 'all' });
+    return sha256;
+  } finally {
+    await thread.close();
+  }
 }
 
 /**
@@ -97,7 +98,7 @@ export interface RestoreSnapshotOptions {
  * @throws ShiplogError `data-directory-invalid`, `disk-full`.
  */
 export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<AppliedState> {
-  const { disk, snapshotPath, databasePath, clusterId, verifiedMark } = options;
+  const { disk, snapshotPath, databasePath, clusterId, verifiedSha256 } = options;
   assert(isId(clusterId), `cluster id ${clusterId} is not 32 hex digits`);
   if (await disk.exists(databasePath)) {
     throw new ShiplogError(
@@ -111,20 +112,22 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
   await copyFile(disk, snapshotPath, temporary);
   // Copy SQLite's -wal file too. If the backup is the database of a killed node, that file holds the last
   // transactions.
-  if (await disk.exists(`${snapshotPath}-wal`)) {
-    await copyFile(disk, `${snapshotPath}-wal`, `${temporary}-wal`);
-  }
-  const isVerified = verifiedMark !== undefined && verifiedMark === markOfClosedTable(snapshotPath);
-  const state = stateOf(await adopt(temporary, clusterId, isVerified ? 'pages' : 'all'));
+  const hasWal = await disk.exists(`${snapshotPath}-wal`);
+  if (hasWal) await copyFile(disk, `${snapshotPath}-wal`, `${temporary}-wal`);
+  // The hash does not cover the -wal file.
+  const state = stateOf(await adopt(temporary, clusterId, hasWal ? undefined : verifiedSha256));
   await disk.rename(temporary, databasePath);
   await disk.syncDirectory(dirname(databasePath));
   return state;
 }
 
-async function adopt(path: string, clusterId: string, check: FileCheck): Promise<AppliedRecord> {
+async function adopt(path: string, clusterId: string, verifiedSha256?: string): Promise<AppliedRecord> {
   const thread = new StoreThread('install');
   try {
-    return await thread.call('adoptFile', { path, clusterId, check });
+    if (verifiedSha256 === undefined || verifiedSha256 !== (await thread.call('digestFile', { path }))) {
+      await thread.call('verifyFile', { path, check: 'all' });
+    }
+    return await thread.call('adoptFile', { path, clusterId });
   } finally {
     await thread.close();
   }

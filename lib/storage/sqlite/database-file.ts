@@ -18,10 +18,9 @@ export function verifyDatabaseFile(path: string, depth: FileCheck): AppliedRecor
   return withFile(path, { readonly: true }, (database) => check(database, path, depth));
 }
 
-/** Verifies a database file, sets its cluster id to `clusterId`, and syncs the file to disk. */
-export function adoptDatabaseFile(path: string, clusterId: string, depth: FileCheck): AppliedRecord {
+/** Sets the cluster id of a verified database file to `clusterId`, and syncs the file to disk. */
+export function adoptDatabaseFile(path: string, clusterId: string): AppliedRecord {
   return withFile(path, { readonly: false }, (database) => {
-    check(database, path, depth);
     // Leave WAL mode, so that a single file remains even if the backup was a copy of a live database.
     database.pragma('journal_mode = DELETE');
     database.pragma('synchronous = FULL');

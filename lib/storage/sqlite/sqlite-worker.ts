@@ -98,7 +98,7 @@ class SqliteWorker {
     prefetch: ({ keys }) => this.#prefetch(keys),
     countRows: () => this.#databaseOrThrow().prepare('SELECT count(*) FROM kv').pluck().get() as number,
     verifyFile: ({ path, check }) => verifyDatabaseFile(path, check),
-    adoptFile: ({ path, clusterId, check }) => adoptDatabaseFile(path, clusterId, check),
+    adoptFile: ({ path, clusterId }) => adoptDatabaseFile(path, clusterId),
     rewindFile: (request) => rewindDatabaseFile(request),
   };
 

@@ -19,7 +19,7 @@ import type { RowTuple } from './row-columns.ts';
 import type { UsageSlice, UsageSliceRequest } from '../table/usage-slice.ts';
 
 export interface StoreCalls {
-  /** Opens the thread's connection. Only `verifyFile`, `adoptFile` and `rewindFile` work without it. */
+  /** Opens the thread's connection. Only the calls that end in `File` work without it. */
   readonly open: { readonly request: OpenRequest; readonly result: OpenedTable };
   /** Applies one transaction. Only the writer thread takes this call. */
   readonly apply: { readonly request: ApplyRequest; readonly result: ApplyResult };
@@ -45,7 +45,7 @@ export interface StoreCalls {
    */
   readonly checkpoint: { readonly request: undefined; readonly result: CheckpointResult };
   readonly exportSnapshot: { readonly request: { readonly path: string }; readonly result: ExportResult };
-  /** Returns the SHA-256, in hex, of a file that `exportSnapshot` wrote. */
+  /** Returns the SHA-256, in hex, of a database file that this process does not have open. */
   readonly digestFile: { readonly request: { readonly path: string }; readonly result: string };
   /**
    * Opens a read transaction and leaves it open. All later `digest` and `rowsAfter` calls to this thread see
@@ -90,7 +90,7 @@ export interface StoreCalls {
     readonly result: AppliedRecord;
   };
   readonly adoptFile: {
-    readonly request: { readonly path: string; readonly clusterId: string; readonly check: FileCheck };
+    readonly request: { readonly path: string; readonly clusterId: string };
     readonly result: AppliedRecord;
   };
   readonly rewindFile: { readonly request: RewindRequest; readonly result: void };

@@ -10,6 +10,11 @@ import { restoreDirectory } from '../../../lib/storage/directory/restore.ts';
 import { StoreThread } from '../../../lib/storage/sqlite/store-thread.ts';
 import { SnapshotFixture } from '../snapshot/snapshot-fixture.ts';
 
+/** Makes a key differ between its row and the index. Every page stays well-formed. */
+function damageIndex(path: string): void {
+  writeFileSync(path, readFileSync(path, 'latin1').replace('key 777', 'key 77~'), 'latin1');
+}
+
 describe('the checks of a backup that is restored', () => {
   const disk = new RealDisk();
   const sandbox = createSandbox();
@@ -38,18 +43,27 @@ describe('the checks of a backup that is restored', () => {
     const backup = await saveBackup('unchanged');
     const call = sandbox.spy(StoreThread.prototype, 'call');
     await restore(backup);
-    const checks = call.args.map(([, request]) => (request as { check?: string }).check);
-    expect(checks).to.deep.equal(['all', 'pages']);
+    const checks = call.args.flatMap(([, request]) => (request as { check?: string }).check ?? []);
+    expect(checks).to.deep.equal(['all']);
   });
 
   it('refuses a backup whose index changes between its check and its copy', async () => {
     const backup = await saveBackup('changing');
     const open = disk.open.bind(disk);
     sandbox.stub(disk, 'open').callsFake((path, options) => {
-      if (path === backup) {
-        writeFileSync(path, readFileSync(path, 'latin1').replace('key 777', 'key 778'), 'latin1');
-      }
+      if (path === backup) damageIndex(path);
       return open(path, options);
+    });
+    expect(await restore(backup).catch(messageOf)).to.match(/is damaged: .*index/);
+  });
+
+  it('refuses a copy whose index was damaged on the way', async () => {
+    const backup = await saveBackup('miscopied');
+    const open = disk.open.bind(disk);
+    sandbox.stub(disk, 'open').callsFake(async (path, options) => {
+      const file = await open(path, options);
+      if (path.endsWith('.part')) sandbox.stub(file, 'sync').callsFake(async () => damageIndex(path));
+      return file;
     });
     expect(await restore(backup).catch(messageOf)).to.match(/is damaged: .*index/);
   });

@@ -4,13 +4,13 @@ import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { isShiplogError } from '../../../lib/base/errors.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
-import { restoreSnapshot, verifySnapshot } from '../../../lib/storage/snapshot/install.ts';
+import { restoreSnapshot } from '../../../lib/storage/snapshot/install.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import type { SnapshotFile } from '../../../lib/storage/table/store.ts';
 import { put, testEpoch } from '../../support/log-writer.ts';
 import { digestOf } from '../../support/memory-store.ts';
 import { TEST_CLUSTER_ID } from '../sqlite/store-suite.ts';
-import { SnapshotFixture } from './snapshot-fixture.ts';
+import { SnapshotFixture, verifySnapshot } from './snapshot-fixture.ts';
 import { encodeOperations } from '../../../lib/protocol/operation-codec.ts';
 
 const NEW_CLUSTER_ID = 'd'.repeat(32);

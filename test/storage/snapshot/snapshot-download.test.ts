@@ -10,7 +10,6 @@ import type {
 } from '../../../lib/env/network/transport.ts';
 import { readBody } from '../../../lib/env/network/transport.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
-import { verifySnapshot } from '../../../lib/storage/snapshot/install.ts';
 import {
   SnapshotDownload,
   type SnapshotDownloadOptions,
@@ -21,7 +20,7 @@ import { testEpoch } from '../../support/log-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { rejection, TEST_CLUSTER_ID } from '../sqlite/store-suite.ts';
 import { type Fault, FaultyTransport, pieces } from './faulty-transport.ts';
-import { SnapshotFixture } from './snapshot-fixture.ts';
+import { SnapshotFixture, verifySnapshot } from './snapshot-fixture.ts';
 
 describe('SnapshotDownload', () => {
   let fixture: SnapshotFixture;

@@ -3,12 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
+import { type ExpectedSnapshot, SnapshotVerifier } from '../../../lib/storage/snapshot/install.ts';
 import {
   SnapshotService,
   type SnapshotServiceOptions,
 } from '../../../lib/storage/snapshot/snapshot-service.ts';
 import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
-import type { Store } from '../../../lib/storage/table/store.ts';
+import type { AppliedState, Store } from '../../../lib/storage/table/store.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { LogWriter, put } from '../../support/log-writer.ts';
 import { range, TEST_CLUSTER_ID } from '../sqlite/store-suite.ts';
@@ -88,5 +89,15 @@ export class SnapshotFixture {
     await this.service.close();
     await this.store.close();
     await rm(this.directory, { recursive: true });
+  }
+}
+
+/** Verifies one snapshot in a temporary thread (see `SnapshotVerifier.verify`). */
+export async function verifySnapshot(path: string, expected?: ExpectedSnapshot): Promise<AppliedState> {
+  const verifier = new SnapshotVerifier();
+  try {
+    return await verifier.verify(path, expected);
+  } finally {
+    await verifier.close();
   }
 }

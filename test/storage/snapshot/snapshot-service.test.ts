@@ -4,14 +4,13 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { isShiplogError } from '../../../lib/base/errors.ts';
 import { readBody, type TransportResponse } from '../../../lib/env/network/transport.ts';
-import { verifySnapshot } from '../../../lib/storage/snapshot/install.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { eventually } from '../../support/cluster.ts';
 import { testEpoch } from '../../support/log-writer.ts';
 import { digestOf } from '../../support/memory-store.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { rejection, TEST_CLUSTER_ID } from '../sqlite/store-suite.ts';
-import { SnapshotFixture } from './snapshot-fixture.ts';
+import { SnapshotFixture, verifySnapshot } from './snapshot-fixture.ts';
 
 const BYTES_MAX = 64 * 1024 * 1024;
 
