@@ -25,6 +25,18 @@ export type SentKeyPage = Omit<KeyPage, 'entries'> & { readonly entries: readonl
 
 const WITHIN_BOUNDS = 'key >= CAST(? AS TEXT) AND key < CAST(? AS TEXT)';
 const EXPIRED = 'expires_at_ms <= ?';
+
+/**
+ * The two ways to leave out expired keys. Usually few keys are expired, so finding them all in the expiry
+ * index is cheaper than reading each listed row. After an outage or a restore, millions may be expired. A page,
+ * or the count of a small range, then reads its own rows.
+ */
+const UNEXPIRED = {
+  'by-index': `key NOT IN (SELECT key FROM kv WHERE ${EXPIRED})`,
+  'by-row': `(${EXPIRED}) IS NOT TRUE`,
+} as const;
+type ExpiryCheck = keyof typeof UNEXPIRED;
+
 const FEW_EXPIRED_KEYS_MAX = 10_000;
 const SMALL_RANGE_KEYS_MAX = 1_000;
 
@@ -41,8 +53,10 @@ export function countKeys(
   range: ListedRange,
 ): { readonly lsn: number; readonly count: number } {
   return inOneState(database, () => {
+    const isByRow = hasManyExpiredKeys(database, range) && isSmallRange(database, range);
+    const condition = conditionOf(range, isByRow ? 'by-row' : 'by-index');
     const count = database
-      .prepare<unknown[], number>(`SELECT count(*) FROM kv WHERE ${conditionOf(database, range)}`)
+      .prepare<unknown[], number>(`SELECT count(*) FROM kv WHERE ${condition}`)
       .pluck()
       .get(...parametersOf(range))!;
     return { lsn: readAppliedState(database).lsn, count };
@@ -53,7 +67,7 @@ export function readUsageSlice(database: Database, request: UsageSliceRequest): 
   // The query includes expired keys, so that a long run of them can't prolong the read.
   const range = { bounds: request.bounds, nowMs: undefined };
   const statement = database.prepare<unknown[], SizedRow>(
-    `SELECT key, ${BYTES_FIELD}, expires_at_ms FROM kv WHERE ${conditionOf(database, range)} ORDER BY key`,
+    `SELECT key, ${BYTES_FIELD}, expires_at_ms FROM kv WHERE ${conditionOf(range)} ORDER BY key`,
   );
   return usageSliceOf(statement.raw().iterate(...parametersOf(range)), request);
 }
@@ -64,26 +78,29 @@ export function readUsageSlice(database: Database, request: UsageSliceRequest): 
  * The range's bounds are bytes, and may be invalid UTF-8. They are cast to text so that SQLite can use the
  * key index.
  */
-function conditionOf(database: Database, { bounds, nowMs, throughLsn }: ListedRange): string {
+function conditionOf({ nowMs, throughLsn }: ListedRange, expiryCheck: ExpiryCheck = 'by-index'): string {
   const conditions = [WITHIN_BOUNDS];
-  if (nowMs !== undefined) conditions.push(unexpiredCondition(database, bounds, nowMs));
+  if (nowMs !== undefined) conditions.push(UNEXPIRED[expiryCheck]);
   if (throughLsn !== undefined) conditions.push('lsn <= ?');
   return conditions.join(' AND ');
 }
 
-/**
- * Usually few keys are expired, so finding them all in the expiry index is cheaper than reading each listed
- * row. After an outage or a restore, millions may be expired. A small range then reads its own rows.
- */
-function unexpiredCondition(database: Database, { low, high }: KeyBounds, nowMs: number): string {
-  const exceeds = (count: number, condition: string, ...parameters: unknown[]): boolean => {
-    const sql = `SELECT key FROM kv WHERE ${condition} LIMIT 1 OFFSET ${count}`;
-    return statementOf(database, sql).get(...parameters) !== undefined;
-  };
-  return exceeds(FEW_EXPIRED_KEYS_MAX, EXPIRED, nowMs) &&
-    !exceeds(SMALL_RANGE_KEYS_MAX, WITHIN_BOUNDS, low, high)
-    ? `(${EXPIRED}) IS NOT TRUE`
-    : `key NOT IN (SELECT key FROM kv WHERE ${EXPIRED})`;
+function hasManyExpiredKeys(database: Database, { nowMs }: ListedRange): boolean {
+  return nowMs !== undefined && hasMoreKeysThan(database, FEW_EXPIRED_KEYS_MAX, EXPIRED, [nowMs]);
+}
+
+function isSmallRange(database: Database, { bounds: { low, high } }: ListedRange): boolean {
+  return !hasMoreKeysThan(database, SMALL_RANGE_KEYS_MAX, WITHIN_BOUNDS, [low, high]);
+}
+
+function hasMoreKeysThan(
+  database: Database,
+  count: number,
+  condition: string,
+  parameters: unknown[],
+): boolean {
+  const sql = `SELECT key FROM kv WHERE ${condition} LIMIT 1 OFFSET ${count}`;
+  return statementOf(database, sql).get(...parameters) !== undefined;
 }
 
 function parametersOf({
@@ -116,9 +133,10 @@ class PageBuilder {
 
   fill(): void {
     const { detail, isReverse, prefix, delimiter, limit } = this.#request;
+    const expiryCheck = hasManyExpiredKeys(this.#database, this.#request) ? 'by-row' : 'by-index';
     const statement = statementOf(
       this.#database,
-      `SELECT ${COLUMNS[detail]} FROM kv WHERE ${conditionOf(this.#database, this.#request)} ORDER BY ` +
+      `SELECT ${COLUMNS[detail]} FROM kv WHERE ${conditionOf(this.#request, expiryCheck)} ORDER BY ` +
         `key${isReverse ? ' DESC' : ''} LIMIT ?`,
     );
     if (delimiter === undefined && detail !== 'value') {

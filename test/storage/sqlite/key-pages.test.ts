@@ -8,6 +8,7 @@ import { TEST_CLUSTER_ID } from './store-suite.ts';
 
 const NOW_MS = 1_000;
 const EXPIRED_KEYS = 30_000;
+const LIVE_KEYS = 2_000;
 
 describe('listing keys while many expired keys wait for their deletion', () => {
   let database: Database;
@@ -19,6 +20,7 @@ describe('listing keys while many expired keys wait for their deletion', () => {
     allowDeadlines(database);
     const insert = database.prepare("INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', 0, ?)");
     for (let index = 0; index < EXPIRED_KEYS; index += 1) insert.run(`large/${index}`, NOW_MS);
+    for (let index = 0; index < LIVE_KEYS; index += 1) insert.run(`live/${index}`, NOW_MS + 1);
     for (const prefix of ['large/', 'small/']) {
       insert.run(`${prefix}expired`, NOW_MS);
       insert.run(`${prefix}later`, NOW_MS + 1);
@@ -44,6 +46,11 @@ describe('listing keys while many expired keys wait for their deletion', () => {
 
   it('lists a small prefix without reading all of them', () => {
     expect(list('small/')).to.deep.equal(['small/later', 'small/never']);
+    expect(rowsVisited).to.be.within(1, EXPIRED_KEYS / 2);
+  });
+
+  it('lists a page of a large prefix without reading all of them', () => {
+    expect(list('live/')).to.have.length(10);
     expect(rowsVisited).to.be.within(1, EXPIRED_KEYS / 2);
   });
 
