@@ -5,15 +5,15 @@ import { resolveMoment } from '../../lib/archive/restore/resolve-moment.ts';
 import { executeBatch } from '../../lib/data/write-api.ts';
 import type { Moment } from '../../lib/protocol/moment.ts';
 import type { Machine } from '../support/memory-cluster.ts';
-import { ArchivingCluster, at, failureOf, put } from './past/archiving-cluster.ts';
+import { UndoPair, at, failureOf, put } from './past/undo-pair.ts';
 
 const HOUR_MS = 3_600_000;
 const { signal } = new AbortController();
 
 describe('a wrong clock', () => {
-  let cluster: ArchivingCluster;
+  let cluster: UndoPair;
   beforeEach(async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     await cluster.write(put('k', 'draft'), {
       kind: 'timed-put',
       key: 'login',

@@ -9,7 +9,7 @@ import { Checkpointer } from '../../lib/storage/table/checkpointer.ts';
 import { WriteThrottle } from '../../lib/storage/write-throttle.ts';
 import { ForkedPair } from '../cluster/bootstrap/forked-pair.ts';
 import { untilEqual } from '../cluster/failover/three-nodes.ts';
-import { ArchivingCluster, del, engineOf, put } from '../data/past/archiving-cluster.ts';
+import { UndoPair, del, engineOf, put } from '../data/past/undo-pair.ts';
 import { readSalvage } from '../scenarios/journal.ts';
 import { executeSingle } from '../support/execute.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
@@ -38,8 +38,8 @@ describe('a touch of a large value', () => {
   const kindsOf = async (machine: Machine, ...operations: RequestedOperation[]): Promise<string> =>
     (await write(machine, ...operations)).map(({ kind }) => kind).join(' ');
 
-  async function start(...options: Parameters<typeof ArchivingCluster.start>): Promise<ArchivingCluster> {
-    const started = await ArchivingCluster.start(...options);
+  async function start(...options: Parameters<typeof UndoPair.start>): Promise<UndoPair> {
+    const started = await UndoPair.start(...options);
     cluster = started;
     await started.write(put('k', LARGE));
     return started;

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { HistoryEntry } from '../../../lib/protocol/history-document.ts';
 import { parsePosition } from '../../../lib/protocol/position.ts';
-import { ArchivingCluster, at, del, put } from './archiving-cluster.ts';
+import { UndoPair, at, del, put } from './undo-pair.ts';
 
 function summaryOf(entry: HistoryEntry): string {
   if (entry.type !== 'set') return entry.type;
@@ -9,14 +9,14 @@ function summaryOf(entry: HistoryEntry): string {
 }
 
 describe('the history of a key', () => {
-  let cluster: ArchivingCluster;
+  let cluster: UndoPair;
   afterEach(() => cluster.stopAll());
 
   const namesWith = (part: string): string[] =>
     cluster.objectStore.names().filter((name) => name.includes(part));
 
   it('is empty for a key that was never written', async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     await cluster.write(put('key', 'v'), put('k\0', 'v'));
     const { since, earliest, ...rest } = await cluster.history({ key: 'k' });
     expect(rest).to.deep.equal({ entries: [], count: 0, next: null });
@@ -25,7 +25,7 @@ describe('the history of a key', () => {
   });
 
   it('has the present value if the node has no archive and has removed its log', async () => {
-    cluster = await ArchivingCluster.start({ archive: null });
+    cluster = await UndoPair.start({ archive: null });
     await cluster.write(put('k', 'first'), put('k', 'second'));
     await cluster.outgrowLog();
     const { entries, earliest } = await cluster.history({ key: 'k' });
@@ -34,7 +34,7 @@ describe('the history of a key', () => {
   });
 
   it('shows a gap in the archive, and the value that a snapshot has kept from it', async () => {
-    cluster = await ArchivingCluster.start({ archive: { retentionMs: 140_000 } });
+    cluster = await UndoPair.start({ archive: { retentionMs: 140_000 } });
     await cluster.write(put('k', 'before'));
     await cluster.clock.advance(2_000);
     const earlier = namesWith('/log/');
@@ -56,7 +56,7 @@ describe('the history of a key', () => {
   });
 
   it('skips the log after the last write of a key that exists', async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     await cluster.write(put('k', 'v'));
     await cluster.clock.advance(2_000);
     const earlier = namesWith('/log/');

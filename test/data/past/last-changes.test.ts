@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { ArchivingCluster, del, put } from './archiving-cluster.ts';
+import { UndoPair, del, put } from './undo-pair.ts';
 
 describe('the last changes that an undo without effect names', () => {
-  let cluster: ArchivingCluster;
-  beforeEach(async () => (cluster = await ArchivingCluster.start()));
+  let cluster: UndoPair;
+  beforeEach(async () => (cluster = await UndoPair.start()));
   afterEach(() => cluster.stopAll());
 
   it('are the newest five of its range, told apart by pauses and by their type', async () => {

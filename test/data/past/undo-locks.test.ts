@@ -1,16 +1,16 @@
 import { expect } from 'chai';
 import { rangeOfKey } from '../../../lib/protocol/key-range.ts';
-import { ArchivingCluster, NO_KEYS, del, put } from './archiving-cluster.ts';
+import { UndoPair, NO_KEYS, del, put } from './undo-pair.ts';
 
 describe('an undo among locks', () => {
-  let cluster: ArchivingCluster;
-  let to: ArchivingCluster['now'];
+  let cluster: UndoPair;
+  let to: UndoPair['now'];
 
   const rowsOfLocks = (): unknown[] =>
     ['new', 'renewed', 'released'].map((name) => cluster.primary.node.reads.read(`lock/${name}`));
 
   beforeEach(async () => {
-    cluster = await ArchivingCluster.start({ archive: null });
+    cluster = await UndoPair.start({ archive: null });
     const laterMs = cluster.clock.wallMs() + 3_600_000;
     await cluster.write(put('lock/renewed', 'held', laterMs), put('lock/released', 'held', laterMs));
     to = cluster.now;

@@ -13,7 +13,7 @@ import { UNDO_OUTCOMES, type UndoOutcome } from '../../../lib/protocol/undo-docu
 import { sleep } from '../../../lib/env/time/clock.ts';
 import { executeSingle } from '../../support/execute.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { ArchivingCluster, NO_KEYS, at, del, engineOf, put } from './archiving-cluster.ts';
+import { UndoPair, NO_KEYS, at, del, engineOf, put } from './undo-pair.ts';
 
 /** Bytes and UTF-16 code units order the last two letters differently. */
 const LETTERS = ['', '\0', 'a', 'b', 'é', '\uffff', '😀'];
@@ -38,7 +38,7 @@ interface Expected {
 class Model {
   readonly #log = new Map<number, Logged>();
 
-  constructor(cluster: ArchivingCluster) {
+  constructor(cluster: UndoPair) {
     for (const machine of cluster.machines) {
       engineOf(machine).committer.onCommitted((batches) => {
         for (const batch of batches) {
@@ -80,13 +80,13 @@ class Model {
 }
 
 class RandomHistory {
-  readonly #cluster: ArchivingCluster;
+  readonly #cluster: UndoPair;
   readonly #random: SeededRandom;
   readonly #model: Model;
   /** What the history has come across. */
   readonly #met: Set<string>;
 
-  constructor(cluster: ArchivingCluster, seed: number, met: Set<string>) {
+  constructor(cluster: UndoPair, seed: number, met: Set<string>) {
     this.#cluster = cluster;
     this.#random = new SeededRandom(seed);
     this.#model = new Model(cluster);
@@ -250,7 +250,7 @@ async function runSeeds(firstSeed: number, count: number): Promise<void> {
   const met = new Set<string>();
   for (let seed = firstSeed; seed < firstSeed + count; seed += 1) {
     // The archive gets a snapshot every 10 s. With every other seed, only a few keys fit into memory.
-    const cluster = await ArchivingCluster.start({
+    const cluster = await UndoPair.start({
       seed,
       archive: { retentionMs: 70_000 },
       node: { pastBytesMax: seed % 2 === 0 ? 1_500 : undefined },

@@ -2,10 +2,10 @@ import { expect } from 'chai';
 import type { RunningUndo } from '../../../lib/data/past/past-api.ts';
 import { formatPosition } from '../../../lib/protocol/position.ts';
 import { executeSingle } from '../../support/execute.ts';
-import { ArchivingCluster, NO_KEYS, at, del, engineOf, failureOf, put } from './archiving-cluster.ts';
+import { UndoPair, NO_KEYS, at, del, engineOf, failureOf, put } from './undo-pair.ts';
 
 describe('an undo', () => {
-  let cluster: ArchivingCluster;
+  let cluster: UndoPair;
   afterEach(() => cluster.stopAll());
 
   const valuesOf = (...keys: string[]): unknown[] => keys.map((key) => cluster.primary.get(key));
@@ -13,7 +13,7 @@ describe('an undo', () => {
     (await cluster.clock.until(cluster.primary.node.reads.countKeys({ prefix: 'k' }))).count;
 
   /** Writes keys and deletes them again. Returns the moment in between. */
-  async function loseKeys(count: number): Promise<ArchivingCluster['now']> {
+  async function loseKeys(count: number): Promise<UndoPair['now']> {
     await cluster.primary.fill(count, 'k');
     const to = cluster.now;
     await cluster.write(...Array.from({ length: count }, (_, index) => del(`k${index}`)));
@@ -21,7 +21,7 @@ describe('an undo', () => {
   }
 
   it('shows in a dry run what it then does, and can be undone', async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     await cluster.write(put('k1', 'one'), put('k2', '😀'.repeat(201)), put('k4', 'same'), put('other', 'x'));
     const to = cluster.now;
     await cluster.write(del('k1'), put('k2', 'wrong'), put('k3', 'new'), put('k4', 'same'), del('other'));
@@ -51,7 +51,7 @@ describe('an undo', () => {
   });
 
   it('brings back a key that a wrong deadline has removed after `until`', async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     await cluster.write(put('k', 'permanent'));
     const to = cluster.now;
     await cluster.write({ kind: 'touch', key: 'k', expiry: { ttlMs: 100 } });
@@ -63,7 +63,7 @@ describe('an undo', () => {
 
   for (const moment of ['just before', 'in the same group as'] as const) {
     it(`yields to a client that sets and deletes a key ${moment} its commit`, async () => {
-      cluster = await ArchivingCluster.start();
+      cluster = await UndoPair.start();
       const to = await loseKeys(2);
       const { writes } = cluster.primary.node;
       // The undo asks the throttle after it has decided, and right before it queues its batch.
@@ -77,14 +77,14 @@ describe('an undo', () => {
   }
 
   it('reads the log again for each slice of a range that does not fit into its memory', async () => {
-    cluster = await ArchivingCluster.start({ node: { pastBytesMax: 5_000 } });
+    cluster = await UndoPair.start({ node: { pastBytesMax: 5_000 } });
     const undo = await cluster.undo({ to: await loseKeys(200) });
     expect(undo.counts).to.deep.equal({ ...NO_KEYS, restored: 200 });
     expect(undo.operationsRead).to.be.above(5 * 400);
   });
 
   it('that a switchover interrupts is finished by the same request on the new primary', async () => {
-    cluster = await ArchivingCluster.start({ node: { segmentBytes: 1 << 20 } });
+    cluster = await UndoPair.start({ node: { segmentBytes: 1 << 20 } });
     const to = await loseKeys(1_500);
     const until = cluster.now;
     let first: RunningUndo | undefined;
@@ -107,7 +107,7 @@ describe('an undo', () => {
 
   for (const successor of ['the same node', 'its replica'] as const) {
     it(`whose primary is killed is finished by the same request on ${successor}`, async () => {
-      cluster = await ArchivingCluster.start({ node: { segmentBytes: 1 << 20 } });
+      cluster = await UndoPair.start({ node: { segmentBytes: 1 << 20 } });
       const to = await loseKeys(1_100);
       const killed = cluster.primary;
       let first: RunningUndo | undefined;
@@ -138,7 +138,7 @@ describe('an undo', () => {
     ["the node's log", null],
   ] as const) {
     it(`refuses a time if ${source} shows that the clock was set back after it`, async () => {
-      cluster = await ArchivingCluster.start({ archive });
+      cluster = await UndoPair.start({ archive });
       await cluster.replica.stop();
       const restartAfterJump = async (byMs: number): Promise<void> => {
         await cluster.primary.stop();
@@ -170,7 +170,7 @@ describe('an undo', () => {
   }
 
   it('ignores the archived writes that a failover has lost', async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     await cluster.write(put('k', 'good'));
     await cluster.clock.advance(2_000);
     await cluster.replica.stop();
@@ -192,7 +192,7 @@ describe('an undo', () => {
   });
 
   it('stops when its client leaves', async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     const leaving = new AbortController();
     const undoing = cluster.undo({ to: await loseKeys(5), signal: leaving.signal }, () =>
       leaving.abort(new Error('gone')),
@@ -202,7 +202,7 @@ describe('an undo', () => {
   });
 
   it('is refused while two others run', async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     const to = await loseKeys(5);
     const undos = [cluster.undoing({ to }), cluster.undoing({ to })];
     expect(await failureOf(cluster.undoing({ to }))).to.include({ code: 'overloaded' });
@@ -212,7 +212,7 @@ describe('an undo', () => {
   });
 
   it('refuses moments that are not in the past, or out of order', async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     const early = await loseKeys(1);
     const head = cluster.primary.node.reads.visiblePosition();
     await cluster.clock.advance(3_000);
@@ -230,7 +230,7 @@ describe('an undo', () => {
   });
 
   it('names the earliest moment that works if it is asked for an earlier one', async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     await cluster.write(put('k', 'v'));
     await cluster.outgrowLog();
     const { code, extra } = await failureOf(cluster.undo({ to: { kind: 'age', ageMs: 3_600_000 } }));
@@ -240,7 +240,7 @@ describe('an undo', () => {
   });
 
   it('works without an archive until the node removes log', async () => {
-    cluster = await ArchivingCluster.start({ archive: null });
+    cluster = await UndoPair.start({ archive: null });
     const to = await loseKeys(3);
     expect((await cluster.undo({ to })).counts).to.deep.equal({ ...NO_KEYS, restored: 3 });
     await cluster.outgrowLog();
@@ -250,7 +250,7 @@ describe('an undo', () => {
   });
 
   it("needs no store while the node's log is complete, and names the store's error later", async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     const to = await loseKeys(3);
     cluster.objectStore.fault = 'refusing';
     expect((await cluster.undo({ to })).counts).to.deep.equal({ ...NO_KEYS, restored: 3 });
@@ -263,7 +263,7 @@ describe('an undo', () => {
   });
 
   it('goes on in the archive if the node removes its log meanwhile', async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     const to = await loseKeys(3);
     const removed = Promise.withResolvers<void>();
     const undoing = cluster.undoing({ to }, () => removed.promise);
@@ -273,7 +273,7 @@ describe('an undo', () => {
   });
 
   it('writes nothing if a log object that it needs is damaged or missing', async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     const to = await loseKeys(3);
     await cluster.clock.advance(2_000);
     const { objects } = cluster.objectStore;

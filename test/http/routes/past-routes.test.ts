@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { formatPosition } from '../../../lib/protocol/position.ts';
-import { ArchivingCluster, NO_KEYS, del, engineOf, put } from '../../data/past/archiving-cluster.ts';
+import { UndoPair, NO_KEYS, del, engineOf, put } from '../../data/past/undo-pair.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 import { until } from '../../support/until.ts';
 import { TestServer, problemOf } from '../test-server.ts';
@@ -8,7 +8,7 @@ import { TestServer, problemOf } from '../test-server.ts';
 type Line = Record<string, unknown>;
 
 describe('POST /undo and GET /history/KEY', () => {
-  let cluster: ArchivingCluster;
+  let cluster: UndoPair;
   let server: TestServer;
   /** The position at which `k/1` and `k/é` exist. Both are deleted afterwards. */
   let good: string;
@@ -17,7 +17,7 @@ describe('POST /undo and GET /history/KEY', () => {
     await TestServer.start({ clock: cluster.clock, isFast: false, app: { node } });
 
   beforeEach(async () => {
-    cluster = await ArchivingCluster.start();
+    cluster = await UndoPair.start();
     await cluster.write(put('k/1', 'one'), put('k/é', 'two'));
     good = formatPosition(cluster.primary.node.reads.visiblePosition());
     await cluster.clock.advance(3_000);

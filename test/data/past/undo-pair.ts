@@ -29,19 +29,19 @@ export const NO_KEYS: UndoCounts = {
 
 export type AskedUndo = Pick<UndoRequest, 'to'> & Partial<UndoRequest>;
 
-export interface ArchivingOptions {
+export interface UndoPairOptions {
   readonly seed?: number;
   /** Null starts the nodes without an archive. */
   readonly archive?: Machine['archive'] | null;
   readonly node?: Partial<NodeOptions>;
 }
 
-export class ArchivingCluster extends MemoryCluster {
+export class UndoPair extends MemoryCluster {
   primary!: Machine;
   replica!: Machine;
 
-  static async start({ seed, archive = {}, node }: ArchivingOptions = {}): Promise<ArchivingCluster> {
-    const cluster = new ArchivingCluster(seed);
+  static async start({ seed, archive = {}, node }: UndoPairOptions = {}): Promise<UndoPair> {
+    const cluster = new UndoPair(seed);
     cluster.primary = cluster.machine('a', { retention: SHORT_LOG, ...node });
     cluster.replica = cluster.machine('b', { retention: SHORT_LOG, ...node, follow: cluster.primary.url });
     for (const machine of cluster.machines) {
