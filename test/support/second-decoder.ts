@@ -115,21 +115,20 @@ export interface DecodeOptions {
 }
 
 export function decodeLog(directory: string, options: DecodeOptions = {}): DecodedLog {
-  const files = new Map<string, Uint8Array>();
-  for (const name of readdirSync(directory)) {
-    if (SEGMENT_NAME.test(name)) files.set(name, readFileSync(join(directory, name)));
-  }
-  return decodeFiles(files, options);
+  const names = segmentsToDecode(readdirSync(directory), options);
+  return decodeFiles(new Map(names.map((name) => [name, readFileSync(join(directory, name))])), options);
 }
 
 /** The same for files that are in memory already, by name. */
 export function decodeFiles(files: ReadonlyMap<string, Uint8Array>, options: DecodeOptions = {}): DecodedLog {
-  const names = [...files.keys()].filter((name) => SEGMENT_NAME.test(name)).sort();
+  return new LogDecoding(files, segmentsToDecode([...files.keys()], options), options.appliedLsn ?? 0).run();
+}
+
+function segmentsToDecode(fileNames: readonly string[], { fromLsn }: DecodeOptions): string[] {
+  const names = fileNames.filter((name) => SEGMENT_NAME.test(name)).sort();
   const start =
-    options.fromLsn === undefined
-      ? 0
-      : names.findLastIndex((name) => Number.parseInt(name, 10) <= options.fromLsn!);
-  return new LogDecoding(files, names.slice(Math.max(start, 0)), options.appliedLsn ?? 0).run();
+    fromLsn === undefined ? 0 : names.findLastIndex((name) => Number.parseInt(name, 10) <= fromLsn);
+  return names.slice(Math.max(start, 0));
 }
 
 /**
