@@ -15,6 +15,7 @@ const SHARED_KEYS = 100;
 /** The shares of deletes and of new keys, by the option `deletes`. The other writes go to shared keys. */
 const MIXES = {
   own: { deleteShare: 0.1, ownShare: 0.45 },
+  'nearly-all-own': { deleteShare: 0.35, ownShare: 0.2 },
   shared: { deleteShare: 0.15, ownShare: 0.5 },
 } as const;
 const LOCK_RACE_INTERVAL_MS = 50;
@@ -28,7 +29,8 @@ export interface WorkloadOptions {
   readonly isPinned?: boolean;
   /**
    * Says which keys the writers delete. By default they delete their own, once each, so that every write can
-   * be told from all others in a log. Shared keys are deleted and written again and again.
+   * be told from all others in a log. With `nearly-all-own`, they delete so many that the table stays small.
+   * Shared keys are deleted and written again and again.
    */
   readonly deletes?: keyof typeof MIXES;
   /** Each write asks for this level, or else gets the node's default. */

@@ -57,6 +57,8 @@ export const soak: Row = {
       return await runRovingCampaign(context, cluster, {
         ack: '1',
         mayBeSetAside: false,
+        // A growing table would fill SQLite's page caches, which looks like a leak, too.
+        deletes: 'nearly-all-own',
         disturb: (round) => endurance.disturb(round),
         onAcknowledged: (own) => endurance.readBack(own),
         judge: (round, _judged, history) => endurance.judge(round, history),

@@ -32,6 +32,8 @@ export interface RovingCampaign {
   readonly mayBeSetAside: boolean;
   /** See `WorkloadOptions`. */
   readonly mayBeAlone?: boolean;
+  /** See `WorkloadOptions`. */
+  readonly deletes?: 'own' | 'nearly-all-own';
   /** See `RovingCheckOptions`. */
   readonly unrecordedKeys?: readonly string[];
   /**
@@ -77,7 +79,7 @@ class RovingRun {
   async run(): Promise<RowResult> {
     const { random, firstRound, rounds, onRound } = this.#context;
     const { ack, mayBeSetAside, mayBeAlone = false, onAcknowledged, beforeJudging, judge } = this.#campaign;
-    const { unrecordedKeys = [], sureReads } = this.#campaign;
+    const { deletes = 'own', unrecordedKeys = [], sureReads } = this.#campaign;
     const history = this.#history;
     let settled = await this.#cluster.settled();
     const check = new RovingCheck({ history, random, mayBeSetAside, unrecordedKeys }, settled.visibleLsn);
@@ -85,6 +87,7 @@ class RovingRun {
       urls: this.#cluster.urls,
       ack,
       mayBeAlone,
+      deletes,
       history,
       random,
       onAcknowledged: async (write) => {
