@@ -197,11 +197,16 @@ for (const { of, asked } of WAYS) {
     if ('leavesUnread' in asked) {
       it('joins small pieces that arrived between two reads', async () => {
         const pieces = ['one', 'two', 'three', 'four', 'five', 'six'];
+        const hasStoppedReading = Promise.withResolvers<void>();
+        const allSent = Promise.withResolvers<void>();
         const url = await serve(async (_request, response) => {
           for (const piece of pieces) {
+            // On a busy machine, the first read could otherwise get the last pieces, too.
+            if (piece === 'four') await hasStoppedReading.promise;
             response.write(piece);
             await new Promise((resolve) => setTimeout(resolve, 5));
           }
+          allSent.resolve();
         });
         let socket: net.Socket | undefined;
         const onSocket = (message: unknown): void =>
@@ -211,6 +216,9 @@ for (const { of, asked } of WAYS) {
         unsubscribe('net.client.socket', onSocket);
         const reader = response.body[Symbol.asyncIterator]();
         let text = Buffer.from((await reader.next()).value).toString();
+        await settled(() => socket!.bytesRead);
+        hasStoppedReading.resolve();
+        await allSent.promise;
         const readBytes = await settled(() => socket!.bytesRead);
         for (
           ;
