@@ -4,8 +4,8 @@
 #
 #   sh install-gateway.sh [--use-package | --uninstall]
 #
-# A later run reloads a new token, CA or list of nodes. It restarts the gateway for a newer package or unit, and goes
-# back if the gateway then fails.
+# A later run reloads a new token, CA or list of nodes. It restarts the gateway for a newer package or unit.
+# A run that fails undoes its changes.
 set -eu
 CDPATH='' cd -- "$(dirname -- "$0")"
 . ./program.sh
@@ -19,6 +19,7 @@ esac
 unit=shiplog-redis
 target=/etc/shiplog-client
 files="ca.pem write.token urls redis.env $unit.service $unit.socket"
+socket_link=$units/sockets.target.wants/$unit.socket
 
 has_changed() {
   case "$changed " in *" $1 "*) ;; *) return 1 ;; esac
@@ -27,6 +28,11 @@ has_changed() {
 # A drop-in can give the gateway another address, for instance because Redis has port 6379.
 has_own_address() {
   grep -qsE '^[^#;]*--(host|port|socket)[ =]' $units/$unit.service.d/*.conf
+}
+
+# An enabled socket that could not bind its port would take that port from Redis at the next boot.
+has_stray_socket() {
+  has_own_address && [ $had_socket = no ] && [ -L $socket_link ]
 }
 
 # A drop-in can also name other files than the copies that a reload renews.
@@ -43,6 +49,7 @@ check_token() {
 }
 
 copy_files() {
+  for file in $changed; do back_up "$(readlink -m "$target/$file")"; done
   [ -e $target ] || mkdir -m 700 $target
   # A file keeps its owner and mode, by which the application may read it, too.
   for file in $changed; do overwrite_file "$file" "$target/$file"; done
@@ -52,6 +59,7 @@ copy_files() {
 # With credentials, an old systemd can't run the unit's ExecStartPre=. Only a drop-in of the operator may need them.
 omit_unused_credentials() {
   drop_in=$units/$unit.service.d/00-old-systemd.conf
+  back_up "$drop_in"
   systemd_version=$(systemd-sysusers --version | sed -n 's/^systemd \([0-9]*\).*/\1/p')
   if [ "$systemd_version" -ge 251 ] || grep -qsE 'CREDENTIALS_DIRECTORY|/run/credentials' $units/$unit.service.d/*.conf; then
     rm -f "$drop_in"
@@ -61,16 +69,22 @@ omit_unused_credentials() {
   fi
 }
 
-remove_socket() {
+stop_socket() {
+  has_stopped_socket=yes
   systemctl stop $unit.socket
-  systemctl disable $unit.socket
+}
+
+# A socket that this run has left alone stays open, so that new connections wait for the old gateway.
+stop_new_unit() {
+  [ $has_stopped_socket = no ] || stop_quietly $unit.socket
+  stop_quietly $unit
 }
 
 before_old_start() {
-  # A gateway that ran without the socket unit binds the port itself.
-  [ $had_socket = yes ] || remove_socket
+  [ $had_socket = yes ] && [ "$recovery" != reload ] || return 0
   # A client may have started the failed program again through the socket.
   systemctl stop $unit
+  systemctl start $unit.socket
 }
 
 begin
@@ -79,7 +93,7 @@ if [ "$*" = --uninstall ]; then
   exit
 fi
 need systemd-sysusers
-had_socket=no
+had_socket=no has_stopped_socket=no
 if systemctl is-active --quiet $unit.socket; then had_socket=yes; fi
 
 changed=
@@ -93,21 +107,25 @@ as_unit "$program" redis --help | grep -q -e --url-file ||
   fail "this folder's unit needs a newer Shiplog than $(as_unit "$program" --version): run 'shiplog init upgrade FILE'"
 program_start_s=$(($(date +%s) - asked_at_s))
 
-if systemctl is-active --quiet $unit; then
+if systemctl is-active --quiet $unit && ! has_stray_socket; then
   if ! runs_other_program && ! has_changed $unit.service && ! has_changed $unit.socket; then
     if [ -z "$changed" ]; then
       echo "$unit is up to date."
       exit
     elif can_reload; then
       check_token
+      begin_trial reload $target/$unit.service
       copy_files
       systemctl reload $unit || fail "$unit has refused its files: see 'journalctl -u $unit'"
+      end_trial
       echo "$unit has reloaded its files."
       exit
     fi
   fi
-  begin_trial $target/$unit.service $target/*
 fi
+begin_trial "$(recovery_after_stop)" $target/$unit.service $units/$unit.service $units/$unit.socket $socket_link
+# The unit makes these copies as it starts.
+for file in urls write.token ca.pem; do note_if_missing /run/shiplog-gateway/$file; done
 install_program
 copy_files
 omit_unused_credentials
@@ -115,13 +133,18 @@ systemd-sysusers --inline 'u shiplog-gateway - "Shiplog gateway"'
 systemctl enable $target/$unit.service
 systemctl daemon-reload
 if has_own_address; then
-  [ $had_socket = no ] || remove_socket
+  if [ $had_socket = yes ] || has_stray_socket; then
+    stop_socket
+    systemctl disable $unit.socket
+  fi
 elif [ $had_socket = no ] || has_changed $unit.socket; then
   systemctl enable $target/$unit.socket
   # systemd can bind the port only after the gateway has released it.
-  systemctl stop $unit.socket
+  stop_socket
   systemctl stop $unit
-  systemctl start $unit.socket || fail "the gateway's port is taken, perhaps by Redis: see 'journalctl -u $unit.socket'"
+  systemctl start $unit.socket ||
+    fail "the gateway's port is taken, perhaps by Redis: see 'journalctl -u $unit.socket'. For another port, write" \
+      "'Environment=\"GATEWAY_FLAGS=--port 6390\"' under '[Service]' into $units/$unit.service.d/port.conf"
 fi
 sync_installation
 systemctl restart $unit || fail "$unit did not start: see 'journalctl -u $unit'"

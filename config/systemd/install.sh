@@ -5,6 +5,7 @@
 #
 # A later run installs what `shiplog init` has changed since. Only a newer package restarts the node: the script waits
 # for its turn and a ready cluster, lets a primary hand over, and goes back if the new version does not start.
+# A run that fails undoes its changes, unless the new version runs and only the cluster is not ready.
 #
 #   --replace       also overwrites the key, and the configuration, tokens and credentials that were changed here
 #   --use-package   installs the package even if it is not newer
@@ -36,8 +37,7 @@ install_node() {
   if has_account && [ -e "$archive" ]; then check_archive; fi
 
   # Up to here, the machine is as it was.
-  [ $restores = no ] || prepare_restore
-  if runs_other_program; then upgrade; else install_and_start; fi
+  if [ -z "$outdated" ] && runs_other_program; then upgrade; else install_and_start; fi
   record_changes
   echo "$PWD holds secrets, and this machine no longer needs it."
 }
@@ -100,7 +100,7 @@ check_restore() {
   restores=no outdated=
   restored_id=$(option_in "$name.json" newClusterId)
   data=$(option_in "$name.json" dataDir)
-  if [ -z "$restored_id" ] || grep -qs "$restored_id" "$data/CURRENT"; then return; fi
+  if [ -z "$restored_id" ] || has_restored_data; then return; fi
   [ ! -e "$data/CURRENT" ] ||
     fail "this folder restores a cluster, but $data holds the data of another one. To give that up, run" \
       "'systemctl stop $unit && mv -T $data $data.old', and this script again"
@@ -108,9 +108,19 @@ check_restore() {
   if [ -e "$configuration" ] && ! grep -q "$restored_id" "$configuration"; then outdated=$name.json; fi
 }
 
+has_restored_data() {
+  grep -qs "$restored_id" "$data/CURRENT"
+}
+
+# Restored data needs the configuration that came with it.
+can_roll_back() {
+  [ $restores = no ] || ! has_restored_data
+}
+
 prepare_restore() {
   if [ -n "$outdated" ]; then
     [ ! -e "$drop_in" ] || systemctl stop "$unit"
+    back_up "$configuration.old"
     mv "$configuration" "$configuration.old"
     echo "The former configuration is now $configuration.old."
   fi
@@ -184,7 +194,7 @@ upgrade() {
     if is_older "$version" "$installed" || [ ! -e "$release" ]; then guide=$home/bin/shiplog; else guide=$release/bin/shiplog; fi
     end_turn "$guide"
   }
-  begin_trial $units/shiplog@.service /etc/shiplog/* "$drop_in"
+  begin_node_trial start
   systemctl stop "$unit"
   install_all
   systemctl start "$unit" || fail "$unit did not start: see 'journalctl -u $unit'"
@@ -196,6 +206,20 @@ upgrade() {
   end_trial
   [ $is_ready = yes ] || fail "$unit runs the new program. Upgrade no other machine until the cluster is ready"
   echo "$unit runs Shiplog ${version:-from $home}, and is ready."
+  remind_of_finishing
+}
+
+begin_node_trial() {
+  begin_trial "$1" $units/shiplog@.service "$drop_in" /usr/lib/sysusers.d/shiplog.conf
+  for file in $files; do back_up "/etc/shiplog/$file"; done
+  note_if_missing "$archive"
+}
+
+remind_of_finishing() {
+  # With --use-package, the operator may have gone back to an older version.
+  [ $use_package = no ] || is_older "$installed" "$version" || return 0
+  echo "Once all nodes, gateways and embedded replicas run the new release, run 'shiplog upgrade finish'." \
+    "Until then, you can go back."
 }
 
 # Lets the program $1 wait until the cluster is ready, and then allow the next machine to restart its node.
@@ -205,10 +229,18 @@ end_turn() {
 
 install_and_start() {
   if cmp -s init.conf "$drop_in"; then needs_restart=no; else needs_restart=yes; fi
-  if changes_program_of_stopped_unit; then
-    begin_trial $units/shiplog@.service /etc/shiplog/* "$drop_in"
+  is_upgrade=no
+  if [ -n "$outdated" ]; then
+    begin_node_trial "$(recovery_after_stop)"
+  elif changes_program_of_stopped_unit; then
+    is_upgrade=yes
+    begin_node_trial start
     # The unit is not active, but it may be starting.
     systemctl stop "$unit"
+  elif systemctl is-active --quiet "$unit"; then
+    begin_node_trial reload
+  else
+    begin_node_trial "$(recovery_after_stop)"
   fi
   install_all
   if systemctl is-active --quiet "$unit"; then
@@ -223,6 +255,7 @@ install_and_start() {
     fail "$unit did not start: see 'journalctl -u $unit'"
   fi
   end_trial
+  [ $is_upgrade = no ] || remind_of_finishing
 }
 
 changes_program_of_stopped_unit() {
@@ -234,6 +267,7 @@ changes_program_of_stopped_unit() {
 }
 
 install_all() {
+  [ $restores = no ] || prepare_restore
   install_program
   install_file shiplog.sysusers.conf /usr/lib/sysusers.d/shiplog.conf -m 644
   systemd-sysusers shiplog.conf

@@ -3,6 +3,7 @@
 # Each package gets a directory in /opt/shiplog-releases, and /opt/shiplog is a link to one of them. A process keeps
 # to the directory that it was started from, so nothing changes under it.
 . ./durable.sh
+. ./trial.sh
 
 umask 022
 PATH=$PATH:/usr/sbin:/sbin
@@ -41,7 +42,7 @@ begin() {
 finish() {
   set +e
   trap '' HUP INT PIPE TERM
-  if [ $on_trial = yes ]; then roll_back; else restore_home; fi
+  if [ $on_trial = yes ] && can_roll_back; then roll_back; fi
   rm -rf "$stage"
 }
 
@@ -137,89 +138,22 @@ pin_file() {
   echo "$units/$unit.service.d/$pin_name"
 }
 
-# From here until end_trial, any end of the script brings back the old program and the named files. $1 is the unit's file.
-begin_trial() {
-  unit_file=$1
-  mkdir -m 700 "$stage/backup"
-  for path in "$@" "$(pin_file)"; do
-    [ -f "$path" ] || continue
-    mkdir -p "$stage/backup${path%/*}"
-    cp -a "$path" "$stage/backup$path"
-  done
-  pid=$(main_pid)
-  for directory in "$releases"/* "$home".old-*; do
-    if runs_from "$directory" "$pid"; then running=$directory; fi
-  done
-  on_trial=yes
-}
-
-# A script redefines these two functions if roll_back has more to undo than files.
-before_old_start() {
-  :
-}
-
-after_old_start() {
-  :
-}
-
-roll_back() {
-  systemctl stop "$unit"
-  restore_home
-  find "$stage/backup" ! -type d -printf '/%P\n' | while read -r path; do
-    cp -aT "$stage/backup$path" "$path.new" && commit_file "$path"
-  done
-  if [ -n "$running" ] && [ "$running" != "$(readlink $home)" ]; then pin_release; fi
-  systemctl daemon-reload
-  before_old_start
-  sync_installation
-  outcome='does not start either'
-  if systemctl start "$unit"; then
-    outcome='runs again'
-    after_old_start
-  fi
-  old_program=$(grep -so '/opt/[^ ]*/bin/shiplog' "$(pin_file)") || old_program=$home/bin/shiplog
-  echo "install.sh: went back to Shiplog $(as_unit "$old_program" --version), which $outcome." >&2
-}
-
-# A failed first installation of a unit needs this too, because the machine's other units share the link.
-restore_home() {
-  if [ -n "$aside" ]; then
-    rm -f $home && mv -T "$aside" $home && sync /opt
-  elif [ -n "$previous" ]; then
-    link_home "$previous"
-  fi
-}
-
-# Another unit's script has moved the link on, and that unit's data may need the new release. So only $unit goes back.
-pin_release() {
-  {
-    echo '# An upgrade of this unit has failed. The next one removes this file.'
-    printf '[Service]\nExecStart=\n'
-    sed -n "s|^ExecStart=$home/|ExecStart=$running/|p" "$unit_file"
-  } >"$stage/pin"
-  install_file "$stage/pin" "$(pin_file)" -m 644
-  echo "install.sh: $(pin_file) holds $unit on $running until its next upgrade." >&2
-}
-
-end_trial() {
-  former=$previous former_directory=$aside
-  on_trial=no previous='' aside=''
-  [ -z "$former_directory" ] || echo "The former program is now in $former_directory."
-  [ -z "$former" ] || prune_releases "$release" "$former"
-}
-
-# Removes all releases but the named ones, those that a process still runs, and those that a unit is pinned to.
+# Removes all unused releases but the named ones.
 prune_releases() {
   for directory in "$releases"/[0-9a-f]*; do
-    case " $* " in *" $directory "*) continue ;; esac
-    [ -e "$directory" ] || continue
-    if runs_from "$directory" '[0-9]*' || grep -qsF "$directory/" $units/*.d/$pin_name; then continue; fi
-    # A half-removed release must not keep its name, under which it would count as complete.
-    rm -rf "$directory.partial"
-    mv -T "$directory" "$directory.partial"
-    sync $releases
-    rm -rf "$directory.partial"
+    case " $* " in *" $directory "*) ;; *) remove_unused_release "$directory" ;; esac
   done
+}
+
+# Removes the release $1, unless it is the current one, a process still runs it, or a unit is pinned to it.
+remove_unused_release() {
+  rm -rf "$1.partial"
+  if [ ! -e "$1" ] || [ "$(readlink $home)" = "$1" ]; then return; fi
+  if runs_from "$1" '[0-9]*' || grep -qsF "$1/" $units/*.d/$pin_name; then return; fi
+  # A half-removed release must not keep its name, under which it would count as complete.
+  mv -T "$1" "$1.partial"
+  sync $releases
+  rm -rf "$1.partial"
 }
 
 install_program() {

@@ -1,15 +1,17 @@
-/** `config/systemd/install.sh`, in a mount namespace whose changes stay in a temporary directory. */
+/** The install scripts of `config/systemd`, in a mount namespace whose changes stay in a temporary directory. */
 import { type SpawnSyncReturns, spawn, spawnSync } from 'node:child_process';
 import {
   chmodSync,
   cpSync,
   existsSync,
+  lstatSync,
   mkdirSync,
   readFileSync,
   readdirSync,
   readlinkSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
@@ -30,16 +32,22 @@ if [ -n "$CHECKOUT" ]; then
 fi
 PATH=$SCRATCH:$PATH exec sh "$@"`;
 
-/** The stand-in records its calls. STATE is `active`, or the exit code of a node that is started. A file may hold a property. */
+/**
+ * The stand-in records the calls that change something, and lets the real systemctl enable and disable units. STATE is
+ * `active`, `activating`, or the exit code of a unit that is started. A file may hold a property, and the file
+ * `failing` lists calls that fail.
+ */
 const SYSTEMCTL = `#!/bin/sh
-echo "$*" >>"$SCRATCH/calls"
+case $1 in is-active | show) ;; *) echo "$*" >>"$SCRATCH/calls" ;; esac
+if grep -qsxFe "$*" "$SCRATCH/failing"; then exit 1; fi
 case $1 in
-  is-active) [ "$STATE" = active ] ;;
+  enable | disable) /bin/systemctl --root=/ "$@" ;;
+  is-active) [ $2 = --quiet ] || echo "$STATE"; [ "$STATE" = active ] ;;
   start) [ "$STATE" = 0 ] || [ "$STATE" = active ] ;;
   show) cat "$SCRATCH/$3" 2>/dev/null || echo "$STATE" ;;
 esac`;
 
-describe('config/systemd/install.sh', () => {
+describe('the install scripts', () => {
   let folder: InitFolder;
   /** The machine has this directory at /opt/shiplog, unless the path is empty. */
   let checkout: string;
@@ -60,9 +68,10 @@ describe('config/systemd/install.sh', () => {
 
   function install(state: string, args: readonly string[] = [], name = 'node1'): SpawnSyncReturns<string> {
     rmSync(onMachine('calls'), { force: true });
+    const script = name === 'client' ? 'install-gateway.sh' : 'install.sh';
     return spawnSync(
       'unshare',
-      ['--mount', 'sh', '-c', IN_NAMESPACE, 'sh', folder.path(`${name}/install.sh`), ...args],
+      ['--mount', 'sh', '-c', IN_NAMESPACE, 'sh', folder.path(`${name}/${script}`), ...args],
       {
         // A node would refuse the last variable as an unknown option.
         env: {
@@ -80,6 +89,29 @@ describe('config/systemd/install.sh', () => {
   const onMachine = (path: string): string => join(folder.scratch, path);
   const read = (path: string): string => readFileSync(onMachine(path), 'utf8');
 
+  /** Returns the mode and content of everything on the machine that has Shiplog's name in its path. */
+  function installation(): Readonly<Record<string, string>> {
+    const found = spawnSync('find', ['etc', 'usr', 'opt', '-path', '*shiplog*'], {
+      cwd: folder.scratch,
+      encoding: 'utf8',
+    });
+    const describePath = (path: string): string => {
+      const stats = lstatSync(onMachine(path));
+      if (stats.isSymbolicLink()) return readlinkSync(onMachine(path));
+      return `${stats.mode} ${stats.isFile() ? read(path) : ''}`;
+    };
+    const paths = found.stdout.split('\n').filter((path) => path !== '');
+    return Object.fromEntries(paths.map((path) => [path, describePath(path)]));
+  }
+
+  function expectUndone(state: string, expected: string, name = 'node1'): void {
+    const before = installation();
+    const { status, stderr } = install(state, [], name);
+    expect(stderr).to.include(expected);
+    expect(status).to.equal(1);
+    expect(installation()).to.deep.equal(before);
+  }
+
   it("installs the files for the node's account alone, and starts the node", () => {
     checkout = PROJECT;
     const { status, stdout, stderr } = install('0');
@@ -95,7 +127,7 @@ describe('config/systemd/install.sh', () => {
     }
     expect(statSync(onMachine('srv/archive'))).to.include({ mode: 0o40700, uid: userId });
     expect(read('etc/systemd/system/shiplog@node1.service.d/init.conf')).to.include('/srv/archive');
-    expect(read('calls')).to.match(/^daemon-reload\nenable shiplog@node1\n.*\nstart shiplog@node1\n$/);
+    expect(read('calls')).to.match(/^daemon-reload\nenable shiplog@node1\nstart shiplog@node1\n$/);
   });
 
   it('installs a renewed certificate without a restart, and keeps tokens that were replaced', async () => {
@@ -138,10 +170,34 @@ describe('config/systemd/install.sh', () => {
 
   it("starts no node that can't write to the directory of its archive", () => {
     mkdirSync(onMachine('srv/archive'), { recursive: true, mode: 0o755 });
-    const { status, stderr } = install('0');
-    expect(stderr).to.include("shiplog can't write to /srv/archive");
-    expect(status).to.equal(1);
-    expect(existsSync(onMachine('calls'))).to.equal(false);
+    mkdirSync(onMachine('opt/shiplog'), { recursive: true });
+    expectUndone('0', "shiplog can't write to /srv/archive");
+    expect(read('calls')).not.to.match(/start|enable/);
+  });
+
+  it('brings back the files that a running node had if it refuses the new ones', async () => {
+    install('0');
+    await folder.init('add-token', 'shop');
+    folder.userFile('failing', 'reload shiplog@node1');
+    expectUndone('active', 'has refused its files');
+    expect(read('calls')).not.to.include('stop');
+  });
+
+  it('lets systemd go on trying a node that it was starting before a failed run', () => {
+    install('0');
+    expectUndone('activating', 'did not start');
+    expect(read('calls')).to.match(/^stop .*^start /ms);
+  });
+
+  it('brings back the configuration after a failed restore, unless the data is restored already', () => {
+    install('0');
+    const restoring = { dataDir: folder.scratch, restore: { newClusterId: 'restored' } };
+    folder.userFile('cluster/node1/node1.json', JSON.stringify(restoring, undefined, 2));
+    expectUndone('70', 'did not start');
+
+    folder.userFile('systemctl', SYSTEMCTL.replace('start)', 'start) echo restored >"$SCRATCH/CURRENT";'));
+    expect(install('70').status).to.equal(1);
+    expect(read('etc/shiplog/node1.json')).to.include('restored');
   });
 
   it('installs nothing on a machine without the program', () => {
@@ -298,12 +354,101 @@ describe('config/systemd/install.sh', () => {
       expect(existsSync(onMachine(pin))).to.equal(false);
     });
 
+    it('leaves nothing of a first installation whose node does not start', async () => {
+      await give('1.0.0');
+      expectUndone('70', 'did not start');
+      expect(read('calls'))
+        .to.include('stop shiplog@node1')
+        .and.not.match(/^stop .*^start /ms);
+      expect(readdirSync(onMachine('srv'))).to.deep.equal([]);
+    });
+
+    it('leaves no new file or release after a failed upgrade', async () => {
+      await give('1.0.0');
+      install('0');
+      await give('1.1.0');
+      folder.userFile('cluster/node1/bucket-ca.pem', 'new');
+      folder.userFile('failing', 'start shiplog@node1');
+      expectUndone('active', 'went back to Shiplog 1.0.0');
+    });
+
+    it('reminds of `upgrade finish` only after an upgrade, of a running or a stopped node', async () => {
+      const reminds = async (version: string, state: string, ...args: string[]): Promise<boolean> => {
+        await give(version);
+        return install(state, args).stdout.includes('shiplog upgrade finish');
+      };
+      expect(await reminds('1.0.0', '0')).to.equal(false);
+      expect(await reminds('1.1.0', 'active')).to.equal(true);
+      expect(await reminds('1.2.0', '0')).to.equal(true);
+      expect(await reminds('1.1.0', 'active', '--use-package')).to.equal(false);
+    });
+
+    describe('for the gateway', () => {
+      const SOCKET_LINK = 'etc/systemd/system/sockets.target.wants/shiplog-redis.socket';
+      const GATEWAY = { script: '[ $1 != redis ] || echo --url-file' };
+
+      beforeEach(async () => {
+        chmodSync(folder.userFile('sleep', '#!/bin/sh\n'), 0o755);
+        await give('1.0.0', GATEWAY);
+      });
+
+      function moveToOtherPort(): void {
+        const dropIns = 'etc/systemd/system/shiplog-redis.service.d';
+        mkdirSync(onMachine(dropIns), { recursive: true });
+        folder.userFile(`${dropIns}/port.conf`, '[Service]\nEnvironment="GATEWAY_FLAGS=--port 6390"\n');
+      }
+
+      it('leaves nothing if the port is taken', () => {
+        expectUndone('1', 'port is taken', 'client');
+      });
+
+      it('releases the port if the gateway ends after its first start', () => {
+        expectUndone('0', 'did not start', 'client');
+        expect(read('calls')).to.match(/^restart .*^stop shiplog-redis.socket$/ms);
+      });
+
+      it('disables a socket that does not listen if the gateway has another port', () => {
+        install('active', [], 'client');
+        expect(installation()).to.include.keys(SOCKET_LINK);
+        rmSync(folder.path('client/shiplog.tgz'));
+        moveToOtherPort();
+        folder.userFile('failing', 'is-active --quiet shiplog-redis.socket');
+        expect(install('active', [], 'client').status).to.equal(0);
+        expect(installation()).not.to.include.keys(SOCKET_LINK);
+      });
+
+      it('brings back the socket if an upgrade fails after removing it', async () => {
+        install('active', [], 'client');
+        moveToOtherPort();
+        await give('1.1.0', GATEWAY);
+        folder.userFile('failing', 'restart shiplog-redis');
+        expectUndone('active', 'went back to Shiplog 1.0.0', 'client');
+        expect(read('calls')).to.match(/start shiplog-redis.socket\nstart shiplog-redis\n$/);
+      });
+
+      it('brings back the files after a refused reload, also one behind a link', () => {
+        install('active', [], 'client');
+        rmSync(folder.path('client/shiplog.tgz'));
+        rmSync(onMachine('etc/shiplog-client/urls'));
+        symlinkSync(folder.userFile('own urls', 'old'), onMachine('etc/shiplog-client/urls'));
+        const gateway = spawn('cat', { argv0: '/run/shiplog-gateway/urls' });
+        folder.userFile('MainPID', String(gateway.pid));
+        folder.userFile('failing', 'reload shiplog-redis');
+        try {
+          expectUndone('active', 'has refused its files', 'client');
+        } finally {
+          gateway.kill();
+        }
+        expect(read('own urls')).to.equal('old');
+      });
+    });
+
     it('stops no node while the cluster is not ready', async () => {
       await give('1.0.0');
       install('0');
       await give('1.1.0', { script: '[ $1 != init ] || exit 1' });
       expect(install('active').stderr).to.include('nothing was installed');
-      expect(read('calls')).not.to.include('stop');
+      expect(existsSync(onMachine('calls'))).to.equal(false);
       expect(installedManifest()).to.include('1.0.0');
     });
 

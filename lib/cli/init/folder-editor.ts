@@ -24,7 +24,7 @@ export interface FolderPlace {
 
 export const DROP_IN_FILE = 'init.conf';
 const CHANGES_FILE = 'changes';
-const SCRIPT_PARTS = ['program.sh', 'durable.sh', 'removal.sh'];
+const SCRIPT_PARTS = ['program.sh', 'durable.sh', 'trial.sh', 'removal.sh'];
 const NODE_FILES = ['install.sh', ...SCRIPT_PARTS, 'shiplog@.service', 'shiplog.sysusers.conf'];
 const GATEWAY_FILES = [
   'install-gateway.sh',

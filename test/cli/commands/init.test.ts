@@ -111,6 +111,7 @@ describe('shiplog init', () => {
         'redis.env',
         'shiplog-redis.service',
         'shiplog-redis.socket',
+        'trial.sh',
         'urls',
         'write.token',
       ]);
