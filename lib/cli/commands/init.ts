@@ -1,39 +1,47 @@
 /** `shiplog init` writes all that the machines of a cluster need, into one folder for each. */
 import type { Command } from 'commander';
 import type { CommandContext } from '../command-context.ts';
+import { findFlagForm, runFlagForm, subcommandFlags } from '../init/flag-forms.ts';
+import { setUpCluster } from '../init/init-actions.ts';
 import { InitCommand } from '../init/init-command.ts';
 import {
+  type InitFlags,
   clusterOption,
   daysOption,
   directoryOption,
   listenOption,
   newClusterOptions,
+  restartOptions,
   rightsOptions,
-  scriptOptions,
-  taskOptions,
 } from '../init/init-options.ts';
-import { addMachineCommands, addTokenCommands } from '../init/init-subcommands.ts';
-import { type InitFlags, checkFlags, runTask } from '../init/init-task.ts';
+import {
+  type FolderOf,
+  type Subcommand,
+  machineSubcommands,
+  tokenSubcommands,
+} from '../init/init-subcommands.ts';
+import { NodeRestart } from '../init/node-restart.ts';
 
 /** @param systemdDirectory the program's `config/systemd`. */
 export function addInitCommand(program: Command, context: CommandContext, systemdDirectory: string): void {
-  const { clock } = context.environment;
-  const creationOptions = [
-    directoryOption(),
-    daysOption(),
-    listenOption().conflicts('renew'),
-    ...newClusterOptions().map((option) => option.conflicts(['add', 'renew'])),
-  ];
-  const tasks = taskOptions(clock);
+  const creationOptions = [directoryOption(), daysOption(), listenOption(), ...newClusterOptions()];
+  const tasks = subcommandFlags(context.environment.clock);
+  const restart = restartOptions();
   const init = new InitCommand(context.terminal, [...creationOptions, ...tasks]);
   program.addCommand(init.copyInheritedSettings(program));
   for (const option of creationOptions) init.addOption(option);
-  for (const option of [...tasks, clusterOption(), ...rightsOptions(), ...scriptOptions()]) {
+  for (const option of [...tasks, clusterOption(), ...rightsOptions(), ...Object.values(restart)]) {
     init.addOption(option.hideHelp());
   }
 
-  const run = (flags: Partial<InitFlags>, machines: readonly string[] = []): Promise<void> =>
-    runTask(context, systemdDirectory, machines, { ...init.opts<InitFlags>(), ...flags });
+  const folderOf: FolderOf = ({ dir, days, listen }) => ({
+    directory: dir,
+    systemdDirectory,
+    days,
+    listenAddress: listen,
+  });
+  const forMachines = machineSubcommands(context, folderOf);
+  const forTokens = tokenSubcommands(context, folderOf);
   init
     .summary('prepare the machines of a cluster')
     .usage('[options] <machines...> | <command>')
@@ -54,10 +62,42 @@ Examples:
 
 If the first host has the name of a command, write it as node1=HOST.`,
     )
-    .action(() => {
-      checkFlags(init.givenOptions, init.machines, init.opts());
-      return run({}, init.machines);
+    .action(async () => {
+      const flags = init.opts<InitFlags>();
+      const flagForm = findFlagForm(init, [...forMachines, ...forTokens]);
+      if (flagForm !== undefined) return runFlagForm(init, flagForm);
+
+      const step = [restart.before, restart.after].find((option) => init.givenOptions.includes(option));
+      if (step !== undefined) {
+        init.allowOnly([restart.wait], step);
+        const node = await NodeRestart.open(context, init.getOptionValue(step.attributeName()) as string);
+        return step === restart.before ? node.prepare(flags.wait ?? 0) : node.finish(flags.wait ?? 0);
+      }
+
+      init.allowOnly(creationOptions);
+      return setUpCluster(context, folderOf(flags), init.machines, flags);
     });
-  addMachineCommands(init.commandsGroup('Later, for machines:'), run, clock);
-  addTokenCommands(init.commandsGroup('Later, for access tokens:'), run);
+  addSubcommands(init.commandsGroup('Later, for machines:'), forMachines);
+  addSubcommands(init.commandsGroup('Later, for access tokens:'), forTokens);
+  addHelpSubcommand(init);
+}
+
+function addSubcommands(init: Command, subcommands: readonly Subcommand[]): void {
+  for (const { name, argument, summary, description, example, furtherHelp, options, run } of subcommands) {
+    const command = init.command(name).summary(summary).description(description);
+    if (argument !== undefined) command.argument(argument);
+    for (const option of [directoryOption(), ...options]) command.addOption(option);
+    command.addHelpText('after', `\nExamples:\n  $ shiplog init ${example}`);
+    if (furtherHelp !== undefined) command.addHelpText('after', `\n${furtherHelp}`);
+    command.action(() => run(command.args, command.optsWithGlobals()));
+  }
+}
+
+/** Commander's own help command would also answer `init --remove help`, which names a machine. */
+function addHelpSubcommand(init: Command): void {
+  init.command('help [command]', { hidden: true }).action((name: string | undefined) => {
+    const command = name === undefined ? init : init.commands.find((each) => each.name() === name);
+    if (command === undefined) init.error(`error: init has no command ${name}`);
+    command.outputHelp();
+  });
 }

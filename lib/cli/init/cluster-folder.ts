@@ -137,6 +137,21 @@ export class ClusterFolder {
     await replaceFiles(this.#path(), { [DESCRIPTION_FILE]: jsonText(cluster) });
   }
 
+  /** Adds hosts to each node's `allowedHosts`, and stores `cluster`, whose aliases include them. */
+  async addAliases(cluster: ClusterDescription, aliases: readonly string[]): Promise<void> {
+    const configurations = await Promise.all(
+      cluster.nodes.map((node) => this.#editor.readConfiguration(node)),
+    );
+    for (const [index, node] of cluster.nodes.entries()) {
+      const stored = configurations[index]!;
+      const hosts = stored['allowedHosts'] ?? [];
+      const kept = typeof hosts === 'string' ? hosts.split(',').filter(Boolean) : [hosts].flat();
+      const allowedHosts = [...new Set([...kept, ...aliases])];
+      await this.#editor.change(node, `${node.name}.json`, jsonText({ ...stored, allowedHosts }));
+    }
+    await this.#editor.write(DESCRIPTION_FILE, jsonText(cluster));
+  }
+
   /** Removes the option `restore`. If it was never carried out, install.sh would refuse the running machine. */
   async dropRestoreOrder(machine: Machine): Promise<void> {
     const { name } = machine;

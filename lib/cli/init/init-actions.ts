@@ -7,8 +7,15 @@ import { allowedNetworksOf, allowsSameNetworks } from './allowed-networks.ts';
 import { type ClusterDescription, machinesOf, readDescription } from './cluster-description.ts';
 import { ClusterFolder, type FolderOptions } from './cluster-folder.ts';
 import { FolderEditor } from './folder-editor.ts';
-import { type Machine, WITNESS_NAME, machineNamed, parseHost, parseMachine } from './machine.ts';
-import { suggestInstallingAll, suggestInstalling } from './next-commands.ts';
+import {
+  type Machine,
+  WITNESS_NAME,
+  machineNamed,
+  parseHost,
+  parseMachine,
+  urlOfMachine,
+} from './machine.ts';
+import { adminCommand, suggestInstallingAll, suggestInstalling } from './next-commands.ts';
 import { type RestoreFlags, bucketFlagsOf, orderRestore, ownUrlsOf } from './order-restore.ts';
 import { readPackage } from './package-file.ts';
 import { type FileFlags, SHARED_FILES, collectSharedFiles } from './shared-files.ts';
@@ -145,19 +152,25 @@ export async function addMachines(
   suggestInstalling(context, directory, cluster, isNetworkSame ? changed : [...machinesOf(before), ...added]);
 }
 
-/** Renews the certificates of the named machines, or of all if `names` is empty. */
+/** Renews the certificates of the named machines, or of all if `names` is empty. All nodes get `newAliases`. */
 export async function renewCertificates(
   context: CommandContext,
   options: FolderOptions,
   names: readonly string[],
+  newAliases: readonly string[],
 ): Promise<void> {
   const { terminal, environment } = context;
   const { directory } = options;
-  const cluster = await readDescription(environment.disk, directory);
+  const before = await readDescription(environment.disk, directory);
+  const cluster = { ...before, aliases: [...new Set([...before.aliases, ...newAliases])] };
   const all = machinesOf(cluster);
   const machines = names.length === 0 ? all : [...new Set(names.map((name) => machineNamed(all, name)))];
+  if (newAliases.length > 0 && !cluster.nodes.every((node) => machines.includes(node))) {
+    throw new ShiplogError('bad-flag', 'an alias is a name of all nodes: name no machine beside --alias');
+  }
   const folder = await ClusterFolder.open(context, options);
   for (const machine of machines) await folder.checkRenewable(machine);
+  if (newAliases.length > 0) await folder.addAliases(cluster, newAliases);
   for (const machine of machines) {
     await folder.dropRestoreOrder(machine);
     const { until, hasNewKey } = await folder.renew(cluster, machine);
@@ -186,6 +199,16 @@ export async function replacePackage(
   terminal.success(`put ${file} into the folders of ${options.directory}`);
   terminal.note('Install one machine after the other, in any order.');
   suggestInstalling(context, options.directory, cluster, machines.toReversed());
+  const finish = adminCommand(options.directory, [
+    'upgrade',
+    'finish',
+    '--url',
+    urlOfMachine(cluster.nodes[0]!),
+  ]);
+  terminal.note(
+    '\nOnce all nodes, gateways and embedded replicas run the new release, finish the upgrade. ' +
+      `Until then, you can go back.\n  ${finish}`,
+  );
 }
 
 function parseNodes(texts: readonly string[], existing: readonly Machine[]): readonly Machine[] {

@@ -1,15 +1,28 @@
 /** Defines the options of `shiplog init`. Each call makes new ones, because several commands share them. */
 import { normalize } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
-import type { Clock } from '../../env/time/clock.ts';
-import { SCOPES } from '../../protocol/access-token.ts';
+import { SCOPES, type Scope } from '../../protocol/access-token.ts';
 import { QUOTA_EXPECTED, parseQuota } from '../../server/config/token-terms.ts';
 import { CLUSTER_OPTION } from '../archive/archive-access.ts';
 import { integerIn, parseText } from '../arguments/common-options.ts';
-import { momentParser } from '../arguments/moment-argument.ts';
+import type { MomentArgument } from '../arguments/moment-argument.ts';
 import { isNetwork } from './allowed-networks.ts';
 import { CA_DAYS } from './certificate-authority.ts';
+import type { NewClusterFlags } from './init-actions.ts';
 import { isAddress, parseHost } from './machine.ts';
+import type { RestoreFlags } from './order-restore.ts';
+
+export interface InitFlags extends NewClusterFlags, RestoreFlags {
+  readonly dir: string;
+  readonly days: number;
+  readonly listen?: string;
+  readonly at?: MomentArgument;
+  readonly force?: boolean;
+  readonly scope?: Scope;
+  readonly prefix?: readonly string[];
+  readonly quota?: number;
+  readonly wait?: number;
+}
 
 const WAIT_S_MAX = 86_400;
 
@@ -32,6 +45,13 @@ export function listenOption(): Option {
   ).argParser(parseAddress);
 }
 
+export function aliasOption(): Option {
+  return new Option(
+    '--alias <host>',
+    'another name of all nodes, as behind a load balancer; may be repeated',
+  ).argParser(addAlias);
+}
+
 export function clusterOption(): Option {
   return new Option(...CLUSTER_OPTION);
 }
@@ -48,28 +68,13 @@ export function rightsOptions(): readonly Option[] {
   ];
 }
 
-/** Each of these flags does the task of a subcommand. Scripts rely on them. */
-export function taskOptions(clock: Clock): readonly Option[] {
-  return [
-    new Option('--add').conflicts('renew'),
-    new Option('--remove'),
-    new Option('--renew'),
-    new Option('--restore [moment]').argParser(momentParser(clock)).conflicts(['add', 'renew']),
-    new Option('--add-token <name>'),
-    new Option('--change-token <name>'),
-    new Option('--rotate-token <names...>'),
-    new Option('--retire-tokens'),
-    new Option('--revoke-token <names...>'),
-  ];
-}
-
 /** install.sh passes these on a node's machine. Scripts of other releases do too, so they have to stay as they are. */
-export function scriptOptions(): readonly Option[] {
-  return [
-    new Option('--before-restart <config>'),
-    new Option('--after-restart <config>'),
-    new Option('--wait <seconds>').argParser(integerIn(0, WAIT_S_MAX)),
-  ];
+export function restartOptions(): Readonly<Record<'before' | 'after' | 'wait', Option>> {
+  return {
+    before: new Option('--before-restart <config>'),
+    after: new Option('--after-restart <config>'),
+    wait: new Option('--wait <seconds>').argParser(integerIn(0, WAIT_S_MAX)),
+  };
 }
 
 export function newClusterOptions(): readonly Option[] {
@@ -94,10 +99,7 @@ export function newClusterOptions(): readonly Option[] {
     arbiterFile('--arbiter-cert-file <file>', 'client certificate for etcd or a witness'),
     arbiterFile('--arbiter-key-file <file>', 'key of that certificate'),
     new Option('--package <file>', 'the file from `npm run bundle` or `npm pack`'),
-    new Option(
-      '--alias <host>',
-      'another name of all nodes, as behind a load balancer; may be repeated',
-    ).argParser(addAlias),
+    aliasOption(),
     new Option(
       '--allow <network>',
       'public network that nodes may talk to, or "any"; may be repeated',

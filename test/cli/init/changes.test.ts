@@ -1,4 +1,5 @@
-import { appendFileSync, readFileSync, rmSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { appendFileSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { rejectionOf } from '../../env/rejection.ts';
@@ -117,9 +118,43 @@ describe("shiplog init, when it changes a cluster's folder", () => {
 
   it('takes the name of a subcommand for a machine if an option shows that', async () => {
     expect((await rejectionOf(folder.init('add', 'db2'))).message).to.include('there is no');
-    expect((await folder.init('add', '--alias', 'kv')).stderr).to.include('"add" is taken as a machine');
-    await folder.init('upgrade', '--add');
+    expect((await folder.init('--dir', folder.path(), 'add', '--alias', 'kv')).stderr).to.include(
+      '"add" is taken as a machine',
+    );
+    await folder.init('--dir', folder.path(), 'upgrade', '--add');
     expect(folder.read('client/urls')).to.equal('https://add:4455\nhttps://upgrade:4455\n');
+    await folder.init('--add', 'help');
+    expect(folder.read('client/urls')).to.include('https://help:4455');
+  });
+
+  it('shows help for the word help, and prepares no machine of that name', async () => {
+    expect((await folder.init('help')).stdout).to.include('Usage: shiplog init [options]');
+    expect((await folder.init('--dir', folder.path(), 'help', 'renew')).stdout).to.include(
+      'Usage: shiplog init renew',
+    );
+    expect((await rejectionOf(folder.init('help', 'db2'))).message).to.include('no command db2');
+    expect(existsSync(folder.path())).to.equal(false);
+  });
+
+  it('adds an alias to the certificates and allowed hosts of all nodes, also of later ones', async () => {
+    await folder.init('10.0.0.1', '--witness', '10.0.0.9', '--alias', 'a');
+    const edited = { ...folder.configuration('node1'), allowedHosts: ['a', 'own'] };
+    folder.userFile('cluster/node1/node1.json', JSON.stringify(edited));
+    await folder.init('renew', '--alias', 'b');
+    await folder.init('--alias', 'c', 'renew', '--alias', 'a');
+    await folder.init('add', '10.0.0.2');
+    const namesOf = (name: string) => new X509Certificate(folder.read(`${name}/${name}.pem`)).subjectAltName;
+    for (const name of ['node1', 'node2']) expect(namesOf(name)).to.include('DNS:a, DNS:b, DNS:c');
+    expect(namesOf('witness')).not.to.include('DNS:b');
+    expect(folder.configuration('node1')['allowedHosts']).to.deep.equal(['a', 'own', 'b', 'c']);
+    expect(folder.read('node1/changes')).to.include('node1.json required');
+  });
+
+  it('reminds of finishing an upgrade, but not among the commands to run next', async () => {
+    await folder.init('10.0.0.1');
+    const { stdout, stderr } = await folder.init('upgrade', fakePackage(folder.scratch, '2.0.0'));
+    expect(stderr).to.include('shiplog upgrade finish');
+    expect(stdout).not.to.include('finish');
   });
 
   it('refuses bad input, and changes nothing', async () => {
@@ -132,6 +167,17 @@ describe("shiplog init, when it changes a cluster's folder", () => {
       ['rotate-token shop --prefix a/', 'takes no --prefix'],
       ['retire-tokens shop', 'too many arguments'],
       ['renew --force', 'unknown option'],
+      ['renew --listen ::', 'init renew takes no --listen'],
+      ['--scope admin renew', 'init renew takes no --scope'],
+      ['renew node1 --alias kv', 'a name of all nodes'],
+      ['add 10.0.0.3 --alias kv', 'init add takes no --alias'],
+      ['remove node1 --renew', 'init remove takes no --renew'],
+      ['upgrade file --days 9', 'init upgrade takes no --days'],
+      ['restore --restore', 'init restore takes no --restore'],
+      ['--renew --wait 5', 'cannot be used with --wait'],
+      ['db1 --wait 5', 'takes no --wait'],
+      ['db1 --cluster c', 'use `init restore`'],
+      ['--before-restart file --renew', 'cannot be used with'],
       ['--remove', 'no machine is named'],
       ['--remove node1 node7', 'expected one of node1, node2'],
       ['--remove node1 node2', 'no node would be left'],

@@ -15,18 +15,21 @@ export class InitFolder {
   /** The command's clock is so far ahead. */
   daysAhead = 0;
 
-  /** Returns what the command has printed. */
+  /** Returns what the command has printed. `--dir` comes last, unless `args` has it. */
   async init(...args: readonly string[]): Promise<TestContext['said']> {
     const context = createTestContext({ PATH: process.env['PATH']!, ...this.variables });
     const { environment } = context;
     const clock = { ...environment.clock, wallMs: () => Date.now() + this.daysAhead * 86_400_000 };
-    const program = new Command('shiplog').exitOverride().configureOutput({ writeErr: () => {} });
+    const program = new Command('shiplog')
+      .exitOverride()
+      .configureOutput({ writeOut: (text) => context.terminal.write(text), writeErr: () => {} });
     addInitCommand(
       program,
       { ...context, environment: { ...environment, clock } },
       join(PROJECT, 'config/systemd'),
     );
-    await program.parseAsync(['init', '--dir', this.path(), ...args], { from: 'user' });
+    const directory = args.includes('--dir') ? [] : ['--dir', this.path()];
+    await program.parseAsync(['init', ...args, ...directory], { from: 'user' });
     return context.said;
   }
 
