@@ -1,5 +1,7 @@
 /** The writes that a client can request, and their results. */
+import type { ForwardedJob } from '../cluster/forwarding/forwarded-job.ts';
 import type { ForwardListener, ForwardedWrite, WriteRoute } from '../cluster/forwarding/forwarded-write.ts';
+import type { TransportResponse } from '../env/network/transport.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
@@ -75,6 +77,12 @@ export interface WriteRouting {
     listener: ForwardListener,
     durability?: WriteDurability,
   ): void;
+
+  /**
+   * Forwards an import, an undo or a range delete, and resolves when the primary's response begins.
+   * @throws TransportError, as does the response's body, if the link breaks or the primary falls silent.
+   */
+  forwardJob(primaryUrl: string, job: ForwardedJob): Promise<TransportResponse>;
 }
 
 export type WriteRequest = PlainSet | SingleWrite | Batch;

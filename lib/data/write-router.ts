@@ -5,6 +5,7 @@
 import type { Broadcast } from '../base/async/broadcast.ts';
 import { ShiplogError, expectedError, isShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import type { ForwardedJob } from '../cluster/forwarding/forwarded-job.ts';
 import type {
   ExecuteWrite,
   ForwardListener,
@@ -196,6 +197,10 @@ export class WriteRouter implements WriteRouting {
         listener,
       }),
     );
+  }
+
+  forwardJob(primaryUrl: string, job: ForwardedJob): Promise<TransportResponse> {
+    return this.#forwarding.forwardJob(primaryUrl, job, this.#host.settings().forwardTimeoutMs);
   }
 
   #forwardsTo(url: string): boolean {

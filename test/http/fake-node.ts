@@ -380,6 +380,9 @@ export class FakeNode implements NodeApi {
     );
   }
 
+  forwardJob: NodeApi['routing']['forwardJob'] = () =>
+    Promise.reject(new ShiplogError('no-primary', 'this fake has no link to a primary'));
+
   serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse {
     return new WriteIntake({ clock: new RealClock(), logger: SILENT_LOGGER, execute }).serve(request);
   }

@@ -143,8 +143,7 @@ describe('an access token that is limited to prefixes', () => {
           const methods = route.startsWith('GET') ? ['GET', 'HEAD'] : [route.split(' ')[0]!];
           for (const attempt of ofRoute) {
             for (const method of methods) {
-              let answer = await ask(node, SHOP, method, attempt, headers);
-              if (answer.status === 307) answer = await ask(primary, SHOP, method, attempt, headers);
+              const answer = await ask(node, SHOP, method, attempt, headers);
               const what = `${method} ${attempt.join(' ')} on the ${node.name}: ${answer.body}`;
               expect(answer.body, what).not.to.include('secret');
               judge(answer, what);

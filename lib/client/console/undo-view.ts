@@ -67,7 +67,7 @@ export class UndoView {
     }, 'Looking for the last changes …');
   }
 
-  /** A replica redirects an undo, and the page may not call another origin. */
+  /** A replica may redirect an undo, and the page may not call another origin. */
   #referToPrimary(status: ShownStatus): void {
     const { note } = this.#dialog;
     const url = memberRows(status).find(({ role }) => role === 'primary')?.url ?? status.upstream?.url;

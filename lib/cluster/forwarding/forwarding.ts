@@ -18,9 +18,15 @@ import { LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import { errorFromProblem } from '../../protocol/problem.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import { type Transport, TransportError, readBody } from '../../env/network/transport.ts';
+import {
+  type Transport,
+  TransportError,
+  type TransportResponse,
+  readBody,
+} from '../../env/network/transport.ts';
 import { SharedTimer } from '../../env/time/shared-timer.ts';
 import { FormerPrimaries } from './former-primaries.ts';
+import { type ForwardedJob, forwardJob } from './forwarded-job.ts';
 import type { ForwardListener, ForwardedResponse, ForwardedWrite, WriteRoute } from './forwarded-write.ts';
 import { probePrimary } from './probe-primary.ts';
 import { type ChannelListener, WriteChannel } from './write-channel.ts';
@@ -136,6 +142,11 @@ export class Forwarding {
     const channel = this.#channelTo(primaryUrl);
     if (this.#grantsProbe(write, forwarded.sentMs)) void forwarded.sendAfterProbe(channel);
     else forwarded.send(channel, timeoutMs);
+  }
+
+  forwardJob(primaryUrl: string, job: ForwardedJob, probeTimeoutMs: number): Promise<TransportResponse> {
+    const headers = { ...job.headers, ...senderHeadersOf(this.options) };
+    return forwardJob({ ...this.options, primaryUrl, probeTimeoutMs }, { ...job, headers });
   }
 
   #grantsProbe(write: ForwardedWrite, nowMs: number): boolean {
@@ -262,21 +273,16 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   }
 
   #sendAlone(): void {
-    const { transport, nodeId, clusterId } = this.#forwarding.options;
+    const { options } = this.#forwarding;
     const { method, target, headers, body } = this.#write;
     this.#channel = undefined;
     this.#connection = new AbortController();
-    const cluster = clusterId();
-    transport
+    options.transport
       .request(this.primaryUrl, {
         method,
         target,
         ...(body !== undefined && { body }),
-        headers: {
-          ...headers,
-          'shiplog-forwarded': nodeId(),
-          ...(cluster !== null && { 'shiplog-cluster': cluster }),
-        },
+        headers: { ...headers, ...senderHeadersOf(options) },
         signal: this.#connection.signal,
       })
       // No write has a larger response than a batch.
@@ -440,6 +446,12 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
       { cause: error, retryAfterS: 1 },
     );
   }
+}
+
+/** Returns the headers that mark a request as forwarded by this node. */
+function senderHeadersOf({ nodeId, clusterId }: ForwardingOptions): Record<string, string> {
+  const cluster = clusterId();
+  return { 'shiplog-forwarded': nodeId(), ...(cluster !== null && { 'shiplog-cluster': cluster }) };
 }
 
 /**

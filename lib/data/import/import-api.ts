@@ -66,4 +66,8 @@ export interface NodeImports {
    */
   supersede(id: string): Promise<void>;
   account(id: string): ImportAccount | undefined;
+  /** Notes that the latest import with this id runs on another node. The caller must first call `supersede`. */
+  noteForwarded(id: string, primaryUrl: string): void;
+  /** Returns the URL of the node that has the account of this import, if this node has forwarded it. */
+  forwardedTo(id: string): string | undefined;
 }

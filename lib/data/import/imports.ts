@@ -14,6 +14,8 @@ export class Imports implements NodeImports {
   readonly #clock: Clock;
   /** The imports that have an id, keyed by that id, oldest first. */
   readonly #named = new Map<string, NamedImport>();
+  /** The URLs to which imports were forwarded, keyed by the import's id, oldest first. */
+  readonly #forwarded = new Map<string, string>();
   /**
    * For each import id, the newest retry that is waiting for the running import to stop. If several retries
    * wait, only the newest may start. Each retry creates its own `Error` in `supersede`, and this map uses
@@ -36,6 +38,16 @@ export class Imports implements NodeImports {
     return this.#named.get(id)?.account();
   }
 
+  noteForwarded(id: string, primaryUrl: string): void {
+    this.#forget(id);
+    this.#forwarded.set(id, primaryUrl);
+    if (this.#forwarded.size > LIMITS.importAccountsMax) this.#forget(this.#forwarded.keys().next().value!);
+  }
+
+  forwardedTo(id: string): string | undefined {
+    return this.#forwarded.get(id);
+  }
+
   /**
    * Stops the running import with this id, so that a retry can reuse the id. If the old import kept running,
    * it could overwrite keys that the retry has written.
@@ -51,8 +63,13 @@ export class Imports implements NodeImports {
     this.#latest.delete(id);
   }
 
-  #keep(id: string, named: NamedImport): void {
+  #forget(id: string): void {
     this.#named.delete(id);
+    this.#forwarded.delete(id);
+  }
+
+  #keep(id: string, named: NamedImport): void {
+    this.#forget(id);
     this.#named.set(id, named);
     for (const [oldest, { run }] of this.#named) {
       if (this.#named.size <= LIMITS.importAccountsMax) break;

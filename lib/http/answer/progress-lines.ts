@@ -1,16 +1,27 @@
 /**
  * Streams the progress of a long operation as JSON lines. The response head is sent with the first line, so a
- * failure before that line still gets its own HTTP status.
+ * failure before that line still gets its own HTTP status. With `progress=false` the last line is the only
+ * one, so every failure does.
  */
+import { ShiplogError } from '../../base/errors.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import type { HttpContext } from '../http-context.ts';
+import type { Query } from '../request/query.ts';
+import type { RequestHead } from '../request/request-head.ts';
 import { POSITION_HEADER } from './data-answer.ts';
 import { ResponseWriter } from './response-writer.ts';
 import { type StampedRequest, noteDoubt, stepStamp } from './step-stamp.ts';
 
 export const NDJSON_TYPE = 'application/x-ndjson';
+
+export const PROGRESS_PARAMETER = 'progress';
+
+/** Returns false if the client learns the outcome from HTTP itself, as `curl -f` does, and not from the lines. */
+export function wantsProgress(query: Query): boolean {
+  return query.flag(PROGRESS_PARAMETER, true);
+}
 
 /** The minimum time between two progress lines. */
 export const PROGRESS_INTERVAL_MS = 1_000;
@@ -20,7 +31,7 @@ export type Progress = { readonly position: Position } & Readonly<Record<string,
 
 export interface ProgressLinesOptions {
   readonly node: NodeApi;
-  readonly request: StampedRequest;
+  readonly request: StampedRequest & { readonly head: RequestHead };
   readonly clock: Clock;
   readonly stallMs: number;
 }
@@ -29,6 +40,7 @@ export class ProgressLines {
   readonly #ctx: HttpContext;
   readonly #options: ProgressLinesOptions;
   readonly #writer: ResponseWriter;
+  readonly #isWanted: boolean;
   #shownMs: number;
   #writing: Promise<unknown> | undefined;
   #timer: Timer | undefined;
@@ -37,6 +49,7 @@ export class ProgressLines {
     this.#ctx = ctx;
     this.#options = options;
     this.#writer = new ResponseWriter(ctx.res, options);
+    this.#isWanted = wantsProgress(options.request.head.query);
     this.#shownMs = options.clock.monotonicMs();
   }
 
@@ -54,7 +67,7 @@ export class ProgressLines {
     // Skip this line if the client has not read the previous one, or if it is too soon.
     if (this.#writing !== undefined || nowMs - this.#shownMs < PROGRESS_INTERVAL_MS) return;
     this.#shownMs = nowMs;
-    void this.#writeProgress(progress);
+    void this.showAtOnce(progress);
   }
 
   /**
@@ -67,14 +80,16 @@ export class ProgressLines {
     this.#timer = clock.setTimer(PROGRESS_INTERVAL_MS, () => {
       if (!this.#ctx.res.destroyed) void this.follow(progressOf);
     });
-    if (this.#writing === undefined) await this.#writeProgress(progressOf());
+    await this.showAtOnce(progressOf());
   }
 
-  #writeProgress(progress: Progress): Promise<unknown> {
+  /** Sends a progress line, unless the client wants none or has not read the previous one. */
+  async showAtOnce(progress: Progress): Promise<void> {
+    if (!this.#isWanted || this.#writing !== undefined) return;
     this.#writing = this.#write({ type: 'progress', ...progress }).finally(() => {
       this.#writing = undefined;
     });
-    return this.#writing;
+    await this.#writing;
   }
 
   async end(last: Progress): Promise<void> {
@@ -85,16 +100,45 @@ export class ProgressLines {
   }
 
   /**
+   * Ends the response with a `failed` line.
+   * @throws the error with the fields of `progress` instead, if it can still get its own status.
+   */
+  async fail(error: ShiplogError, progress: Progress): Promise<void> {
+    await this.#writeFailure(error, progress);
+    this.#ctx.res.end();
+  }
+
+  /** Fails like `fail`, but leaves a begun response incomplete, as a broken link to the primary would. */
+  async breakOff(error: ShiplogError, progress: Progress): Promise<void> {
+    await this.#writeFailure(error, progress);
+    this.#ctx.res.destroy();
+  }
+
+  async #writeFailure(error: ShiplogError, progress: Progress): Promise<void> {
+    this.#timer?.cancel();
+    const { code, message, retryAfterS } = error;
+    if (!this.hasBegun) {
+      throw new ShiplogError(code, message, {
+        cause: error,
+        extra: { ...error.extra, ...progress, position: formatPosition(progress.position) },
+        ...(retryAfterS !== undefined && { retryAfterS }),
+      });
+    }
+    await this.#writing;
+    await this.#write({ type: 'failed', ...progress, code, message });
+  }
+
+  /**
    * Writes one JSON line.
    *
    * If the primary has lost contact with its replicas, a failover may lose the writes. The line then warns
    * the client in its `step` field. A response header can't do that, because the contact may be lost after
-   * the headers are sent.
+   * the headers are sent. A line that a replica relays keeps the primary's warning.
    */
   #write(progress: Progress): Promise<unknown> {
     const { node, request } = this.#options;
     const position = formatPosition(progress.position);
-    const document = { ...progress, position, step: stepStamp(request, node.step) };
+    const document = { ...progress, position, step: progress['step'] ?? stepStamp(request, node.step) };
     if (!this.hasBegun) {
       // The position header must give the log position of the operation's last write. That position is
       // unknown until the operation has finished. So set the header only if this first line is also the final

@@ -6,13 +6,15 @@
  *
  * - The response may be silent for a long time, as that of `/watch` or `/usage`. If the client has left,
  *   the request would count against the limit on open requests until a send finally fails.
- * - The request is an undo. A user who interrupts a wrong undo expects it to stop at once.
+ * - The request is an undo, or a range delete without progress lines, whose failed send would stop it. A user
+ *   who interrupts a wrong one expects it to stop at once.
  * - The request is a write that a replica has forwarded. A replica closes the connection only when it has
  *   given up on the write.
  * - The request can't start yet, for example because there is no primary. It could otherwise be executed long
  *   after its client has given up.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { wantsProgress } from '../answer/progress-lines.ts';
 import type { DataNode } from '../data/data-request.ts';
 import { isFresh } from '../data/until-shown.ts';
 import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
@@ -51,9 +53,10 @@ function needsClient({ method, url, headers }: ReceivedHead, node: DataNode | un
     const target = parseRequestTarget(url!);
     if (SILENT_ROUTES.has(target.route) || target.route === '/undo') return true;
     if (headers[FORWARDED_HEADER] !== undefined) return true;
+    const query = new Query(target.search.slice(1));
+    if (target.route === '/keys' && !wantsProgress(query)) return true;
     if (node === undefined) return false;
 
-    const query = new Query(target.search.slice(1));
     if (!isFresh(node, parametersOf(query, headers, [...query.keys()]))) return true;
 
     const isRead = method === 'GET' || method === 'HEAD' || target.route === '/mget';

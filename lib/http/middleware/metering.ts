@@ -4,6 +4,7 @@
  */
 import { scopeOf } from '../access/route-scopes.ts';
 import type { HttpContext, HttpMiddleware, HttpState, RouteOptions } from '../http-context.ts';
+import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 import { isRefusal } from '../traffic/traffic-meter.ts';
 
 const INTERVAL_MS = 5_000;
@@ -38,10 +39,12 @@ export function metering({ accounting, access, clock }: RouteOptions): HttpMiddl
 }
 
 /** Other nodes, health checks and looks at the traffic count only if they lack the permission. */
-function isMetered({ method, state, status }: HttpContext): boolean {
+function isMetered({ method, headers, state, status }: HttpContext): boolean {
   const { target, isDataCall }: Partial<HttpState> = state;
   if (isDataCall) return false;
   if (target === undefined || status === 401 || status === 403) return true;
+  // The replica has counted a forwarded request, under the address of its client.
+  if (headers[FORWARDED_HEADER] !== undefined) return false;
   const scope = scopeOf(method, target.route);
   return scope !== 'replication' && scope !== 'open' && target.route !== '/traffic';
 }

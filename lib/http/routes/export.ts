@@ -11,7 +11,7 @@ import type { Reads, TableExport } from '../../data/read-api.ts';
 import type { Grant } from '../access/grant.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
-import { NDJSON_TYPE } from '../answer/progress-lines.ts';
+import { NDJSON_TYPE, PROGRESS_PARAMETER, wantsProgress } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
 import { untilEverywhere, untilShown, verifyStep } from '../data/until-shown.ts';
 import { stampedRequestOf } from './koa-request.ts';
@@ -21,8 +21,9 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
 
   router.get('/export', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, ['prefix']);
+    const request = stampedRequestOf(ctx, node, ['prefix', PROGRESS_PARAMETER]);
     const prefix = request.head.query.get('prefix') ?? '';
+    const readsOutcome = wantsProgress(request.head.query);
     await untilShown(request, node, request.head.reading);
     ctx.set('Content-Type', NDJSON_TYPE);
     if (ctx.method === 'HEAD') {
@@ -41,7 +42,7 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
       ctx.set(POSITION_HEADER, formatPosition(table.position));
       ctx.status = 200;
       ctx.respond = false;
-      await send(ctx, table, { ...options, prefix, keys, signal });
+      await send(ctx, table, { ...options, prefix, keys, signal, readsOutcome });
     } finally {
       await table.close();
     }
@@ -67,17 +68,18 @@ async function openExport(
   }
 }
 
+interface SendOptions extends RouteOptions {
+  readonly prefix: string;
+  readonly keys: number;
+  readonly signal: AbortSignal;
+  /** This is true if the client looks for a failure in the last line. */
+  readonly readsOutcome: boolean;
+}
+
 async function send(
   ctx: HttpContext,
   table: TableExport,
-  {
-    prefix,
-    keys,
-    signal,
-    clock,
-    stallMs,
-    logger,
-  }: RouteOptions & { readonly prefix: string; readonly keys: number; readonly signal: AbortSignal },
+  { prefix, keys, signal, readsOutcome, clock, stallMs, logger }: SendOptions,
 ): Promise<void> {
   const { res } = ctx;
   const writer = new ResponseWriter(res, { clock, stallMs });
@@ -99,6 +101,8 @@ async function send(
     logger.warn('an export broke off', { error: messageOf(error) });
     const { code, message } = publicErrorOf(error);
     await writer.write(Buffer.from(exportLine({ type: 'failed', code, message })));
+    // The status has left, so only an incomplete response can still show the failure to `curl -f`.
+    if (!readsOutcome) return void res.destroy();
   }
   res.end();
 }

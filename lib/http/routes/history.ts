@@ -11,7 +11,12 @@ import { textOf } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import { BYTES_PARAMETER, acceptsBase64, binaryValue } from '../answer/binary-value.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
-import { NDJSON_TYPE, PROGRESS_INTERVAL_MS } from '../answer/progress-lines.ts';
+import {
+  NDJSON_TYPE,
+  PROGRESS_INTERVAL_MS,
+  PROGRESS_PARAMETER,
+  wantsProgress,
+} from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
 import { untilEverywhere, untilShown } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
@@ -26,12 +31,13 @@ export function addHistoryRoute(router: Router<HttpState>, options: RouteOptions
 
   router.get('/history/', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, ['limit', 'until', BYTES_PARAMETER]);
+    const request = stampedRequestOf(ctx, node, ['limit', 'until', BYTES_PARAMETER, PROGRESS_PARAMETER]);
     const { query, reading } = request.head;
     const rawKey = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
     const key = textOf(decodeKey({ bytes: rawKey, start: 0, end: rawKey.length }));
     const asked = { key, limit: limitIn(query), until: momentIn(query, 'until') };
     const hasBase64 = acceptsBase64(query);
+    const hasProgress = wantsProgress(query);
     await untilShown(request, node, reading);
     const position = node.reads.visiblePosition();
     await untilEverywhere(request, node, position.lsn, key);
@@ -51,7 +57,7 @@ export function addHistoryRoute(router: Router<HttpState>, options: RouteOptions
     try {
       const done = await node.past.history(
         { ...asked, signal },
-        { onEntry, onProgress: (reached) => lines.showProgress(reached) },
+        { onEntry, onProgress: hasProgress ? (reached) => lines.showProgress(reached) : () => {} },
       );
       await lines.write({ type: 'done', ...done });
     } catch (error) {
@@ -60,6 +66,8 @@ export function addHistoryRoute(router: Router<HttpState>, options: RouteOptions
       logger.warn('the history of a key broke off', { error: messageOf(error) });
       const { code, message } = publicErrorOf(error);
       await lines.write({ type: 'failed', code, message });
+      // The status has left, so only an incomplete response can still show the failure to `curl -f`.
+      if (!hasProgress) return void ctx.res.destroy();
     }
     ctx.res.end();
   });

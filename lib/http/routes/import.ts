@@ -14,20 +14,22 @@ import type { Grant } from '../access/grant.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import { drainAfter } from '../connection/lingering-close.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
-import { ProgressLines } from '../answer/progress-lines.ts';
+import { PROGRESS_PARAMETER, ProgressLines, wantsProgress } from '../answer/progress-lines.ts';
 import { ClientGoneError, RequestChunks } from '../request/request-chunks.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { refuseUnsynced } from '../request/parameters.ts';
 import type { Query } from '../request/query.ts';
 import { bodyKindOf } from '../request/value.ts';
-import { redirectsToPrimary, stampedRequestOf } from './koa-request.ts';
+import { relayImport } from './import-relay.ts';
+import { JobRelay } from './job-relay.ts';
+import { redirect, routeOfJob, stampedRequestOf } from './koa-request.ts';
 
 export function addImportRoutes(router: Router<HttpState>, options: RouteOptions): void {
   const { node, clock, streams, logger, requestBodies, bodyIdleMs } = options;
 
   router.post('/import', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, ['skip', 'id']);
+    const request = stampedRequestOf(ctx, node, ['skip', 'id', PROGRESS_PARAMETER]);
     const {
       writing: { durability },
       query,
@@ -35,6 +37,8 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     const { grant } = request;
     const skip = Number(query.matching('skip', /^\d{1,15}$/, 'a number of lines') ?? 0);
     const id = idIn(query, grant);
+    // The commands find the primary by the redirect of an empty import, which has nothing to lose.
+    const isProbe = wantsProgress(query) && id === undefined && !announcesBody(ctx.req);
     refuseUnsynced(durability, 'an import');
     bodyKindOf(ctx.req.headers);
     if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) {
@@ -43,8 +47,15 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
         'the request has no body, expected lines of JSON (with curl: -T FILE -X POST)',
       );
     }
-    if (await redirectsToPrimary(ctx, request, node)) return;
+    const route = await routeOfJob(request, node);
+    if (route.kind === 'redirect' || (route.kind === 'forward' && isProbe)) {
+      return redirect(ctx, route.primaryUrl, node);
+    }
     if (id !== undefined) await node.imports.supersede(id);
+    if (route.kind === 'forward') {
+      if (id !== undefined) node.imports.noteForwarded(id, route.primaryUrl);
+      return await relayImport(ctx, new JobRelay(ctx, request, route.primaryUrl, options), skip, options);
+    }
 
     const caller = callerOf(ctx);
     if (announcesBody(ctx.req)) logger.info('an import begins', caller);
@@ -85,23 +96,21 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
       await progress.end({ type: 'done', lines, position });
       return;
     }
-    if (!progress.hasBegun) throw failure;
-    await progress.end({
-      ...failure.extra,
-      position,
-      type: 'failed',
-      code: failure.code,
-      message: failure.message,
-    });
+    await progress.fail(failure, { ...failure.extra, position });
     if (!ctx.req.complete) drainAfter(ctx.req, options);
   });
 
-  router.get('/import', (ctx: HttpContext): void => {
+  router.get('/import', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const parameters = stampedRequestOf(ctx, node).head.query;
+    const request = stampedRequestOf(ctx, node);
+    const parameters = request.head.query;
     const id = idIn(parameters, ctx.state.grant);
     if (id === undefined || parameters.size !== 1) {
       throw new ShiplogError('bad-request', 'name the import: /import?id=ID');
+    }
+    const primaryUrl = node.imports.forwardedTo(id);
+    if (primaryUrl !== undefined && !request.head.isForwarded) {
+      return await new JobRelay(ctx, request, primaryUrl, options).ask();
     }
     const account = node.imports.account(id);
     if (account === undefined) {

@@ -1,4 +1,5 @@
 /** Adapts Koa's requests and responses to the types of http/data. */
+import type { WriteRoute } from '../../cluster/forwarding/forwarded-write.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import { type DataAnswer, STEP_HEADER } from '../answer/data-answer.ts';
 import { stepStamp } from '../answer/step-stamp.ts';
@@ -54,20 +55,14 @@ export function stampedRequestOf(
   return request;
 }
 
-/**
- * Redirects the client to the primary unless this node is the primary. Replicas don't forward writes of
- * unbounded duration, such as imports.
- * @returns true if the client was redirected.
- */
-export async function redirectsToPrimary(
-  ctx: HttpContext,
-  request: WaitingRequest,
-  node: DataNode,
-): Promise<boolean> {
+/** Waits for the request's `min`, and returns where an import, an undo or a range delete has to run. */
+export async function routeOfJob(request: WaitingRequest, node: DataNode): Promise<WriteRoute> {
   await untilShown(request, node, request.head.writing);
-  const route = await routeOfWrite(request, node);
-  if (route.kind !== 'local') show(ctx, redirectTo(route.primaryUrl, ctx.state.target.raw, node));
-  return route.kind !== 'local';
+  return await routeOfWrite(request, node);
+}
+
+export function redirect(ctx: HttpContext, primaryUrl: string, node: DataNode): void {
+  show(ctx, redirectTo(primaryUrl, ctx.state.target.raw, node));
 }
 
 export function show(ctx: HttpContext, { status, headers, body }: DataAnswer): void {

@@ -2,12 +2,20 @@
 import type { Router } from '@koa/router';
 
 import { ShiplogError } from '../../base/errors.ts';
-import { type PromoteOptions, promoteOptionsIn } from '../../protocol/promotion-document.ts';
+import {
+  type PromoteEvent,
+  type PromoteOptions,
+  type PromotionRefusal,
+  promoteOptionsIn,
+} from '../../protocol/promotion-document.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { callerOf } from '../access/caller.ts';
+import { wantsProgress } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { Query } from '../request/query.ts';
 import { transportRoute } from './transport-adapter.ts';
+
+type PromoteEvents = AsyncIterable<PromoteEvent> | Iterable<PromoteEvent>;
 
 export function addOperationRoutes(router: Router<HttpState>, options: RouteOptions): void {
   const { logger } = options;
@@ -16,10 +24,12 @@ export function addOperationRoutes(router: Router<HttpState>, options: RouteOpti
   router.post('/promote', (ctx: HttpContext) =>
     transportRoute(options, async (request) => {
       const asked = promoteOptionsOf(request);
+      const isStreamed = wantsProgress(new Query(ctx.state.target.search.slice(1)));
       if (!asked.isDryRun) {
         logger.info('an operator asks to promote this node', { ...callerOf(ctx), force: asked.force });
       }
-      return responseOf(admin.promote(asked));
+      const events = admin.promote(asked);
+      return responseOf(isStreamed ? events : [await outcomeOf(events, asked)]);
     })(ctx),
   );
 
@@ -63,10 +73,32 @@ function promoteOptionsOf({ body }: TransportRequest): PromoteOptions {
 }
 
 /**
+ * Waits for the end of a promotion, and returns its last event.
+ * @throws ShiplogError if the promotion is refused, or if a dry run shows that it would be.
+ */
+async function outcomeOf(events: PromoteEvents, { isDryRun }: PromoteOptions): Promise<PromoteEvent> {
+  let last: PromoteEvent | undefined;
+  for await (const event of events) last = event;
+  if (last?.type === 'promoted') return last;
+  if (last?.type === 'refused') throw errorOf(last);
+  if (last?.type !== 'plan' || !isDryRun) {
+    throw new ShiplogError('outcome-unknown', 'the promotion ended without an outcome: run shiplog status');
+  }
+  if (last.plan.refusal !== null) throw errorOf(last.plan.refusal);
+  return last;
+}
+
+/** A refusal may have a peer's code, such as `token-required`, whose status would blame the client's request. */
+function errorOf({ code, message, betterUrl, command }: PromotionRefusal): ShiplogError {
+  const isOwn = code === 'outcome-unknown' || code === 'promotion-under-way' || code === 'internal';
+  return new ShiplogError(isOwn ? code : 'promotion-refused', message, { extra: { betterUrl, command } });
+}
+
+/**
  * Streams the promotion's events as they happen, one per line. The promotion continues if the client
  * disconnects.
  */
-function responseOf(events: AsyncIterable<unknown>): TransportResponse {
+function responseOf(events: PromoteEvents): TransportResponse {
   return {
     status: 200,
     headers: { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' },
@@ -74,6 +106,6 @@ function responseOf(events: AsyncIterable<unknown>): TransportResponse {
   };
 }
 
-async function* lines(events: AsyncIterable<unknown>): AsyncGenerator<Uint8Array> {
+async function* lines(events: PromoteEvents): AsyncGenerator<Uint8Array> {
   for await (const event of events) yield Buffer.from(`${JSON.stringify(event)}\n`);
 }

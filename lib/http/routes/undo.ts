@@ -13,27 +13,38 @@ import type { RunningUndo, UndoRequest } from '../../data/past/past-api.ts';
 import { callerOf } from '../access/caller.ts';
 import { BYTES_PARAMETER, acceptsBase64 } from '../answer/binary-value.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
-import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
+import { PROGRESS_PARAMETER, type Progress, ProgressLines } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { MOMENT_EXPECTED, momentIn } from '../request/moment.ts';
 import { refuseUnsynced } from '../request/parameters.ts';
 import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import type { RequestHead } from '../request/request-head.ts';
-import { redirectsToPrimary, stampedRequestOf } from './koa-request.ts';
+import { JobRelay } from './job-relay.ts';
+import { redirect, routeOfJob, stampedRequestOf } from './koa-request.ts';
 
-const PARAMETERS = [...RANGE_PARAMETERS, 'all', 'key', 'to', 'until', 'dry-run', BYTES_PARAMETER];
+const PARAMETERS = [
+  ...RANGE_PARAMETERS,
+  'all',
+  'key',
+  'to',
+  'until',
+  'dry-run',
+  BYTES_PARAMETER,
+  PROGRESS_PARAMETER,
+];
 
-export function addUndoRoute(
-  router: Router<HttpState>,
-  { node, clock, streams, logger, stallMs }: RouteOptions,
-): void {
+export function addUndoRoute(router: Router<HttpState>, options: RouteOptions): void {
+  const { node, clock, streams, logger, stallMs } = options;
+
   router.post('/undo', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
     const request = stampedRequestOf(ctx, node, PARAMETERS);
     const asked = undoRequestOf(request.head);
     const hasBase64 = acceptsBase64(request.head.query);
-    if (await redirectsToPrimary(ctx, request, node)) return;
+    const route = await routeOfJob(request, node);
+    if (route.kind === 'redirect') return redirect(ctx, route.primaryUrl, node);
+    if (route.kind === 'forward') return await new JobRelay(ctx, request, route.primaryUrl, options).run();
 
     const signal = streams.open(ctx.res, { hasWrites: true });
     const progress = new ProgressLines(ctx, { node, request, clock, stallMs });
@@ -54,8 +65,7 @@ export function addUndoRoute(
       if (undo === undefined) throw error;
       logger.info('an undo broke off', { ...logFields(), reason: messageOf(error) });
       if (ctx.res.destroyed) throw new ClientGoneError();
-      const { code, message } = publicErrorOf(error);
-      return await progress.end({ type: 'failed', code, message, ...report() });
+      return await progress.fail(publicErrorOf(error), report());
     }
     if (!asked.isDryRun) logger.info('an undo is done', logFields());
     // The undo has succeeded, so a sample that the client can't read is no reason for an error.

@@ -96,6 +96,15 @@ describe('the export route', () => {
     }
   });
 
+  it('leaves the response incomplete if it fails late with progress=false', async () => {
+    await start();
+    fill(5);
+    const download = async (): Promise<string> => await (await server.fetch('/export?progress=false')).text();
+    expect(linesOf(await download()).at(-1)).to.include({ type: 'footer' });
+    server.node.beforeRow = () => Promise.reject(new ShiplogError('overloaded', 'too much'));
+    expect(await download().catch(String)).to.contain('terminated');
+  });
+
   async function open(path: string): Promise<{ response: IncomingMessage; leave: () => void }> {
     const sent = request(`${server.url}${path}`).end();
     sent.on('error', () => {});

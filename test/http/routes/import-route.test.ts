@@ -203,11 +203,14 @@ describe('the import route', () => {
     ).to.equal(403);
   });
 
-  it('is sent to the primary by a replica', async () => {
+  it('is redirected by a replica that does not forward, and by any replica if it is empty', async () => {
     await start();
-    for (const kind of ['forward', 'redirect'] as const) {
+    for (const [kind, body] of [
+      ['forward', ''],
+      ['redirect', '{"key":"a","value":"1"}'],
+    ] as const) {
       server.node.route = { kind, primaryUrl: 'http://primary:1' };
-      const response = await post('{"key":"a","value":"1"}', '?skip=0');
+      const response = await post(body, '?skip=0');
       expect([response.status, response.headers.get('location')]).to.deep.equal([
         307,
         'http://primary:1/import?skip=0',

@@ -170,7 +170,7 @@ describe('the list of keys', () => {
     });
 
     it('are those of the primary', async () => {
-      server.node.route = { kind: 'forward', primaryUrl: 'http://10.0.0.1:4455' };
+      server.node.route = { kind: 'redirect', primaryUrl: 'http://10.0.0.1:4455' };
       const response = await remove('?prefix=user/');
       expect([response.status, response.headers.get('location')]).to.deep.equal([
         307,

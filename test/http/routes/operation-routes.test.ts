@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { DiskFullError } from '../../../lib/base/errors.ts';
+import type { PromoteEvent } from '../../../lib/protocol/promotion-document.ts';
 import { TestServer, problemOf, rawProblemOf } from '../test-server.ts';
 
 describe('POST /promote', () => {
@@ -27,6 +28,45 @@ describe('POST /promote', () => {
       { force: false, isDryRun: false, acceptLoss: null, expectKind: undefined },
       { force: true, isDryRun: true, acceptLoss: 12, expectKind: 'forced' },
     ]);
+  });
+
+  describe('with progress=false', () => {
+    const plan = { type: 'plan', plan: { refusal: null } };
+    const refusal = { code: 'promotion-refused', message: 'no', betterUrl: 'http://c', command: 'promote c' };
+
+    function answerTo(events: readonly object[], body = ''): Promise<Response> {
+      server.node.promote = async function* () {
+        yield* events as PromoteEvent[];
+      };
+      return server.post('/promote?progress=false', body);
+    }
+
+    it('answers with the last event alone', async () => {
+      expect(await (await answerTo([plan, { type: 'promoted' }])).json()).to.deep.equal({ type: 'promoted' });
+      expect(await (await answerTo([plan], '{"dryRun":true}')).json()).to.deep.equal(plan);
+    });
+
+    it('gives a refusal its status, also in a dry run', async () => {
+      for (const response of [
+        await answerTo([plan, { type: 'refused', ...refusal }]),
+        await answerTo([plan, { type: 'refused', ...refusal, code: 'token-required' }]),
+        await answerTo([{ type: 'plan', plan: { refusal } }], '{"dryRun":true}'),
+      ]) {
+        const problem = await problemOf(response, 409, 'promotion-refused');
+        expect(problem).to.include({ detail: 'no', betterUrl: 'http://c', command: 'promote c' });
+      }
+    });
+
+    it('tells an unknown outcome from a refusal', async () => {
+      for (const last of [plan, { type: 'refused', ...refusal, code: 'outcome-unknown' }]) {
+        await problemOf(await answerTo([last]), 504, 'outcome-unknown');
+      }
+    });
+
+    it('does not promote if the value is misspelled', async () => {
+      await problemOf(await server.post('/promote?progress=no', ''), 400, 'bad-request');
+      expect(server.node.promotions).to.deep.equal([]);
+    });
   });
 
   for (const body of [

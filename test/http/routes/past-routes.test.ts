@@ -88,6 +88,23 @@ describe('POST /undo and GET /history/KEY', () => {
     expect(lines.at(-1)!['code']).to.be.oneOf(['ack-timeout', 'too-few-replicas']);
   });
 
+  it('answers an undo once with progress=false, and a late failure with its status', async () => {
+    const target = `/undo?all=yes&to=${good}&progress=false`;
+    expect((await linesOf('POST', `${target}&dry-run=true`)).map(({ type }) => type)).to.deep.equal(['done']);
+    const positionBefore = formatPosition(cluster.primary.node.reads.visiblePosition());
+    await cluster.replica.stop();
+    const response = await ask('POST', `${target}&ack=1&timeout=10ms`);
+    expect(await problemOf(response, 504, 'ack-timeout')).to.include({ to: good, positionBefore });
+  });
+
+  it('leaves a history incomplete that fails late with progress=false', async () => {
+    expect((await linesOf('GET', '/history/k/1?progress=false')).at(-1)).to.include({ type: 'done' });
+    const { past } = cluster.primary.node;
+    const history = past.history.bind(past);
+    past.history = (...given) => history(...given).then(() => Promise.reject(new Error('late')));
+    expect(await ask('GET', '/history/k/1?progress=false').catch(String)).to.contain('terminated');
+  });
+
   it('stops an undo as soon as its client has closed the connection', async () => {
     const mayWrite = Promise.withResolvers<void>();
     engineOf(cluster.primary).throttle.waitForBulk = () => mayWrite.promise;
@@ -123,17 +140,10 @@ describe('POST /undo and GET /history/KEY', () => {
     }
   });
 
-  it('redirects an undo from a replica, which lists the history of a key itself', async () => {
+  it('lists the history of a key on a replica', async () => {
     await server.stop();
     server = await serve(cluster.replica);
     await cluster.clock.advance(100);
-    const target = `/undo?prefix=k/&to=${good}`;
-    const redirect = await ask('POST', target);
-    expect([redirect.status, redirect.headers.get('location')]).to.deep.equal([
-      307,
-      cluster.primary.url + target,
-    ]);
-
     const [removal, done] = await linesOf('GET', '/history/k/%C3%A9?limit=1');
     expect(removal).to.include({ type: 'delete' });
     const rest = await linesOf('GET', `/history/k/%C3%A9?until=${String(done!['next'])}`);
