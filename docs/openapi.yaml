@@ -378,6 +378,7 @@ paths:
         - $ref: '#/components/parameters/all'
         - $ref: '#/components/parameters/ack'
         - $ref: '#/components/parameters/timeout'
+        - $ref: '#/components/parameters/progress'
       responses:
         '200':
           description: A line `progress` at most every second, then `done` or `failed`.
@@ -431,6 +432,7 @@ paths:
         - $ref: '#/components/parameters/min'
         - $ref: '#/components/parameters/wait'
         - $ref: '#/components/parameters/read'
+        - $ref: '#/components/parameters/readProgress'
       responses:
         '200':
           description: A header, a line for each key, and a footer. An export without its footer is incomplete.
@@ -464,6 +466,7 @@ paths:
         - $ref: '#/components/parameters/timeout'
         - $ref: '#/components/parameters/min'
         - $ref: '#/components/parameters/wait'
+        - $ref: '#/components/parameters/progress'
       requestBody:
         required: true
         description: The lines of an export, or your own. The node also takes them as `application/x-ndjson`.
@@ -490,7 +493,7 @@ paths:
       operationId: getImport
       tags: [bulk]
       summary: Ask how far an import came
-      description: Only the node that ran the import knows it, until that node restarts. Others answer `404`.
+      description: Only a node that ran or forwarded the import knows it, until it restarts. Others answer `404`.
       security: [{ token: [client-write] }, {}]
       parameters:
         - name: id
@@ -507,6 +510,7 @@ paths:
           content:
             application/json: { schema: { $ref: '#/components/schemas/ImportState' } }
         4XX: { $ref: '#/components/responses/Refused' }
+        '503': { $ref: '#/components/responses/Failed' }
 
   /snapshot:
     get:
@@ -643,6 +647,7 @@ paths:
         - $ref: '#/components/parameters/min'
         - $ref: '#/components/parameters/wait'
         - $ref: '#/components/parameters/read'
+        - $ref: '#/components/parameters/readProgress'
       responses:
         '200':
           description: A line for each write, then `done` or `failed`.
@@ -696,10 +701,12 @@ paths:
         - $ref: '#/components/parameters/timeout'
         - $ref: '#/components/parameters/min'
         - $ref: '#/components/parameters/wait'
+        - $ref: '#/components/parameters/progress'
       responses:
         '200':
           description: A line `progress` before the first write and then every second, then `done` or `failed`.
           headers:
+            Shiplog-Position: { $ref: '#/components/headers/OptionalPosition' }
             Shiplog-Step: { $ref: '#/components/headers/Step' }
           content:
             application/x-ndjson: { schema: { $ref: '#/components/schemas/UndoLine' } }
@@ -880,6 +887,16 @@ components:
       in: query
       description: Confirms that all keys are meant. It takes the place of `prefix`, `from` and `before`.
       schema: { type: string, enum: ['yes'] }
+    progress:
+      name: progress
+      in: query
+      description: With `false`, the answer is the line `done` alone, or an error with the members of `failed`.
+      schema: { type: boolean }
+    readProgress:
+      name: progress
+      in: query
+      description: With `false`, there is no line `progress`, and the node breaks the connection after `failed`.
+      schema: { type: boolean }
     bytes:
       name: bytes
       in: query
@@ -990,8 +1007,8 @@ components:
         text/plain: { schema: { type: string, examples: [OK] } }
     Redirect:
       description: |
-        Send the same request to the primary. A replica redirects imports, undos and deletions of ranges. It
-        redirects other writes only if its `replicaWrites` is `redirect`.
+        Send the same request to the primary. A replica redirects writes if its `replicaWrites` is `redirect`.
+        Otherwise it redirects only an empty import without `id` and `progress=false`.
       headers:
         Location:
           description: The URL of this call on the primary.
@@ -1179,7 +1196,8 @@ components:
       type: object
       required: [position, ack, results]
       properties:
-        position: { type: [string, 'null'], description: The position of the batch. It is null at `ack=memory`. }
+        position:
+          { type: [string, 'null'], description: The position of the batch. It is null at `ack=memory`. }
         ack:
           description: '`memory`, `local`, or the number of replicas that have the batch.'
           oneOf: [{ type: string }, { type: integer }]
@@ -1192,7 +1210,8 @@ components:
           description: A `del` or `touch` of a missing key is `absent`, which is no failure.
           type: string
           enum: [written, absent]
-        position: { type: [string, 'null'], description: The position of the write. It is null at `ack=memory`. }
+        position:
+          { type: [string, 'null'], description: The position of the write. It is null at `ack=memory`. }
         value: { $ref: '#/components/schemas/Digits', description: The new number of an `incr`. }
 
     ValuesRequest:
@@ -1225,7 +1244,8 @@ components:
         key: { $ref: '#/components/schemas/Key' }
         value: { type: [string, 'null'], description: It is null if `/mget` finds no such key. }
         base64: { $ref: '#/components/schemas/Base64' }
-        position: { $ref: '#/components/schemas/Position', description: The position of the key's last write. }
+        position:
+          { $ref: '#/components/schemas/Position', description: The position of the key's last write. }
         expires: { $ref: '#/components/schemas/Time' }
 
     UsageReport:
@@ -1307,7 +1327,11 @@ components:
         value: { type: string }
         base64: { $ref: '#/components/schemas/Base64' }
         expires: { $ref: '#/components/schemas/Time' }
-        ttl: { type: string, description: 'Only in an import, in place of `expires`: a duration, `never` or `keep`.' }
+        ttl:
+          {
+            type: string,
+            description: 'Only in an import, in place of `expires`: a duration, `never` or `keep`.',
+          }
     ExportFooter:
       type: object
       required: [type, count, position]
@@ -1436,9 +1460,11 @@ components:
         positionBefore:
           $ref: '#/components/schemas/Position'
           description: An undo to this position takes this undo back.
-        position: { $ref: '#/components/schemas/Position', description: The position of the last write so far. }
+        position:
+          { $ref: '#/components/schemas/Position', description: The position of the last write so far. }
         counts: { $ref: '#/components/schemas/UndoCounts' }
-        locksKept: { type: integer, description: So many of the `kept` keys are locks. Absent if there are none. }
+        locksKept:
+          { type: integer, description: So many of the `kept` keys are locks. Absent if there are none. }
         phase: { type: string, enum: [reading, writing], description: Only in `progress`. }
         operationsRead: { type: integer, format: int64, description: Only in `progress`. }
         keysFound: { type: integer, format: int64, description: Only in `progress`. }
@@ -1460,10 +1486,15 @@ components:
       properties:
         restored: { type: integer, description: 'The key was missing, and is back.' }
         reverted: { type: integer, description: The key has its old value and deadline again. }
-        deleted: { type: integer, description: 'The key did not exist at `to`, or its old deadline has passed.' }
+        deleted:
+          { type: integer, description: 'The key did not exist at `to`, or its old deadline has passed.' }
         unchanged: { type: integer, description: The key already is as it was at `to`. }
         expired: { type: integer, description: 'The key stays gone, because its old deadline has passed.' }
-        kept: { type: integer, description: 'The key stays as it is, because it was written after `until`, or is a lock.' }
+        kept:
+          {
+            type: integer,
+            description: 'The key stays as it is, because it was written after `until`, or is a lock.',
+          }
     RangeChange:
       description: Writes of one type that followed each other closely. `key` and `time` are those of the first.
       type: object
@@ -1605,8 +1636,10 @@ components:
       required: [durable, visible]
       additionalProperties: true
       properties:
-        durable: { $ref: '#/components/schemas/Position', description: The node has synced its log up to here. }
-        visible: { $ref: '#/components/schemas/Position', description: Reads on the node see the log up to here. }
+        durable:
+          { $ref: '#/components/schemas/Position', description: The node has synced its log up to here. }
+        visible:
+          { $ref: '#/components/schemas/Position', description: Reads on the node see the log up to here. }
     Upstream:
       description: The node that a replica follows.
       type: object
@@ -1656,6 +1689,14 @@ components:
         lines: { $ref: '#/components/schemas/WrittenLines' }
         line: { $ref: '#/components/schemas/WrongLine' }
         uncertainThroughLine: { $ref: '#/components/schemas/UncertainLine' }
+        counts: { $ref: '#/components/schemas/UndoCounts' }
+        isDryRun: { type: boolean, description: As in `UndoLine`. }
+        to: { type: string, description: As in `UndoLine`. }
+        toTime: { type: [string, 'null'], format: date-time, description: As in `UndoLine`. }
+        until: { type: string, description: As in `UndoLine`. }
+        positionBefore: { type: string, description: An undo to this position takes the failed undo back. }
+        locksKept: { type: integer, description: As in `UndoLine`. }
+        step: { $ref: '#/components/schemas/Doubt' }
         oldest: { type: string, description: The earliest position after which this node can watch. }
         fork: { type: [string, 'null'], description: The last position that survived the failover. }
         earliest: { type: [string, 'null'], description: The earliest position that an undo can go back to. }

@@ -24,6 +24,9 @@ export interface JobUpload {
   readonly uncertainty: (reported: Progress | undefined) => Readonly<Record<string, unknown>>;
 }
 
+/** These fields of a line `progress` or `done` have no place in the report of a failure. */
+const NOT_IN_FAILURE = new Set(['type', 'phase', 'operationsRead', 'keysFound', 'samples', 'lastChanges']);
+
 export class JobRelay {
   readonly #ctx: HttpContext;
   readonly #request: WaitingRequest;
@@ -163,9 +166,10 @@ export class JobRelay {
     }
   }
 
-  async #breakOff(error: ShiplogError, { type: _type, ...progress }: Progress): Promise<void> {
+  async #breakOff(error: ShiplogError, line: Progress): Promise<void> {
     if (this.#ctx.res.destroyed) throw new ClientGoneError();
-    await this.#progress.breakOff(error, progress);
+    const fields = Object.entries(line).filter(([name]) => !NOT_IN_FAILURE.has(name));
+    await this.#progress.breakOff(error, { ...Object.fromEntries(fields), position: line.position });
   }
 }
 

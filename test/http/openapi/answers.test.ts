@@ -183,6 +183,7 @@ describe('real answers and the OpenAPI description', function () {
     for (const query of ['delimiter=', 'limit=0', 'limit=1001']) await call(400, `GET /usage?${query}`);
     await call(200, `POST /undo?all=yes&to=${good}&dry-run=true`);
     expect((await call(200, `POST /undo?prefix=past/&to=${good}&bytes=base64`)).body).to.contain('"base64"');
+    await call(200, `POST /undo?prefix=past/&to=${good}&progress=false`);
     await call(410, 'POST /undo?key=past/text&to=1000d+ago');
   });
 
@@ -248,6 +249,16 @@ describe('real answers and the OpenAPI description', function () {
     replica.signal('SIGSTOP');
     await call(504, 'POST /set/late?ack=1&timeout=1ms', { body: 'text' });
     await call(504, 'POST /import?ack=1&timeout=1ms', REQUIRED['POST /import']);
+    await call(504, 'POST /undo?key=k&to=1ms+ago&ack=1&timeout=1ms&progress=false');
+  });
+
+  it('agree on a forwarded import whose primary is gone', async () => {
+    const flags = { 'token-file': await tokenFile('tokens', ADMIN), follow: primary.url };
+    const node = await cluster.start('forwarder', flags);
+    await call(200, 'POST /import?id=far&ack=local&progress=false', { ...REQUIRED['POST /import'], node });
+    await call(200, 'GET /import?id=far', { node });
+    await primary.kill();
+    await call(503, 'GET /import?id=far', { node });
   });
 
   it('have been compared for every response and media type, by the tests above', () => {
