@@ -1,11 +1,12 @@
 /** Tells `Acknowledgements` which replicas a write has to wait for, also while the node closes its log. */
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
-import type { AcknowledgementsOptions, ConfirmedMember } from '../write/acknowledgements.ts';
+import type { AcknowledgementsOptions, ConfirmedMember, RollCall } from '../write/acknowledgements.ts';
 import type { ClusterOptions } from './cluster-options.ts';
 import type { MemberList } from './membership/member-list.ts';
 import type { Downstream } from './replication/downstream.ts';
 import type { HolderFence } from './step/holder-fence.ts';
+import type { LeaseGranter } from './step/lease-granter.ts';
 
 export interface AcknowledgementRulesParts {
   readonly node: Pick<ClusterOptions, 'environment' | 'arbiter'>;
@@ -22,6 +23,7 @@ export interface AcknowledgementRulesParts {
 
 const NO_WRITE_LSN = -1;
 const EVERY_WRITE_LSN = Number.POSITIVE_INFINITY;
+const UNANSWERED: RollCall = { answerCount: () => 0 };
 
 export function acknowledgementRules(parts: AcknowledgementRulesParts): AcknowledgementsOptions {
   const { node, downstream, ackBoundKeeper, stallReason } = parts;
@@ -31,12 +33,21 @@ export function acknowledgementRules(parts: AcknowledgementRulesParts): Acknowle
     // A node that is closing its log hears no confirmations any more, so holders can't get its last writes.
     minAppliedLsn: () =>
       downstream()?.leases.minAppliedLsn ?? (hasHolders(parts) ? NO_WRITE_LSN : EVERY_WRITE_LSN),
+    checkLeases: () => checkLeases(downstream()?.leases),
+    beginRollCall: () => downstream()?.rollCalls.begin() ?? UNANSWERED,
     failover: node.arbiter && {
       mayBeReplaced: () => downstream()?.leases.mayBeReplaced ?? hasHolders(parts),
       stallReason,
     },
     mayAcknowledge: (lsn, isReplicated) => ackBoundKeeper()?.mayAcknowledge(lsn, isReplicated) ?? false,
   };
+}
+
+function checkLeases(leases: LeaseGranter | undefined): boolean {
+  if (leases?.isFollowed === true) return leases.recordedIds !== null;
+  // After a freeze, a request can run before the timer that ends the leases.
+  leases?.publish();
+  return false;
 }
 
 function hasHolders({ holders }: AcknowledgementRulesParts): boolean {

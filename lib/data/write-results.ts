@@ -168,7 +168,7 @@ export function ackTimeout(
   const position = formatPosition(engine?.history.positionOf(lsn) ?? POSITION_ZERO);
   const what = isWritten
     ? `the write is stored at ${position}, but`
-    : `nothing was written; that follows from earlier writes up to ${position}, for which`;
+    : `nothing was written; the answer rests on this node's data at ${position}, for which`;
   return new ShiplogError('ack-timeout', `${what} ack=${level} was not confirmed within ${timeoutMs} ms`, {
     extra: { position, outcome: isWritten ? 'written' : 'not-written' },
   });

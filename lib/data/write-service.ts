@@ -391,7 +391,7 @@ export class WriteService implements Writes {
 
   /**
    * Waits until as many replicas as `level` requires have confirmed the write at `lsn`. Call this only after
-   * the write is synced on this node.
+   * the write is synced on this node. If the request wrote nothing, `lsn` is the last write that it saw.
    */
   #acknowledged(
     lsn: number,
@@ -401,9 +401,10 @@ export class WriteService implements Writes {
   ): ReachedAck | Promise<ReachedAck> {
     if (level === 'memory' || level === 'local') return 'local';
     const { ackPolicy, engine } = this.#host;
-    return ackPolicy.reached(lsn, level, timeoutMs, () =>
-      ackTimeout(engine(), { lsn, level, timeoutMs, isWritten }),
-    );
+    const timeoutError = (): ShiplogError => ackTimeout(engine(), { lsn, level, timeoutMs, isWritten });
+    return isWritten
+      ? ackPolicy.reached(lsn, level, timeoutMs, timeoutError)
+      : ackPolicy.stillReached(lsn, level, timeoutMs, timeoutError);
   }
 }
 

@@ -31,6 +31,16 @@ export interface AckPolicy {
     timeoutMs: number,
     timeoutError: () => ShiplogError,
   ): Promise<number>;
+  /**
+   * Waits as `reached` does, for an answer that writes nothing and rests on the log through `lsn`. Replicas
+   * may have confirmed that log before another node took over, so they must also show that they still follow.
+   */
+  stillReached(
+    lsn: number,
+    level: ReplicaLevel,
+    timeoutMs: number,
+    timeoutError: () => ShiplogError,
+  ): Promise<number>;
 }
 
 export interface AckSettings {

@@ -4,6 +4,8 @@
  * The waiting writes are checked whenever a replica confirms an LSN or the membership changes. Each ack level
  * has its own list, sorted by LSN. So a check can stop at the first write that must still wait. One shared
  * timer handles the deadlines of all writes.
+ *
+ * An answer that writes nothing first waits for a roll call, in a separate list, so that it holds up no write.
  */
 import { type AckLevel, strongerAck } from '../protocol/ack-level.ts';
 import { counted } from '../base/counted.ts';
@@ -25,6 +27,16 @@ export interface ConfirmedMember {
   readonly durableLsn: number | null;
 }
 
+/** Asks the replicas whether they still follow this node. */
+export interface RollCall {
+  /** Counts the replicas that have followed since the call began, among those on which a write may rely. */
+  answerCount(): number;
+}
+
+interface RollCallWaiter extends AcknowledgementWaiter {
+  readonly rollCall: RollCall;
+}
+
 export interface AcknowledgementsOptions {
   readonly clock: Clock;
   /** Returns all members except this node. */
@@ -37,6 +49,13 @@ export interface AcknowledgementsOptions {
    * every lease holder has applied the write. Reads from a lease holder therefore see every answered write.
    */
   readonly minAppliedLsn: () => number;
+  /**
+   * Returns true if the leases of the holders in the arbiter's record rule out another primary. If the leases
+   * have run out, it brings `minAppliedLsn` up to date.
+   */
+  readonly checkLeases: () => boolean;
+  /** Begins a roll call. After each answer, `noteChange` must be called. */
+  readonly beginRollCall: () => RollCall;
   /**
    * Has the last word on a write that has reached its level (see `AckBoundKeeper`). After it has returned
    * false, `noteChange` must be called.
@@ -62,6 +81,8 @@ export class Acknowledgements implements AckPolicy {
   readonly #options: AcknowledgementsOptions;
   /** Each level has a list of waiters, sorted by LSN. */
   readonly #waiting = new Map<ReplicaLevel, AcknowledgementWaiter[]>();
+  /** Each level has a list of waiters, in the order of their roll calls. They move on to `#waiting`. */
+  readonly #awaitingRollCall = new Map<ReplicaLevel, RollCallWaiter[]>();
   #lastWaitMs = Number.NEGATIVE_INFINITY;
   /**
    * The highest LSN that any replica has confirmed. It is a shortcut: a write with a higher LSN must wait in
@@ -74,7 +95,7 @@ export class Acknowledgements implements AckPolicy {
     this.#options = options;
     this.#timer = new SharedTimer(
       options.clock,
-      () => [...this.#waiting.values()].flat(),
+      () => this.#lists.flatMap(([, waiters]) => waiters),
       (late) => this.#endLate(late),
     );
   }
@@ -85,7 +106,11 @@ export class Acknowledgements implements AckPolicy {
   }
 
   get waiterCount(): number {
-    return [...this.#waiting.values()].reduce((count, waiters) => count + waiters.length, 0);
+    return this.#lists.reduce((count, [, waiters]) => count + waiters.length, 0);
+  }
+
+  get #lists(): readonly [ReplicaLevel, AcknowledgementWaiter[]][] {
+    return [...this.#waiting, ...this.#awaitingRollCall];
   }
 
   levelOf(requested: AckLevel | undefined, settings: AckSettings): AckLevel {
@@ -156,6 +181,31 @@ export class Acknowledgements implements AckPolicy {
     });
   }
 
+  stillReached(
+    lsn: number,
+    level: ReplicaLevel,
+    timeoutMs: number,
+    timeoutError: () => ShiplogError,
+  ): Promise<number> {
+    const { checkLeases, others, beginRollCall } = this.#options;
+    if (checkLeases() || replicasOf(level, others().length) === 0) {
+      return this.reached(lsn, level, timeoutMs, timeoutError);
+    }
+    const deadlineMs = this.#nowMs() + timeoutMs;
+    return new Promise((onReached, onFailed) => {
+      const onLate = (): void => onFailed(timeoutError());
+      listOf(this.#awaitingRollCall, level).push({
+        lsn,
+        deadlineMs,
+        rollCall: beginRollCall(),
+        onReached,
+        onLate,
+        onFailed,
+      });
+      this.#timer.schedule(deadlineMs);
+    });
+  }
+
   /** Notifies `waiter` when enough replicas have confirmed its write, or at once if they already have. */
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void {
     if (level === 'step' ? waiter.lsn <= this.#options.minAppliedLsn() : waiter.lsn <= this.#heldLsn) {
@@ -179,8 +229,7 @@ export class Acknowledgements implements AckPolicy {
   }
 
   #insert(level: ReplicaLevel, waiter: AcknowledgementWaiter): void {
-    let waiters = this.#waiting.get(level);
-    if (waiters === undefined) this.#waiting.set(level, (waiters = []));
+    const waiters = listOf(this.#waiting, level);
     // Keep the list sorted by LSN. Search from the end, because writes nearly always arrive in LSN order.
     let at = waiters.length;
     while (at > 0 && waiters[at - 1]!.lsn > waiter.lsn) at -= 1;
@@ -191,11 +240,8 @@ export class Acknowledgements implements AckPolicy {
   #endLate(late: readonly AcknowledgementWaiter[]): void {
     const ended = new Set(late);
     if (late.length > 0) this.#lastWaitMs = this.#nowMs();
-    for (const [level, waiters] of this.#waiting) {
-      this.#waiting.set(
-        level,
-        waiters.filter((waiter) => !ended.has(waiter)),
-      );
+    for (const [, waiters] of this.#lists) {
+      for (const waiter of waiters.splice(0)) if (!ended.has(waiter)) waiters.push(waiter);
     }
     for (const waiter of late) waiter.onLate();
   }
@@ -207,6 +253,7 @@ export class Acknowledgements implements AckPolicy {
   noteChange(): void {
     const confirmedLsns = this.#confirmedLsns();
     this.#heldLsn = confirmedLsns[0] ?? Number.POSITIVE_INFINITY;
+    this.#endAnsweredRollCalls(confirmedLsns.length);
     for (const [level, waiters] of this.#waiting) {
       const reachedLsn = this.#reachedLsn(level, confirmedLsns);
       let count = 0;
@@ -214,6 +261,15 @@ export class Acknowledgements implements AckPolicy {
       if (count === 0) continue;
       this.#lastWaitMs = this.#nowMs();
       for (const waiter of waiters.splice(0, count)) waiter.onReached(holdersOf(waiter.lsn, confirmedLsns));
+    }
+  }
+
+  #endAnsweredRollCalls(others: number): void {
+    for (const [level, waiters] of this.#awaitingRollCall) {
+      const needed = replicasOf(level, others);
+      let count = 0;
+      while (count < waiters.length && waiters[count]!.rollCall.answerCount() >= needed) count += 1;
+      for (const waiter of waiters.splice(0, count)) this.#insert(level, waiter);
     }
   }
 
@@ -225,8 +281,8 @@ export class Acknowledgements implements AckPolicy {
    */
   release(errorOf: (lsn: number) => ShiplogError, heldBy = 0): void {
     this.#timer.cancel();
-    const others = this.#waiting.size === 0 ? 0 : this.#options.others().length;
-    for (const [level, waiters] of this.#waiting) {
+    const others = this.waiterCount === 0 ? 0 : this.#options.others().length;
+    for (const [level, waiters] of this.#lists) {
       for (const waiter of waiters.splice(0)) {
         // `heldBy` replicas are known to have every write. So a write succeeds if it needs at most `heldBy`
         // replicas. If `heldBy` is 0, every write fails, even in a cluster of one node. A write at the level
@@ -270,6 +326,12 @@ export class Acknowledgements implements AckPolicy {
  */
 export function keepsStep({ ackDefault, ackMinimum }: AckSettings): boolean {
   return ackDefault === 'step' || ackMinimum === 'step';
+}
+
+function listOf<Waiter>(lists: Map<ReplicaLevel, Waiter[]>, level: ReplicaLevel): Waiter[] {
+  let waiters = lists.get(level);
+  if (waiters === undefined) lists.set(level, (waiters = []));
+  return waiters;
 }
 
 function replicasOf(level: AckLevel, others: number): number {

@@ -18,6 +18,8 @@ function underTest(...durable: (number | null)[]) {
     clock,
     others: () => others,
     minAppliedLsn: () => step.lsn,
+    checkLeases: () => false,
+    beginRollCall: () => expect.fail('a write needs no roll call'),
   });
   const confirm = (index: number, durableLsn: number | null): void => {
     others[index] = { nodeId: `n${index}`, durableLsn };

@@ -17,6 +17,7 @@ import type { LeaseGranter } from '../step/lease-granter.ts';
 import { type Confirmation, ConfirmationDecoder } from './confirmation.ts';
 import type { FollowerTable } from './follower-table.ts';
 import type { OutgoingStream } from './outgoing-stream.ts';
+import type { RollCalls } from './roll-calls.ts';
 
 export interface ConfirmationIntakeOptions {
   readonly wal: Pick<Wal, 'history'>;
@@ -24,6 +25,7 @@ export interface ConfirmationIntakeOptions {
   readonly streams: ReadonlyMap<string, OutgoingStream>;
   readonly followers: Pick<FollowerTable, 'ofStream' | 'confirm'>;
   readonly membership: Pick<Membership, 'enroll' | 'noteConfirmation'>;
+  readonly rollCalls: Pick<RollCalls, 'noteAnswer'>;
   readonly leases: Pick<LeaseGranter, 'notePace' | 'noteConfirmation'>;
 }
 
@@ -82,7 +84,7 @@ export class ConfirmationIntake {
   }
 
   #confirm(stream: OutgoingStream, confirmation: Confirmation): void {
-    const { wal, logger, followers, membership, leases } = this.#options;
+    const { wal, logger, followers, membership, leases, rollCalls } = this.#options;
     const follower = followers.ofStream(stream);
     if (follower === undefined) return;
     leases.notePace(follower, stream);
@@ -92,7 +94,10 @@ export class ConfirmationIntake {
     // Check whether the follower has saved the latest list of cluster members that was sent to it. Compare
     // the lists' sequence numbers, not their content. If a node leaves and rejoins, the latest list equals an
     // old one, and the follower may have saved only the old one.
-    const savedMembers = confirmation.listCount === stream.listCount ? stream.sentMembers : null;
+    const { listCount = 0 } = confirmation;
+    const savedMembers =
+      listCount >= stream.changedListCount && listCount <= stream.listCount ? stream.sentMembers : null;
+    if (listCount === stream.listCount) rollCalls.noteAnswer(stream);
     followers.confirm(
       follower,
       isOurs ? confirmation : { ...confirmation, durableLsn: 0, appliedLsn: 0, isReady: false },

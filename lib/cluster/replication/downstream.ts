@@ -5,6 +5,7 @@
  *   POST /peer/confirm ─▶ ConfirmationIntake ─┘        │
  *                                                      ├─▶ Membership          whose confirmations count
  *                                                      ├─▶ LeaseGranter        which replicas are in step
+ *                                                      ├─▶ RollCalls           which replicas follow right now
  *                                                      └─▶ FollowerRetention   how much log they still need
  *
  * `membership.confirmedMembers` and `leases.minAppliedLsn` decide when a write may be acknowledged.
@@ -21,10 +22,11 @@ import { FollowerRetention, type FollowerRetentionOptions } from './follower-ret
 import { FollowerTable } from './follower-table.ts';
 import type { LogHolder } from './log-holder.ts';
 import { LogSender, type LogSenderOptions } from './log-sender.ts';
+import { RollCalls } from './roll-calls.ts';
 
 export interface DownstreamOptions
   extends
-    Omit<LogSenderOptions, 'members' | 'followers' | 'leases' | 'knownWrites'>,
+    Omit<LogSenderOptions, 'members' | 'followers' | 'leases' | 'rollCalls' | 'knownWrites'>,
     Pick<MembershipOptions, 'isPrimary'>,
     Pick<
       LeaseGranterOptions,
@@ -53,6 +55,7 @@ export class Downstream {
   readonly membership: Membership;
   readonly knownWrites: KnownWrites;
   readonly leases: LeaseGranter;
+  readonly rollCalls: RollCalls;
   readonly sender: LogSender;
   readonly confirmations: ConfirmationIntake;
   /**
@@ -77,11 +80,13 @@ export class Downstream {
       membership,
       streams: () => this.sender.streams.values(),
     });
-    const sender = new LogSender({ ...options, followers, leases, knownWrites });
+    const rollCalls = new RollCalls({ followers, membership, leases, streams: () => this.sender.streams });
+    const sender = new LogSender({ ...options, followers, leases, rollCalls, knownWrites });
     this.followers = followers;
     this.membership = membership;
     this.knownWrites = knownWrites;
     this.leases = leases;
+    this.rollCalls = rollCalls;
     this.sender = sender;
     this.confirmations = new ConfirmationIntake({
       ...options,
@@ -89,6 +94,7 @@ export class Downstream {
       followers,
       membership,
       leases,
+      rollCalls,
     });
     this.logHolders = [sender, new FollowerRetention({ ...options, followers, membership })];
     this.#clock = options.clock;

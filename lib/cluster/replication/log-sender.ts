@@ -23,6 +23,7 @@ import type { LeaseGranter } from '../step/lease-granter.ts';
 import type { FollowerTable } from './follower-table.ts';
 import { type LogHolder, lowestLsn } from './log-holder.ts';
 import { OutgoingStream } from './outgoing-stream.ts';
+import type { RollCalls } from './roll-calls.ts';
 import { type HeartbeatFrame, encodeControl } from './stream-protocol.ts';
 import {
   type ServedLog,
@@ -46,6 +47,7 @@ export interface LogSenderOptions extends ServedLog {
     LeaseGranter,
     'minAppliedLsn' | 'sharedHeldLsn' | 'recordedIds' | 'mustAnnounce' | 'noteSent' | 'revoke' | 'isMuted'
   >;
+  readonly rollCalls: Pick<RollCalls, 'isDue' | 'noteSent'>;
   readonly knownWrites: Pick<KnownWrites, 'refuseOutdated'>;
   /**
    * Builds the next heartbeat for a follower. The heartbeat says where the primary's log ends, as far as this
@@ -255,7 +257,7 @@ export class LogSender implements LogHolder {
   }
 
   async *#send(stream: OutgoingStream, signal: AbortSignal | undefined): AsyncGenerator<Buffer> {
-    const { wal, clock, metrics, members, logger, followers, leases, knownWrites } = this.#options;
+    const { wal, clock, metrics, members, logger, followers, leases, rollCalls, knownWrites } = this.#options;
     const { cursor } = stream;
     const gone = AbortSignal.any([
       stream.ending.signal,
@@ -301,14 +303,12 @@ export class LogSender implements LogHolder {
           if (!isBetweenFrames) continue;
         }
         if (members.all !== stream.sentMembers) {
-          yield encodeControl({
-            kind: 'members',
-            members: this.#nextList(stream),
-            listCount: stream.listCount,
-          });
+          yield this.#members(stream);
           // Send a heartbeat right after a new list of cluster members. The follower does not remove a member
           // from its own list until a heartbeat shows that the new list is current.
           stream.heartbeatDueMs = 0;
+        } else if (rollCalls.isDue(stream)) {
+          yield this.#members(stream);
         }
         if (clock.monotonicMs() >= stream.heartbeatDueMs) {
           stream.heartbeatDueMs = clock.monotonicMs() + LIMITS.heartbeatIntervalMs;
@@ -329,6 +329,7 @@ export class LogSender implements LogHolder {
           this.#nextEarlyGroup(stream, salt) !== undefined ||
           gone.aborted ||
           members.all !== stream.sentMembers ||
+          rollCalls.isDue(stream) ||
           stream.pendingGrant !== undefined ||
           leases.mustAnnounce(stream)
         ) {
@@ -415,9 +416,16 @@ export class LogSender implements LogHolder {
     });
   }
 
+  #members(stream: OutgoingStream): Buffer {
+    return encodeControl({ kind: 'members', members: this.#nextList(stream), listCount: stream.listCount });
+  }
+
   #nextList(stream: OutgoingStream): readonly Member[] {
-    stream.sentMembers = this.#options.members.all;
+    const { members, rollCalls } = this.#options;
     stream.listCount += 1;
+    if (stream.sentMembers !== members.all) stream.changedListCount = stream.listCount;
+    stream.sentMembers = members.all;
+    rollCalls.noteSent(stream);
     return stream.sentMembers;
   }
 

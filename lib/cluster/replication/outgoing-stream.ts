@@ -37,6 +37,12 @@ export class OutgoingStream implements LeaseStream {
   sentMembers: readonly Member[] = [];
   /** The number of member lists that were sent on this stream. */
   listCount = 0;
+  /** The `listCount` with which `sentMembers` was first sent. A roll call repeats a list under a new number. */
+  changedListCount = 0;
+  /** The latest roll call that had begun when the last member list was sent. */
+  sentRollCall = 0;
+  /** The latest roll call that the follower has answered. */
+  answeredRollCall = 0;
   /** The ack bound that was last sent on this stream. */
   sentAckBound: AckBound | undefined;
   readonly readerPace = new StepPace(STEP_LAG_MS_MAX);

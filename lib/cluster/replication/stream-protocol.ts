@@ -116,8 +116,8 @@ export type ControlFrame =
   /** Says that the primary has synced the early group that ends at `lsn`. */
   | { readonly kind: 'synced'; readonly lsn: number }
   /**
-   * Carries a changed member list. `listCount` is the list's sequence number on this stream. The initial
-   * list, which is part of the hello frame, is number 1.
+   * Carries a changed member list, or the same one as a roll call. `listCount` is the list's sequence number
+   * on this stream. The initial list, which is part of the hello frame, is number 1.
    */
   | { readonly kind: 'members'; readonly members: readonly Member[]; readonly listCount: number };
 

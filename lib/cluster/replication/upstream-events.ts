@@ -165,7 +165,8 @@ export class UpstreamEvents implements UpstreamListener {
     const retained = isMember
       ? members.all.filter((member) => list.every((each) => each.nodeId !== member.nodeId))
       : [];
-    this.#unconfirmedList = list;
+    // A roll call repeats the list, and must not cancel a heartbeat's confirmation that waits for the disk.
+    if (JSON.stringify(list) !== JSON.stringify(this.#unconfirmedList)) this.#unconfirmedList = list;
     void this.#replaceMembers([...accepted, ...retained].slice(0, LIMITS.membersMax));
   }
 
