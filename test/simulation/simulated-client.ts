@@ -125,6 +125,17 @@ export class SimulatedClient {
 
   // ——— writes ———
 
+  /** Sends one unconditional operation that the caller has chosen, and records it like any other. */
+  async send(
+    machine: SimulatedMachine,
+    kind: 'write' | 'delete',
+    key: string,
+    ack: Durability['ack'],
+  ): Promise<void> {
+    const sent = { ...this.#sentWrite(this.#random, key, kind), condition: {} };
+    await this.#write(machine, sent, { ack, timeoutMs: this.#timeoutMs / 2 });
+  }
+
   /** Alone, or as the first operation of a batch. */
   async #mutate(machine: SimulatedMachine, key: string, kind: 'write' | 'delete'): Promise<boolean> {
     const { plan } = this.#world;

@@ -25,6 +25,7 @@ import { Drills } from './failover/drills.ts';
 import { isHealthy } from './failover/health.ts';
 import { FailoverClients } from './failover/failover-clients.ts';
 import type { SimulatedArbiter } from './failover/simulated-arbiter.ts';
+import { failOverWhileIdle } from './idle-failover.ts';
 import { ListingClient } from './listing-client.ts';
 import { StepClient } from './step-client.ts';
 import { WatchingClient } from './watching-client.ts';
@@ -182,6 +183,7 @@ class Run {
     await this.#begin();
     this.#failoverClients?.start();
     await this.#work(plan.calmOperations);
+    if (plan.hasIdleFailover === true) await failOverWhileIdle(this.#world, this.#operators);
 
     let isOver = false;
     const mayGoOn = (): boolean => !isOver;

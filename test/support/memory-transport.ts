@@ -58,6 +58,11 @@ export interface ExchangeInfo {
 }
 
 export class MemoryNetwork {
+  /**
+   * If true, a partition also hides that a side has hung up while it was reading a body, as on a real network.
+   * Otherwise the other side notices at once. The recorded seeds of the simulation rest on that.
+   */
+  hidesHangUps = false;
   readonly #clock: Clock;
   readonly #handlers = new Map<string, TransportHandler>();
   readonly #live = new Set<Exchange>();
@@ -211,6 +216,7 @@ export class MemoryNetwork {
     const exchange = new Exchange(info, fault, {
       passage: (isRequest) => (isRequest ? this.#passage(from, to) : this.#passage(to, from)),
       open: (isRequest) => (isRequest ? this.open(from, to) : this.open(to, from)),
+      hidesHangUps: () => this.hidesHangUps,
       wire: (chunks) => new LongWire(this.#clock, chunks, () => this.distanceMs(from, to)),
     });
     this.#live.add(exchange);
@@ -299,6 +305,7 @@ interface Link {
   /** Resolves when something could be carried over. */
   open(isRequest: boolean): Promise<void>;
   wire(chunks: AsyncIterator<Uint8Array>): LongWire;
+  hidesHangUps(): boolean;
 }
 
 class Exchange {
@@ -474,7 +481,8 @@ class Exchange {
               ? Promise.race([next(), this.#serverBroken.promise])
               : this.whileWhole(next()));
           } catch (error) {
-            this.breakOff(error);
+            if (this.#link.hidesHangUps()) this.leave(isRequest ? 'server' : 'client', error);
+            else this.breakOff(error);
             throw this.#describe(error);
           }
         },

@@ -19,12 +19,16 @@ export function isStored(record: MutationRecord): boolean {
 
 /** The write was acknowledged at `step` or more. With an arbiter, no failover may lose it. */
 export function isProtected(record: HistoryRecord): boolean {
-  return (
-    isMutation(record) &&
-    record.outcome === 'ok' &&
-    record.ackAsked !== 'local' &&
-    record.ackAsked !== 'memory'
-  );
+  return record.outcome === 'ok' && asksForReplicas(record);
+}
+
+/** The delete found nothing at `step` or more. With an arbiter, that answer is up to date. */
+export function isProtectedMiss(record: HistoryRecord): boolean {
+  return record.outcome === 'not-found' && asksForReplicas(record);
+}
+
+function asksForReplicas(record: HistoryRecord): boolean {
+  return isMutation(record) && record.ackAsked !== 'local' && record.ackAsked !== 'memory';
 }
 
 /** It may be in the log, now or later. */

@@ -33,6 +33,12 @@ describe('check of protected writes', () => {
     expect(judge(PLAIN, V1, V2, stale)).to.deep.equal(['stale-in-step']);
   });
 
+  it('finds a delete at ack=step that misses a protected write', () => {
+    const missed = del('a', [3, 4], '1.aaaa-1', { outcome: 'not-found' });
+    expect(judge(PLAIN, V1, missed)).to.deep.equal([]);
+    expect(judge(PLAIN, V1, { ...missed, ...AT_STEP })).to.deep.equal(['stale-in-step']);
+  });
+
   it('finds a value that was read in step, and that a failover has taken back', () => {
     const reads = [read('a', 'v2', [5, 6], '1.aaaa-3'), read('a', 'v1', [7, 8], '2.bbbb-3')];
     expect(judge(FAILOVER, V1, LOCAL_V2, ...reads)).to.deep.equal(['position-in-step-lost', 'stale-in-step']);

@@ -5,13 +5,14 @@
  * - Protected writes and the reads without a `Shiplog-Step` header are linearizable, on whichever nodes and
  *   in whichever epochs they ran. Any other write may take effect at any time after it began, or never.
  * - The position that such a read gives out is in the surviving log.
+ * - A delete that found nothing at `step` or more is linearizable too, as a read.
  *
  * A forced promotion gives up these promises, so the check ends where the first forced epoch begins.
  */
 import type { HistoryRecord, MutationRecord, ReadRecord, Violation } from '../history-record.ts';
 import { describeRecord, violation } from './describe-record.ts';
 import type { Lineages } from './lineages.ts';
-import { isMutation, isProtected, mayBeStored } from './mutation.ts';
+import { isMutation, isProtected, isProtectedMiss, mayBeStored } from './mutation.ts';
 import { type RegisterOperation, findRegisterAnomalies } from './register-zones.ts';
 
 export function checkProtectedWrites(
@@ -22,10 +23,11 @@ export function checkProtectedWrites(
   const forced = lineages.truth.epochs.filter(({ begin }) => begin === 'forced');
   const forcedAt = Math.min(...forced.map(({ openedAt }) => openedAt));
   const reads = readsInStep.filter(({ endedAt }) => endedAt! < forcedAt);
+  const misses = records.filter((record) => isProtectedMiss(record) && record.endedAt! < forcedAt);
   const mutations = records.filter(isMutation).filter(mayBeStored);
   return [
     ...(forced.length === 0 ? [...lostWrites(mutations, lineages), ...lostPositions(reads, lineages)] : []),
-    ...anomalies([...mutations.map(operationOfMutation), ...reads.map(operationOfRead)]),
+    ...anomalies([...mutations.map(operationOfMutation), ...[...reads, ...misses].map(operationOfRead)]),
   ];
 }
 
@@ -67,7 +69,7 @@ function operationOfMutation(record: MutationRecord): RegisterOperation<HistoryR
   return { kind: 'write', value: record.value, start: record.invokedAt, end, isCertain, source: record };
 }
 
-function operationOfRead(record: ReadRecord): RegisterOperation<HistoryRecord> {
+function operationOfRead(record: HistoryRecord): RegisterOperation<HistoryRecord> {
   const { value, invokedAt, endedAt } = record;
   return { kind: 'read', value, start: invokedAt, end: endedAt!, isCertain: true, source: record };
 }

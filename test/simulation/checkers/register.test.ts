@@ -95,6 +95,17 @@ describe('check of registers', () => {
     ]);
   });
 
+  it("finds an old primary's 404 at ack=1 for a key of its successor, unless that node was forced", () => {
+    const log = '1.aaaa: a=v1 | 2.bbbb: b=v2';
+    const failover = truthOf({ log, epochs: { '2.bbbb': { openedAt: 20 } } });
+    const forced = truthOf({ log, epochs: { '2.bbbb': { openedAt: 20, begin: 'forced' } } });
+    const v2 = write('b', 'v2', [21, 22], '2.bbbb-4');
+    const missed = del('b', [23, 24], '1.aaaa-2', { outcome: 'not-found', ackAsked: 1 });
+    expect(judge(failover, v2, missed)).to.deep.equal(['not-linearizable']);
+    expect(judge(failover, v2, { ...missed, ackAsked: 'local' })).to.deep.equal([]);
+    expect(judge(forced, v2, missed)).to.deep.equal([]);
+  });
+
   it('says how many reads it could judge', () => {
     expect(
       checkRegister(

@@ -13,6 +13,7 @@
  *      the successor began: stale by contract, unless the read had begun by then. Or
  *   b) they carried a `min` in the surviving history that was *fresh*: at or above the state that any
  *      operation that takes part, on that key, had shown before the read began.
+ * - Deletes that found nothing at `ack=1` or more, however late they began: see `rulesOutSuccessor`.
  * Other reads of replicas are stale by contract: checks 4 and 5 judge them.
  */
 import type { CheckReport, HistoryRecord, MutationRecord, ReadRecord, Violation } from '../history-record.ts';
@@ -94,7 +95,7 @@ function candidateOfAbsence(record: MutationRecord, lineages: Lineages): Candida
     position === null ||
     endedAt === null ||
     !lineages.survives(position) ||
-    !beganInTime(record, lineages)
+    !(beganInTime(record, lineages) || rulesOutSuccessor(record, lineages))
   ) {
     return undefined;
   }
@@ -139,6 +140,22 @@ function beganInTime(record: HistoryRecord, lineages: Lineages): boolean {
   if (opened === undefined || !lineages.isSurvivingEpoch(opened)) return false;
   const next = lineages.nextEpoch(opened);
   return next === undefined || record.invokedAt < next.openedAt;
+}
+
+/**
+ * Returns true if the answer needed a replica that still followed, so that no failover came before it. That
+ * promise ends once a promotion is forced or opened by a forgotten node, or a disk loses its votes. The levels
+ * `step` and `all` may do without any replica.
+ */
+function rulesOutSuccessor({ ackAsked, endedAt }: MutationRecord, { truth }: Lineages): boolean {
+  const opened = truth.epochs.filter(({ openedAt }) => openedAt < endedAt!);
+  return (
+    typeof ackAsked === 'number' &&
+    opened.every(
+      ({ begin, forgottenAt }) => begin !== 'forced' && (begin !== 'failover' || forgottenAt === undefined),
+    ) &&
+    truth.ruins.every(({ at }) => at > endedAt!)
+  );
 }
 
 /**

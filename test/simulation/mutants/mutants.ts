@@ -637,6 +637,14 @@ export const MUTANTS: readonly Mutant[] = [
     caughtAt: 5,
   },
   {
+    name: 'old-confirmation-counts',
+    bug: 'B26',
+    story: 'a replaced primary says that a key is missing, because a replica once confirmed its log',
+    edits: [{ file: 'data/write-service.ts', from: 'ackPolicy.stillReached(', to: 'ackPolicy.reached(' }],
+    plan: { hasIdleFailover: true, operations: 20, faults: [], actions: [] },
+    caughtAt: 2,
+  },
+  {
     name: 'late-confirmation-counts',
     bug: 'B26',
     story: 'a write that nobody confirmed in time is answered as if they had',
