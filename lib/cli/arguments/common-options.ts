@@ -1,6 +1,7 @@
 /** The options that several commands share, and the parsers that Commander calls for their values. */
 import { InvalidArgumentError } from 'commander';
 import { messageOf } from '../../base/errors.ts';
+import { contentLines, wordsOf } from '../../base/typed-text.ts';
 import {
   ACK_LEVEL_EXPECTED,
   type AckLevel,
@@ -35,7 +36,7 @@ export function parseUrlList(text: string): string {
   return [...new Set(urlsIn(text).map(parseUrl))].join(',');
 }
 
-/** Splits a list of URLs at commas and white space. The file `client/urls` has one URL on each line. */
+/** Splits a list of URLs at commas and white space. It skips the comments of a file like `client/urls`. */
 export function urlsIn(list: string): readonly string[] {
   return urlsAfter([], list);
 }
@@ -46,8 +47,9 @@ export function urlsIn(list: string): readonly string[] {
  */
 export function urlsAfter(earlier: readonly string[], list: string): readonly string[] {
   let isSecure = earlier.some(hasHttps);
-  return list
-    .trim()
+  return contentLines(list)
+    .flatMap(wordsOf)
+    .join(' ')
     .split(/[\s,]+/)
     .map((url) => {
       isSecure ||= hasHttps(url);
