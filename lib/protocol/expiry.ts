@@ -49,12 +49,27 @@ export function parseDeadline(name: string, value: unknown): number {
 
 /** Parses an ISO 8601 time with its zone into ms since 1970. Returns undefined for any other text. */
 export function parseIsoTime(text: string): number | undefined {
-  const ms = ISO_TIME.test(text) ? Date.parse(text) : Number.NaN;
-  return ms >= 0 ? ms : undefined;
+  const fields = ISO_TIME.exec(text)?.groups;
+  if (fields === undefined) return undefined;
+  const { day = '', time = '', zoneHours = '+00', zoneMinutes = '00' } = fields;
+  const ms = Date.parse(`${day}T${time.replace(',', '.')}${zoneHours}:${zoneMinutes}`);
+  // `Date.parse` turns February 30 into a day of March.
+  const isRealDay = new Date(day).getUTCDate() === Number(day.slice(-2));
+  return ms >= 0 && isRealDay ? ms : undefined;
 }
 
 /**
  * Matches an ISO 8601 time with a time zone. Without a zone, the time would mean a different moment on each
- * machine.
+ * machine. The pattern also takes what databases and languages print: a space for the `T` or before the zone,
+ * and the zones `+01`, `+0100` and `UTC`.
  */
-const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;
+const ISO_TIME = new RegExp(
+  [
+    /^(?<day>\d{4}-\d\d-\d\d)[T ]/,
+    /(?<time>\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?) ?/,
+    /(?:Z|UTC|(?<zoneHours>[+-]\d\d)(?::?(?<zoneMinutes>\d\d))?)$/,
+  ]
+    .map(({ source }) => source)
+    .join(''),
+  'i',
+);

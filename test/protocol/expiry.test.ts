@@ -53,10 +53,28 @@ describe('what a request says of a deadline', () => {
       '2026-12-23',
       'tomorrow',
       '2026-13-01T00:00:00Z',
+      '2026-02-30T00:00:00Z',
+      '2026-12-23 10:30:00',
+      '2026-12-23 10:30:00 IST',
+      '2026-12-23 10:30:00+25',
       5,
       undefined,
     ]) {
       expect(() => parseDeadline('expires', bad), String(bad)).to.throw('expected a time with its zone');
+    }
+  });
+
+  it('may be written as Python, PostgreSQL, strftime, Ruby and GNU date print it', () => {
+    for (const text of [
+      '2026-12-23 09:30:00.000123+00:00',
+      '2026-12-23 10:30:00+01',
+      '2026-12-23T15:00:00+0530',
+      '2026-12-22 23:30:00 -1000',
+      '2026-12-23 09:30:00 UTC',
+      '2026-12-23T09:30:00,000000000+00:00',
+      '2026-12-23t09:30z',
+    ]) {
+      expect(parseDeadline('expires', text), text).to.equal(Date.UTC(2026, 11, 23, 9, 30));
     }
   });
 
