@@ -162,6 +162,15 @@ describe('GET /watch', () => {
     expect(stderr).to.contain('exit code 1');
   });
 
+  it('leaves out the keys that only begin like the one of shiplog watch --key', async () => {
+    await write('POST', '/set/nginx-staging', 'neighbour');
+    await write('POST', '/set/nginx', 'own');
+    const flags = ['--after', start, '--url', replica.url, '--exec', 'cat; false'];
+    expect(await shiplog(['watch', '--key', 'nginx', '--key', 'other', ...flags])).to.include({
+      stdout: 'own',
+    });
+  });
+
   it('says in its last line that the node stops', async () => {
     const response = await fetch(`${replica.url}/watch`);
     expect(await replica.stop()).to.equal(0);

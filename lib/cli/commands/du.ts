@@ -14,10 +14,11 @@ import {
 } from '../arguments/common-options.ts';
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
 import type { CommandContext } from '../command-context.ts';
+import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
-interface DuOptions {
+interface DuOptions extends LagFlags {
   readonly url?: string;
   readonly delimiter: string;
   readonly limit: number;
@@ -37,6 +38,7 @@ export function addDuCommand(program: Command, context: CommandContext): void {
     .option(...CA_OPTION)
     .option('--delimiter <text>', "what ends a folder's name", parseText, '/')
     .option('--limit <count>', 'list at most so many folders', integerIn(1, LIMITS.usageFoldersMax), 20)
+    .option(...FAIL_IF_BEHIND_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
@@ -48,10 +50,12 @@ Examples:
 
 A size is that of keys and values; on disk, indexes and the log come on top. "no deadline" is the share of the size that never expires.`,
     )
-    .action(async (prefix: string | undefined, { url, delimiter, limit, json }: DuOptions) => {
+    .action(async (prefix: string | undefined, options: DuOptions) => {
+      const { url, delimiter, limit, json } = options;
       const { terminal } = context;
       warnOfUrlAsPrefix(terminal, { prefix, url });
       const client = clientOf(context, url);
+      await checkLag(context, client, options);
       const usage = await client.usage({ prefix: prefix ?? '', delimiter, limit }).catch(explainOldNode);
       if (json === true) terminal.json(usage);
       else printUsage(terminal, usage);

@@ -10,6 +10,7 @@ import { isBinary, valueOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import { ACK_OPTION, CA_OPTION, TOKEN_OPTION, URL_OPTION, parseText } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
+import { checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { readValue } from '../../client/admin/read-value.ts';
 import { commandLine } from '../terminal/command-line.ts';
@@ -41,6 +42,7 @@ Exit code 1: the key was changed meanwhile, or the editor failed. Nothing is wri
     )
     .action(async (key: string, { url, ack }: { url?: string; ack?: AckLevel }) => {
       const client = clientOf(context, url);
+      await checkLag(context, client, {});
       const found = await readValue(client, key);
       const before = found?.value ?? '';
       if (isBinary(before)) throw notEditable(key);

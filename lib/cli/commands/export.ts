@@ -5,6 +5,7 @@ import { counted } from '../../base/counted.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { ExportFooter } from '../../protocol/export-document.ts';
 import { ExportDownload } from '../../client/admin/export-download.ts';
+import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import { type Disk, writeFully } from '../../env/disk/disk.ts';
 import type { CommandContext } from '../command-context.ts';
 import {
@@ -15,12 +16,13 @@ import {
   parseMin,
   parseText,
 } from '../arguments/common-options.ts';
+import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { beginPartFile } from '../files/part-file.ts';
 import { readableBytes } from '../../base/readable-units.ts';
 import { writeResults } from '../terminal/write-results.ts';
 
-interface ExportOptions {
+interface ExportOptions extends LagFlags {
   readonly url?: string;
   readonly prefix?: string;
   readonly min?: string;
@@ -41,6 +43,7 @@ export function addExportCommand(program: Command, context: CommandContext, resu
     .option(...CA_OPTION)
     .option('--prefix <prefix>', 'only keys that begin with this prefix', parseText)
     .option('--min <position>', 'wait until the node shows this position, as a write printed it', parseMin)
+    .option(...FAIL_IF_BEHIND_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
@@ -54,30 +57,30 @@ Examples:
   $ shiplog export --prefix user/ | jq -r 'select(.key) | .value'
   $ shiplog export | shiplog import - --url http://other.example:4455`,
     )
-    .action(async (file: string, { url, prefix, min, json }: ExportOptions) => {
+    .action(async (file: string, options: ExportOptions) => {
+      const { url, prefix, min, json } = options;
       const { terminal, environment } = context;
       const { disk } = environment;
+      const connection = connectionOf(context, url);
       const download = new ExportDownload({
-        ...connectionOf(context, url),
+        ...connection,
         ...(prefix !== undefined && { prefix }),
         ...(min !== undefined && { min }),
       });
-      if (file === '-') {
-        if (json === true) {
-          throw new ShiplogError(
-            'bad-request',
-            'with --json, name a file: standard output has the export itself',
-          );
-        }
-        await writeResults(results, download.chunks());
-        return;
+      if (file === '-' && json === true) {
+        throw new ShiplogError(
+          'bad-request',
+          'with --json, name a file: standard output has the export itself',
+        );
       }
-      if (await disk.exists(file)) {
+      if (file !== '-' && (await disk.exists(file))) {
         throw new ShiplogError(
           'bad-request',
           `${file} exists already: name another file, or remove it first`,
         );
       }
+      await checkLag(context, new ShiplogClient(connection), options);
+      if (file === '-') return writeResults(results, download.chunks());
       const partPath = await beginPartFile(context, file);
       const bar = terminal.progress('export', (keys) => counted(keys, 'key'));
       try {

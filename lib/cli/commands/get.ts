@@ -11,10 +11,18 @@ import {
   parseMin,
   parseText,
 } from '../arguments/common-options.ts';
+import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { readValue } from '../../client/admin/read-value.ts';
 import { describeValue } from '../terminal/describe-value.ts';
 import type { Terminal } from '../terminal/terminal.ts';
+
+interface GetFlags extends LagFlags {
+  readonly url?: string;
+  readonly min?: string;
+  readonly meta?: boolean;
+  readonly json?: boolean;
+}
 
 export function addGetCommand(program: Command, context: CommandContext): void {
   program
@@ -27,6 +35,7 @@ export function addGetCommand(program: Command, context: CommandContext): void {
     .option(...CA_OPTION)
     .option('--min <position>', 'wait until the node shows this position, as a write printed it', parseMin)
     .option('--meta', 'print the position of its last write and its deadline instead')
+    .option(...FAIL_IF_BEHIND_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
@@ -42,24 +51,22 @@ Examples:
 A terminal shows only the size and the first bytes of a value that is not UTF-8. --json has it as "base64".
 With --min, exit code 75: the node did not get there in time. 8: the position is in no surviving history.`,
     )
-    .action(
-      async (
-        key: string,
-        { url, min, meta, json }: { url?: string; min?: string; meta?: boolean; json?: boolean },
-      ) => {
-        const { terminal } = context;
-        const found = await readValue(clientOf(context, url), key, { min });
-        if (found === undefined) {
-          throw new ShiplogError('not-found', `there is no key ${JSON.stringify(key)}`);
-        }
-        const { value, ...about } = found;
-        if (json === true) terminal.json({ key, ...(meta !== true && valueDocumentOf(value)), ...about });
-        else if (meta === true) {
-          terminal.write(`position  ${about.position}\nexpires   ${about.expires ?? 'never'}\n`);
-        } else if (terminal.isInteractive) showValue(terminal, value);
-        else terminal.write(value);
-      },
-    );
+    .action(async (key: string, flags: GetFlags) => {
+      const { terminal } = context;
+      const { url, min, meta, json } = flags;
+      const client = clientOf(context, url);
+      await checkLag(context, client, flags);
+      const found = await readValue(client, key, { min });
+      if (found === undefined) {
+        throw new ShiplogError('not-found', `there is no key ${JSON.stringify(key)}`);
+      }
+      const { value, ...about } = found;
+      if (json === true) terminal.json({ key, ...(meta !== true && valueDocumentOf(value)), ...about });
+      else if (meta === true) {
+        terminal.write(`position  ${about.position}\nexpires   ${about.expires ?? 'never'}\n`);
+      } else if (terminal.isInteractive) showValue(terminal, value);
+      else terminal.write(value);
+    });
 }
 
 function showValue(terminal: Terminal, value: Value): void {

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { historyLines } from '../../client/admin/past-calls.ts';
+import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { HistoryDone, HistoryEntry, HistoryFailed } from '../../protocol/history-document.ts';
 import { parsePosition } from '../../protocol/position.ts';
@@ -23,6 +24,7 @@ import {
   showMoment,
 } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
+import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
 import { type ClientFiles, commandLine, commandLineWithKey, flagsOf } from '../terminal/command-line.ts';
@@ -31,7 +33,7 @@ import { localTime } from '../terminal/local-time.ts';
 import { writeResults } from '../terminal/write-results.ts';
 import { printableJson } from '../terminal/printable-json.ts';
 
-interface HistoryFlags extends ClientFiles {
+interface HistoryFlags extends ClientFiles, LagFlags {
   readonly limit: number;
   readonly until?: MomentArgument;
   readonly url?: string;
@@ -61,6 +63,7 @@ export function addHistoryCommand(program: Command, context: CommandContext, res
     .option(...URL_OPTION)
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
+    .option(...FAIL_IF_BEHIND_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
@@ -87,12 +90,14 @@ async function showHistory(
   const { limit, url, json = false } = flags;
   const until = flags.until === undefined ? undefined : momentParameter(flags.until);
   showMoment(context, '--until', flags.until);
+  const connection = connectionOf(context, url);
+  await checkLag(context, new ShiplogClient(connection), flags);
   const activity = terminal.activity();
   const listed: HistoryEntry[] = [];
   let end: HistoryDone | HistoryFailed | undefined;
 
   async function* entries(): AsyncGenerator<HistoryEntry, void> {
-    for await (const line of historyLines(connectionOf(context, url), { key, limit, until })) {
+    for await (const line of historyLines(connection, { key, limit, until })) {
       activity.stop();
       if (line.type === 'progress') activity.show(`searching the log: back at ${line.position}`);
       else if (line.type === 'done' || line.type === 'failed') end = line;

@@ -16,6 +16,7 @@ import {
   parseText,
 } from '../arguments/common-options.ts';
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
+import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import type { ClientFiles } from '../terminal/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
@@ -23,7 +24,7 @@ import { writeResults } from '../terminal/write-results.ts';
 import { undoCommand } from '../undo/undo-command.ts';
 import { printableJson } from '../terminal/printable-json.ts';
 
-interface KeysCommandOptions extends KeysRange, ClientFiles {
+interface KeysCommandOptions extends KeysRange, ClientFiles, LagFlags {
   readonly url?: string;
   readonly reverse?: boolean;
   readonly limit?: number;
@@ -64,6 +65,7 @@ export function addKeysCommand(program: Command, context: CommandContext, result
     .option('--delete', 'delete them, after a question; keys that are written meanwhile stay')
     .option('--all', 'with --delete, in place of a prefix: every key there is')
     .option('--yes', 'with --delete: go on without asking')
+    .option(...FAIL_IF_BEHIND_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
@@ -96,6 +98,9 @@ A delete prints the \`shiplog undo\` command that brings the keys back.`,
         if (options.yes !== true) keys.error('error: use either --count or --delete');
         terminal.warn('--count is ignored: --delete --yes deletes the keys');
       }
+      // The primary executes a deletion. A replica's lag only affects the count in the question.
+      const isReading = options.delete !== true || (options.yes !== true && canAsk(context));
+      if (isReading || options.failIfBehind === true) await checkLag(context, client, options);
       if (options.delete === true) return deleteKeys(keys, context, { client, range, options });
       if (options.count === true) {
         const count = await countKeys(client, range, min);

@@ -6,6 +6,7 @@ import { printable } from '../../env/observe/printable.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import type { CommandContext } from '../command-context.ts';
 import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl } from '../arguments/common-options.ts';
+import { FAIL_IF_BEHIND_OPTION, type LagFlags, reportLag } from '../connection/lag-check.ts';
 import { clientOf, nodeTransport } from '../connection/node-client.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { commandLine } from '../terminal/command-line.ts';
@@ -33,15 +34,16 @@ function addSave(snapshot: Command, context: CommandContext): void {
     .argument('<file>', 'where the snapshot goes; must not exist')
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
+    .option(...FAIL_IF_BEHIND_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `
 Examples:
   $ shiplog snapshot save http://127.0.0.1:4466 backup.shiplog
-  $ shiplog snapshot save http://127.0.0.1:4466 "backup-$(date +%F).shiplog" --json`,
+  $ shiplog snapshot save http://127.0.0.1:4466 "backup-$(date +%F).shiplog" --fail-if-behind --json`,
     )
-    .action(async (url: string, file: string, options: { json?: boolean }) => {
+    .action(async (url: string, file: string, options: LagFlags & { json?: boolean }) => {
       const { terminal, environment } = context;
       if (await environment.disk.exists(file)) {
         throw new ShiplogError(
@@ -51,7 +53,9 @@ Examples:
       }
       // Ask for the status first, so that the command fails at once if the node is unreachable. The download
       // itself would keep retrying.
-      const { name, positions, table } = await clientOf(context, url).status();
+      const status = await clientOf(context, url).status();
+      reportLag(context, status, options);
+      const { name, positions, table } = status;
       if (table.verdict === 'damaged') {
         terminal.warn(
           printable(
@@ -99,7 +103,7 @@ function addRestore(snapshot: Command, context: CommandContext): void {
       'Makes the data directory of a new cluster from a snapshot file. ' +
         'The node that you start on it is the primary.',
     )
-    .argument('<file>', 'the snapshot, as `snapshot save` or `curl -O http://HOST:PORT/snapshot` brought it')
+    .argument('<file>', 'the snapshot, as `snapshot save` or `curl -fO http://HOST:PORT/snapshot` brought it')
     .argument('<data-dir>', 'the data directory; must be empty or missing')
     .option(...JSON_OPTION)
     .addHelpText(

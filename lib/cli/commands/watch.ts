@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 import { type Command, Option } from 'commander';
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { fetchOver } from '../../client/admin/fetch-over.ts';
 import { type Change, connect } from '../../client/index.ts';
 import { printable } from '../../env/observe/printable.ts';
@@ -18,12 +18,14 @@ import {
   urlsIn,
 } from '../arguments/common-options.ts';
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
+import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag, monitorLag } from '../connection/lag-check.ts';
 import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { previewValue } from '../terminal/describe-value.ts';
 import { writeResults } from '../terminal/write-results.ts';
 import { printableJson } from '../terminal/printable-json.ts';
 
-interface WatchFlags {
+interface WatchFlags extends LagFlags {
+  readonly key?: readonly string[];
   readonly url?: string;
   readonly after?: string;
   readonly initial?: boolean;
@@ -40,12 +42,18 @@ export function addWatchCommand(program: Command, context: CommandContext, resul
         'It goes on where it was if a node is back within a minute.',
     )
     .argument('[prefix]', 'only keys that begin with it', parseText)
+    .option(
+      '--key <key>',
+      'exactly this key; can be repeated, and adds to a prefix',
+      (key: string, earlier?: readonly string[]) => [...(earlier ?? []), parseText(key)],
+    )
     .option('--after <position>', 'begin after this position (default: now)', parseMin)
     .addOption(new Option('--initial', 'first the keys as they are now').conflicts('after'))
     .addOption(new Option('--exec <command>', 'run it for each change, one at a time').conflicts('json'))
     .option(...URL_OPTION)
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
+    .option(...FAIL_IF_BEHIND_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
@@ -53,22 +61,35 @@ export function addWatchCommand(program: Command, context: CommandContext, resul
 Examples:
   $ shiplog watch order/
   $ shiplog watch order/ --json --after 1.c04d-42
-  $ shiplog watch config/nginx --initial --exec 'cat > site.conf'
+  $ shiplog watch --key motd --initial --exec '[ $CHANGE != set ] || cat > motd'
 
 The command gets the value on standard input, and the variables KEY, CHANGE
 (set, deleted or expired) and, at the end of a batch, POSITION. If it fails,
 the watch ends. Exit code 8: the log does not have the position any more.`,
     )
-    .action(async (prefix: string | undefined, { url, after, initial, exec, json }: WatchFlags) => {
+    .action(async (prefix: string | undefined, flags: WatchFlags) => {
+      const { url, key, after, initial, exec, json } = flags;
       warnOfUrlAsPrefix(context.terminal, { prefix, url });
       const urls = urlsIn(url ?? defaultUrl(context));
-      const node = clientOf(context, await firstToAsk(context, urls));
+      let watchedUrl = await firstToAsk(context, urls);
       // Contact the node first, so that a wrong address fails at once instead of being retried.
-      await node.isHealthy();
+      await checkLag(context, clientOf(context, watchedUrl), flags);
       const end = new AbortController();
       void Promise.race([context.takeSignals().stop, context.terminal.outputClosed]).then(() => end.abort());
-      const db = connect([node.url, ...urls], { fetch: fetchOver(nodeTransport(context)), timeout: '1min' });
-      const changes = db.watchBytes({ prefix, after, initial, signal: end.signal });
+      const send = fetchOver(nodeTransport(context));
+      const db = connect([watchedUrl, ...urls], {
+        timeout: '1min',
+        fetch: (target, request) => {
+          // The client may move the watch to another node, whose lag counts from then on.
+          const { origin, pathname } = new URL(target);
+          if (pathname === '/watch') watchedUrl = origin;
+          return send(target, request);
+        },
+      });
+      monitorLag(context, () => clientOf(context, watchedUrl), flags, end.signal).catch((error: unknown) =>
+        end.abort(error),
+      );
+      const changes = db.watchBytes({ prefix, key, after, initial, signal: end.signal });
       try {
         if (exec === undefined) {
           await writeResults(
@@ -80,6 +101,9 @@ the watch ends. Exit code 8: the log does not have the position any more.`,
         }
       } catch (error) {
         if (!end.signal.aborted) throw error;
+        if (isShiplogError(end.signal.reason)) throw end.signal.reason;
+      } finally {
+        end.abort();
       }
     });
 }

@@ -263,7 +263,12 @@ describe('shiplog', () => {
       });
       expect((await shiplog(['get', 'k', '--min', '1.c04d-9', '--url', node.url])).code).to.equal(8);
       expect((await shiplog(['get', 'k', '--min', '1.c04d-8', '--url', node.url])).code).to.equal(75);
-      expect(node.requests).to.deep.equal(['GET /get/k?min=1.c04d-9', 'GET /get/k?min=1.c04d-8']);
+      expect(node.requests).to.deep.equal([
+        'GET /status',
+        'GET /get/k?min=1.c04d-9',
+        'GET /status',
+        'GET /get/k?min=1.c04d-8',
+      ]);
     });
 
     it('exit with 3 where there is no such key', async () => {
@@ -523,7 +528,7 @@ describe('shiplog', () => {
       const directory = await mkdtemp(join(tmpdir(), 'shiplog-token-'));
       const shown: (string | undefined)[] = [];
       const { url } = await start((request, response) => {
-        shown.push(request.headers.authorization);
+        if (request.url !== '/status') shown.push(request.headers.authorization);
         response.end('v');
       });
       const fileOf = async (name: string, content: string): Promise<string> => {

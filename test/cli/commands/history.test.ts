@@ -41,7 +41,7 @@ describe('shiplog history', () => {
 
   it('lists writes and gaps, and says how to put a value back', async () => {
     await history();
-    expect(node.requests).to.deep.equal(['GET /history/order%2F7?limit=20&bytes=base64']);
+    expect(node.requests).to.deep.equal(['GET /status', 'GET /history/order%2F7?limit=20&bytes=base64']);
     expect(context.said.stdout.split('\n')).to.deep.equal([
       'time\tposition\tchange\tvalue',
       `${localTime(TIME)}\t1.c04d-90\tdeleted\t`,
@@ -84,7 +84,10 @@ describe('shiplog history', () => {
   it('prints the command for older writes', async () => {
     lines = [ENTRIES[0]!, { ...DONE, count: 1, next: '1.c04d-89' }];
     await history('--limit', '1', '--until', '1s ago');
-    expect(node.requests).to.deep.equal(['GET /history/order%2F7?limit=1&until=1000ms%20ago&bytes=base64']);
+    expect(node.requests).to.deep.equal([
+      'GET /status',
+      'GET /history/order%2F7?limit=1&until=1000ms%20ago&bytes=base64',
+    ]);
     expect(context.said.stderr).to.include('shiplog history order/7 --until 1.c04d-89');
   });
 

@@ -27,7 +27,7 @@ describe('shiplog keys', () => {
   describe('--min', () => {
     it('makes --count wait for the position', async () => {
       expect(await keys('--count', '--min', SHOWN)).to.include({ code: 0, stdout: '3\n' });
-      expect(node.requests).to.deep.equal([`GET /keys?prefix=user&min=${SHOWN}&count=true`]);
+      expect(node.requests).to.deep.equal(['GET /status', `GET /keys?prefix=user&min=${SHOWN}&count=true`]);
     });
 
     it('makes --delete wait for the position', async () => {

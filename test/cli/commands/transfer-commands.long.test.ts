@@ -5,7 +5,7 @@ import { mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { type FakeRoute, answerProblem, startFakeNode } from '../../client/admin/fake-node.ts';
+import { type FakeRoute, answerProblem, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
 import { type NodeProcess, TestCluster, eventually, pause } from '../../support/cluster.ts';
 import { freePort } from '../../support/free-port.ts';
 import { TcpProxy } from '../../support/tcp-proxy.ts';
@@ -326,7 +326,9 @@ describe('shiplog export and import', () => {
     const footer = '{"type":"footer","count":1,"position":"1.c04d-9"}\n';
 
     async function withNode(route: FakeRoute, use: (url: string) => Promise<void>): Promise<void> {
-      const node = await startFakeNode(route);
+      const node = await startFakeNode((request, response, body) =>
+        (request.url === '/status' ? tableRoute() : route)(request, response, body),
+      );
       try {
         await use(node.url);
       } finally {
