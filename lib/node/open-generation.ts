@@ -286,6 +286,7 @@ export class OpenGeneration {
         copyDirectory: directory.snapshotDirectory,
         untilApplied: (lsn, signal) => table.appliedThrough(lsn, signal),
         nowMs: () => time.nowMs(),
+        hasRenewals: () => table.writeLevel >= WRITE_KINDS.renewals.level,
         corrections: () => time.ofDay.corrections,
         heldLsn: () => (mayArchive() ? (this.#downstream?.leases.holdersLsn ?? -1) : -1),
         // The record that ends an epoch is committed outside the queue.

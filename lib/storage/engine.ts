@@ -320,7 +320,7 @@ export class Engine implements HotReads {
 
   #checkpointed(point: LogPoint): void {
     this.wal.setCheckpointed(point);
-    this.table.renewedValues.backlog.noteCheckpointed(point.lsn);
+    this.table.renewedValues.backlog.forgetThrough(point.lsn);
     this.#removeRewindIfCheckpointed();
     this.#retain();
   }

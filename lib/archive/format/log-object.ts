@@ -4,6 +4,7 @@ import { hex32 } from '../../base/integers.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { checkOperations, operationCount, OperationFormatError } from '../../protocol/operation-codec.ts';
 import type { Batch } from '../../protocol/operation.ts';
+import { renewedBytesOf } from '../../protocol/renewal.ts';
 import {
   chainOfFrame,
   decodeFrameHeader,
@@ -30,6 +31,11 @@ export function contentBytesOf(batch: Batch): number {
   return FRAME_HEADER_BYTES + batch.payload.length;
 }
 
+/** Returns how much a restore may have to write for a batch, including the values that renewals leave out. */
+export function replayBytesOf(batch: Batch): number {
+  return contentBytesOf(batch) + renewedBytesOf(batch.payload);
+}
+
 export function contentBytesOfAll(batches: readonly Batch[]): number {
   return batches.reduce((sum, batch) => sum + contentBytesOf(batch), 0);
 }
@@ -41,6 +47,7 @@ export class LogEncoder {
   #content: Buffer;
   #written: { readonly end: number; readonly chain: number };
   #ref: LogRef | undefined;
+  #replayBytes = 0;
 
   /** @param scratch the encoder uses this buffer until `finish`, or a larger one if the frames don't fit. */
   constructor(clusterId: string, epoch: EpochRef, chainBefore: number, scratch: Buffer) {
@@ -53,6 +60,11 @@ export class LogEncoder {
   /** The size of the frames so far, before compression. */
   get contentBytes(): number {
     return this.#written.end - CHAIN_BYTES;
+  }
+
+  /** The sum of `replayBytesOf` over the frames so far. */
+  get replayBytes(): number {
+    return this.#replayBytes;
   }
 
   /** @throws ShiplogError `log-damaged` if the batch does not continue the chain. */
@@ -76,6 +88,7 @@ export class LogEncoder {
         `the frame at LSN ${firstLsn} gives the chain ${hex32(this.#written.chain)}, expected ${hex32(batch.chain)}`,
       );
     }
+    this.#replayBytes += replayBytesOf(batch);
     this.#ref = extendedRef(this.#ref, this.#epoch, batch);
   }
 

@@ -1,13 +1,13 @@
 /** Builds a SQLite table from a snapshot and the log after it. Restore and verify share these two steps. */
 import { MIB } from '../../base/limits.ts';
-import type { Batch, PutOperation, RenewOperation } from '../../protocol/operation.ts';
+import type { Batch } from '../../protocol/operation.ts';
 import { SqliteStore } from '../../storage/sqlite/sqlite-store.ts';
 import { loadTable } from '../../storage/sqlite/table-loader.ts';
 import type { Store } from '../../storage/table/store.ts';
 import type { ArchiveReader } from '../archive-reader.ts';
 import type { Snapshot } from '../catalog.ts';
 import { GatheredBatches } from './gathered-batches.ts';
-import { putOfRenewal, replaceRenewals } from '../../protocol/renewal.ts';
+import type { Value } from '../../protocol/value.ts';
 import { ShiplogError } from '../../base/errors.ts';
 
 /** One transaction takes about this much log. Large transactions write each page less often. */
@@ -36,22 +36,22 @@ export async function applyLog(table: Store, batches: AsyncIterable<Batch>): Pro
   let writing = Promise.resolve();
   let previous = new GatheredBatches();
   let gathered = new GatheredBatches();
-  const expand = (renewal: RenewOperation, lsn: number): PutOperation => {
-    const { key } = renewal;
-    const value = gathered.lastValueOf(key) ?? previous.lastValueOf(key) ?? table.get(key)?.value;
+  const earlierValueOf = (key: string, lsn: number): Value => {
+    const value = previous.lastValueOf(key) ?? table.get(key)?.value;
     if (value === undefined) {
       throw new ShiplogError('archive-damaged', `the log renews a key at LSN ${lsn} that the snapshot lacks`);
     }
-    return putOfRenewal(renewal, value);
+    return value;
   };
   let lastWallMs: number | undefined;
   try {
     for await (const batch of batches) {
-      gathered.add(replaceRenewals(batch, expand));
+      gathered.add(batch);
       lastWallMs = batch.wallMs;
       if (gathered.bytes < TRANSACTION_BYTES) continue;
+      const transaction = gathered.expanded(earlierValueOf);
       await writing;
-      writing = write(table, gathered);
+      writing = write(table, transaction);
       // A failure is thrown at the next `await writing`. Until then it must not count as unhandled.
       writing.catch(() => undefined);
       previous = gathered;
@@ -60,11 +60,11 @@ export async function applyLog(table: Store, batches: AsyncIterable<Batch>): Pro
   } finally {
     await writing;
   }
-  await write(table, gathered);
+  await write(table, gathered.expanded(earlierValueOf));
   return lastWallMs;
 }
 
-async function write(table: Store, { batches }: GatheredBatches): Promise<void> {
+async function write(table: Store, batches: readonly Batch[]): Promise<void> {
   await table.apply(batches);
   await table.checkpoint();
 }

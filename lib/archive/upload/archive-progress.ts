@@ -6,6 +6,7 @@
  *
  * A run can be restored once it has a snapshot. Its latest one is the base.
  */
+import { ReplayBacklog } from '../../storage/table/replay-backlog.ts';
 import type { Catalog, Span } from '../catalog.ts';
 import type { SnapshotRef } from '../format/object-names.ts';
 
@@ -17,8 +18,9 @@ export interface LogRun {
 }
 
 export class ArchiveProgress {
-  /** The size of the log that was uploaded after the base, before compression. */
-  logBytesSinceBase = 0;
+  /** These two count the log after the base: what this archiver has uploaded, and what it found there. */
+  #uploaded = new ReplayBacklog();
+  #inheritedBytes = 0;
   #run: LogRun | undefined;
   #catalog: Catalog | undefined;
   #restorableLsn: number | undefined;
@@ -35,6 +37,11 @@ export class ArchiveProgress {
   /** The latest listing of the archive. It may lack recent uploads. */
   get catalog(): Catalog | undefined {
     return this.#catalog;
+  }
+
+  /** The bytes that a restore replays after the base, as `replayBytesOf` counts them. */
+  get replayBytes(): number {
+    return this.#inheritedBytes + this.#uploaded.bytes;
   }
 
   get restorableLsn(): number | undefined {
@@ -55,12 +62,18 @@ export class ArchiveProgress {
     return listed.length + this.#unlistedSpanCount;
   }
 
-  resume(catalog: Catalog, run: LogRun | undefined, logBytesSinceBase: number): void {
+  resume(catalog: Catalog, run: LogRun | undefined): void {
     this.noteCatalog(catalog);
     this.#run = run;
     this.#restorableLsn = catalog.spans.at(-1)?.throughLsn;
     this.#firstSnapshotMs = undefined;
-    this.logBytesSinceBase = logBytesSinceBase;
+    this.#uploaded = new ReplayBacklog();
+    this.#inheritedBytes = 0;
+  }
+
+  /** Records how much log a resumed run had. It has no effect if there is another base by now. */
+  noteInherited({ base }: LogRun, replayBytes: number): void {
+    if (this.#run?.base === base) this.#inheritedBytes = replayBytes;
   }
 
   noteCatalog(catalog: Catalog): void {
@@ -81,10 +94,10 @@ export class ArchiveProgress {
   }
 
   /** Records a stored log object. It has no effect if another run has begun during the upload. */
-  noteLog(afterLsn: number, throughLsn: number, sizeBytes: number): void {
+  noteLog(afterLsn: number, throughLsn: number, replayBytes: number): void {
     if (this.#run?.uploadedLsn !== afterLsn) return;
     this.#run = { ...this.#run, uploadedLsn: throughLsn };
-    this.logBytesSinceBase += sizeBytes;
+    this.#uploaded.add(throughLsn, replayBytes);
     if (this.#run.base !== undefined) this.#restorableLsn = throughLsn;
   }
 
@@ -95,7 +108,8 @@ export class ArchiveProgress {
     this.#run = { ...run, base: snapshot };
     this.#restorableLsn = run.uploadedLsn;
     this.#firstSnapshotMs ??= snapshot.wallMs;
-    this.logBytesSinceBase = 0;
+    this.#uploaded.forgetThrough(snapshot.lsn);
+    this.#inheritedBytes = 0;
   }
 
   #listedSpanOf(run: LogRun): Span | undefined {

@@ -9,6 +9,7 @@ import { loadCatalog } from '../load-catalog.ts';
 import { getOrDamage } from '../object-store.ts';
 import type { ArchiveTerm } from './archive-term.ts';
 import { findResumePoint, hasForeignWrites } from './find-resume-point.ts';
+import { measureInheritedWork } from './inherited-work.ts';
 import { MARK_PAUSE_MS_MAX } from './mark-writer.ts';
 import { toTimeOfDay } from '../../protocol/clock-correction.ts';
 
@@ -63,8 +64,11 @@ export class ArchiveSurvey {
     const run = await findResumePoint(options);
     await this.#term.putEpoch();
 
-    // Compression hides the size of the archived log, so the node's own log has to tell it.
-    progress.resume(catalog, run, run?.base === undefined ? 0 : wal.bytesAfter(run.base.lsn));
+    progress.resume(catalog, run);
+    if (run !== undefined) {
+      // The measurement may read much log, so uploads do not wait for it.
+      void measureInheritedWork(source, run, signal).then((bytes) => progress.noteInherited(run, bytes));
+    }
     this.#isDue = false;
     this.#isContested = catalog.rivalEpochs.length > 0;
     this.#checkedMs = clock.monotonicMs();

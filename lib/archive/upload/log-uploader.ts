@@ -89,7 +89,7 @@ export class LogUploader {
     const { compress = compressAtOnce } = this.#term.archive;
     const object = encoder.finish(await compress(encoder.content));
     await this.#put(object);
-    progress.noteLog(afterLsn, object.lastLsn, encoder.contentBytes);
+    progress.noteLog(afterLsn, object.lastLsn, encoder.replayBytes);
     return true;
   }
 

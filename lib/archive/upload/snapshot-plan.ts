@@ -16,8 +16,8 @@ export interface SnapshotFacts {
   /** True if retention or the upload of the log can't go on without a new snapshot. */
   readonly isRequested: boolean;
   readonly endLsn: number;
-  /** The size of the log after `base`, before compression. */
-  readonly logBytes: number;
+  /** The size of the log after `base`, before compression, and with the values that its renewals leave out. */
+  readonly replayBytes: number;
   readonly tableBytes: number;
   readonly nowMs: number;
   readonly retentionMs: number;
@@ -32,7 +32,7 @@ export function reasonForSnapshot(facts: SnapshotFacts): string | undefined {
   if (facts.isRequested) return 'the archive needs a newer snapshot';
   if (facts.endLsn === base.lsn) return undefined;
   if (previous !== undefined && previous.agoMs < REST_FACTOR * previous.tookMs) return undefined;
-  if (facts.logBytes >= Math.max(LOG_BYTES_MIN, LOG_TO_TABLE_RATIO * facts.tableBytes)) {
+  if (facts.replayBytes >= Math.max(LOG_BYTES_MIN, LOG_TO_TABLE_RATIO * facts.tableBytes)) {
     return 'much was written since the last snapshot';
   }
   const ageMsMax = Math.min(AGE_MS_MAX, facts.retentionMs / SNAPSHOTS_PER_RETENTION);

@@ -61,7 +61,7 @@ export class SnapshotScheduler {
       base: progress.run?.base,
       isRequested: isRequested || log.isBlocked,
       endLsn: source.wal.end.lsn,
-      logBytes: progress.logBytesSinceBase,
+      replayBytes: progress.replayBytes,
       tableBytes: source.store.sizeBytes(),
       nowMs: source.nowMs(),
       retentionMs: archive.retentionMs,

@@ -9,7 +9,7 @@ import type { Batch, DataOperation, RenewOperation } from '../../protocol/operat
 import { putOfRenewal, replaceRenewals } from '../../protocol/renewal.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import type { Value } from '../../protocol/value.ts';
-import { RenewalBacklog } from './renewal-backlog.ts';
+import { ReplayBacklog } from './replay-backlog.ts';
 import type { RenewedValue, RenewedValueChanges, Store } from './store.ts';
 
 interface UnstoredValue extends RenewedValue {
@@ -18,7 +18,8 @@ interface UnstoredValue extends RenewedValue {
 }
 
 export class RenewedValues {
-  readonly backlog = new RenewalBacklog();
+  /** This backlog counts the values that the log's renewals leave out since the last checkpoint. */
+  readonly backlog = new ReplayBacklog();
   readonly #store: Pick<Store, 'renewedValue'>;
   readonly #rowOf: (key: string) => StoredRow | undefined;
   readonly #unstored = new Map<string, UnstoredValue>();

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { spy } from 'sinon';
 import { resolveMoment } from '../../../lib/archive/restore/resolve-moment.ts';
 import { restoreArchive, type RestoreOptions } from '../../../lib/archive/restore/restore-archive.ts';
 import { verifyArchive } from '../../../lib/archive/restore/verify-archive.ts';
@@ -8,6 +9,7 @@ import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 import { KEYED_ROW_FIELDS } from '../../../lib/storage/sqlite/row-columns.ts';
 import { DataDirectory, readCurrent } from '../../../lib/storage/directory/data-directory.ts';
+import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { openReader } from '../../../lib/storage/sqlite/sqlite-connection.ts';
 import { formatOf } from '../../../lib/storage/sqlite/schema.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
@@ -96,6 +98,23 @@ describe('an archive with two epochs and two snapshots', () => {
       log.putLog(33, log.lsn);
       await restore();
       await expectRestored(log.lsn);
+    });
+
+    it('copies a value once, however often the log renews it', async () => {
+      const value = 'v'.repeat(100_000);
+      const renewal = { kind: 'renew', valueBytes: value.length, valueHash: hashOfValue(value) } as const;
+      const keys = ['kept', 'changed', 'deleted'];
+      log.write(keys.map((key) => put(key, value)));
+      for (let expiresAtMs = 1; expiresAtMs <= 20; expiresAtMs += 1) {
+        log.write(keys.map((key) => ({ ...renewal, key, expiresAtMs })));
+      }
+      log.write([put('changed', 'new'), { kind: 'delete', key: 'deleted' }]);
+      log.putLog(33, log.lsn);
+      const apply = spy(SqliteStore.prototype, 'apply');
+      await restore().finally(() => apply.restore());
+      await expectRestored(log.lsn);
+      const payloads = apply.args.flatMap(([batches]) => batches.map(({ payload }) => payload));
+      expect(Buffer.concat(payloads).length).to.be.below(6 * value.length);
     });
 
     it('restores a position inside a frame', async () => {

@@ -1,10 +1,10 @@
-/** Counts the values that the log's renewals leave out since the last checkpoint. A replay writes them too. */
+/** Counts bytes that a replay of the log has to write, until a checkpoint or a snapshot covers their LSN. */
 import { MIB } from '../../base/limits.ts';
 
-/** Renewals are counted in runs of this size, so the count may be too high by one run. */
+/** Bytes are counted in runs of this size, so the count may be too high by one run. */
 const RUN_BYTES = MIB;
 
-export class RenewalBacklog {
+export class ReplayBacklog {
   readonly #runs: { lastLsn: number; bytes: number }[] = [];
   #bytes = 0;
 
@@ -23,7 +23,7 @@ export class RenewalBacklog {
     }
   }
 
-  noteCheckpointed(throughLsn: number): void {
+  forgetThrough(throughLsn: number): void {
     while (this.#runs[0] !== undefined && this.#runs[0].lastLsn <= throughLsn) {
       this.#bytes -= this.#runs.shift()!.bytes;
     }
