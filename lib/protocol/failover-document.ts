@@ -35,7 +35,7 @@ export interface FailoverStatus {
   readonly successorId?: string | undefined;
   /**
    * This is present while the node could not do the work of a primary. The kinds are `disk-hung`, `disk-full`,
-   * `disk-slow` and `no-arbiter`.
+   * `disk-slow`, `table-locked` and `no-arbiter`.
    */
   readonly sickness?: { readonly kind: string; readonly reason: string } | undefined;
   /** The latest record that this node knows, or null if it knows none. */

@@ -122,13 +122,19 @@ export class Committer {
     const throttled = throttle.admit(payloadBytesOf(sources));
     const hasCapacity = table.hasCapacity && checkpointer.hasCapacity;
     const isFree = throttled === undefined && hasCapacity && ackBound?.withdrawal === undefined;
-    return isFree ? undefined : this.#waitForCapacity(throttled);
+    return isFree ? undefined : this.#waitForCapacity(sources, throttled);
   }
 
-  async #waitForCapacity(throttled: Promise<void> | undefined): Promise<void> {
+  async #waitForCapacity(
+    sources: readonly FrameSource[],
+    throttled: Promise<void> | undefined,
+  ): Promise<void> {
+    // Another process may keep its lock for ever, and a client's write that waits would hold up a handover.
+    // A replica's frames can't be refused.
+    const failsIfLocked = sources.every(({ type }) => type === 'operations');
     await throttled;
-    await this.#options.table.waitForCapacity();
-    await this.#options.checkpointer.waitForCapacity();
+    await this.#options.table.waitForCapacity({ failsIfLocked });
+    await this.#options.checkpointer.waitForCapacity({ failsIfLocked });
     const withdrawal = this.#options.ackBound?.withdrawal;
     if (withdrawal !== undefined) await withdrawal;
   }

@@ -291,7 +291,7 @@ export class Engine implements HotReads {
       clock: this.#options.node.environment.clock,
       attempt: async () => {
         if (this.#options.isEnding()) throw new ShiplogError('stopping', 'this node is stopping');
-        await this.table.waitForCapacity(bytesMax);
+        await this.table.waitForCapacity({ bytesMax });
       },
       // Delete old log segments: those that are kept for replicas may be what has filled the disk.
       onDiskFull: () => this.#removeOldLog(),
@@ -336,6 +336,12 @@ export class Engine implements HotReads {
       return Infinity;
     }
   };
+
+  /** True if another process's lock on the table stops writes, or soon will. */
+  get isLockedOut(): boolean {
+    const { foreignLock } = this.store;
+    return foreignLock === 'write' || (foreignLock === 'read' && this.#checkpointer.isHalfFull);
+  }
 
   /** How often a write was refused for want of disk space. */
   get diskFullCount(): number {

@@ -740,7 +740,10 @@ export class GroupCommit {
     } catch (error) {
       if (isDiskFull(error)) this.#warnOfFullDisk(error);
       const isCertain =
-        isDiskFull(error) || isShiplogError(error, 'stopping') || isShiplogError(error, 'outcome-unknown');
+        isDiskFull(error) ||
+        isShiplogError(error, 'overloaded') ||
+        isShiplogError(error, 'stopping') ||
+        isShiplogError(error, 'outcome-unknown');
       const answer = isCertain ? error : unknownOutcome(error);
       for (const waiting of [...group.frames, ...group.dependents]) waiting.reject(answer);
     }

@@ -1,5 +1,6 @@
 /**
- * Notices that this node's disk hangs, is slow or is full. It takes samples, so the write path pays nothing.
+ * Notices that this node's disk hangs, is slow or is full, or that another process has locked the table. It
+ * takes samples, so the write path pays nothing.
  *
  * A commit may also stall because SQLite is busy, and load is no sickness. So a stalled commit only starts a
  * probe, which is a small write to a file of its own, and the probe decides. Time is counted in samples, so
@@ -54,6 +55,7 @@ export class DiskWatch {
   get ailment(): Ailment | undefined {
     if (this.isHung) return 'disk-hung';
     if (this.#isFull) return 'disk-full';
+    if (this.#parts.generation.engine?.isLockedOut === true) return 'table-locked';
     return this.slowShare >= SLOW_SHARE_MIN ? 'disk-slow' : undefined;
   }
 

@@ -6,6 +6,7 @@ export const AILMENTS = {
   'disk-hung': 'its disk hangs',
   'disk-full': 'its disk is full',
   'disk-slow': 'its disk takes half a second or more for a small write',
+  'table-locked': 'another process has locked its table',
   'no-arbiter': "it can't use the arbiter, and writes wait for that",
 } as const;
 

@@ -13,6 +13,7 @@ import {
 } from '../../protocol/check-document.ts';
 import { LastingFailure } from '../../protocol/lasting-failure.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import { FOREIGN_LOCK_REMEDY, FOREIGN_LOCKS } from '../../storage/table/foreign-lock.ts';
 import type { GenerationSlot } from '../generation-slot.ts';
 import type { NodeOptions } from '../node-options.ts';
 
@@ -29,6 +30,7 @@ export interface StateChecksParts {
 export class StateChecks implements CheckSource {
   readonly #parts: StateChecksParts;
   readonly #replication: LastingFailure;
+  readonly #tableLock: LastingFailure;
 
   constructor(parts: StateChecksParts) {
     this.#parts = parts;
@@ -37,6 +39,11 @@ export class StateChecks implements CheckSource {
       clock: parts.node.environment.clock,
       failure: () => (commitsWrites(parts.role.state) ? this.#absentMembers() : this.#lostPrimary()),
     });
+    this.#tableLock = new LastingFailure({
+      name: 'table-lock',
+      clock: parts.node.environment.clock,
+      failure: () => this.#foreignLock(),
+    });
   }
 
   checks(): readonly Check[] {
@@ -44,6 +51,9 @@ export class StateChecks implements CheckSource {
       this.#replication.sample(),
       triedCheck('versions', this.#otherVersions()),
       triedCheck('table', this.#damage()),
+      this.#parts.generation.engine?.isLockedOut === true
+        ? triedCheck('table-lock', this.#foreignLock())
+        : this.#tableLock.sample(),
       triedCheck('salvage', this.#waitingSalvage()),
     ];
   }
@@ -51,6 +61,7 @@ export class StateChecks implements CheckSource {
   /** Call this once a second. */
   sample(): void {
     this.#replication.sample();
+    this.#tableLock.sample();
   }
 
   #absentMembers(): CheckFailure | undefined {
@@ -109,6 +120,11 @@ export class StateChecks implements CheckSource {
       cause: finding.reason ?? 'its table is damaged',
       remedy: 'run shiplog rejoin on this node; if it is the primary, promote a sound replica first',
     };
+  }
+
+  #foreignLock(): CheckFailure | undefined {
+    const lock = this.#parts.generation.engine?.store.foreignLock;
+    return lock && { cause: FOREIGN_LOCKS[lock], remedy: FOREIGN_LOCK_REMEDY };
   }
 
   #waitingSalvage(): CheckFailure | undefined {

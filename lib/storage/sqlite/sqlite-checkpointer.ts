@@ -54,6 +54,7 @@ export class SqliteCheckpointer {
 
   checkpoint(): CheckpointResult {
     let walBytes = 0;
+    let copiedFrames = 0;
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt += 1) {
       const { lsn, chain } = readAppliedState(this.#database);
       const [result] = this.#database.pragma('wal_checkpoint(PASSIVE)') as [
@@ -63,8 +64,9 @@ export class SqliteCheckpointer {
       if (result.busy !== 0) continue;
       assert(result.log >= 0, 'the database has left WAL mode');
       walBytes = result.log * this.#frameBytes;
-      if (result.checkpointed === result.log) return { point: { lsn, chain }, walBytes };
+      copiedFrames = result.checkpointed;
+      if (result.checkpointed === result.log) return { point: { lsn, chain }, walBytes, copiedFrames };
     }
-    return { point: undefined, walBytes };
+    return { point: undefined, walBytes, copiedFrames };
   }
 }

@@ -34,6 +34,8 @@ import { bytesLacking } from '../../env/disk/free-bytes.ts';
 import { makeInPlaceFile } from '../../env/disk/in-place-file.ts';
 import { RealClock } from '../../env/time/real-clock.ts';
 import { PointReader } from './point-reader.ts';
+import { ReaderWatch } from './reader-watch.ts';
+import { FOREIGN_LOCK_REMEDY, type ForeignLock } from '../table/foreign-lock.ts';
 import { receivedRow } from './row-columns.ts';
 import { RowHints } from './row-hints.ts';
 import type {
@@ -173,6 +175,10 @@ export class SqliteStore implements Store {
   readonly #tasks = new Set<StoreThread>();
   /** The threads that write or read a copy of the table, with the path of that copy. */
   readonly #copies = new Map<StoreThread, string>();
+  /** The temporary threads that may have a read transaction on the table. */
+  readonly #longReads = new Set<StoreThread>();
+  readonly #readerWatch = new ReaderWatch();
+  #isWriteLocked = false;
   #applied: AppliedState;
   #rollingDigest: DigestPoint | undefined;
   #prefixSizes: PrefixSizes = new Map();
@@ -213,10 +219,7 @@ export class SqliteStore implements Store {
       reader?.close();
       await writer.close();
       if (isShiplogError(error, 'store-failed')) {
-        // An I/O error may be transient, so do not advise the operator to discard the data.
-        const advice = error.message.includes('SQLITE_IOERR')
-          ? 'look at the disk before you start this node again'
-          : DAMAGE_REMEDY;
+        const advice = adviceAtOpen(error);
         throw new ShiplogError('store-failed', `can't open ${options.path}: ${error.message}; ${advice}`, {
           cause: error,
         });
@@ -252,6 +255,11 @@ export class SqliteStore implements Store {
 
   get applied(): AppliedState {
     return this.#applied;
+  }
+
+  get foreignLock(): ForeignLock | undefined {
+    if (this.#isWriteLocked) return 'write';
+    return this.#readerWatch.hasForeignReader ? 'read' : undefined;
   }
 
   get rollingDigest(): DigestPoint | undefined {
@@ -311,12 +319,14 @@ export class SqliteStore implements Store {
         this.#applyInWriter({ ...request, renewed }),
       );
       this.#reader.noteApplied();
+      this.#isWriteLocked = false;
       this.#applied = next;
       this.#freeBytes = freeBytes;
       this.#lastWrittenBytes = writtenBytes;
       this.#uncheckpointedBytes += writtenBytes;
       this.#rollingDigest = digest === null ? undefined : { lsn: next.lsn, digest };
     } catch (error) {
+      this.#isWriteLocked = isLocked(error);
       throw storeError(error, `can't write to ${this.#path}`);
     } finally {
       this.#isApplying = false;
@@ -383,12 +393,9 @@ export class SqliteStore implements Store {
         return await this.#writer.call('emptyWalOrSync', undefined);
       }
       const checkpointer = await this.#threadForCheckpoint();
-      // The checkpointer thread could not start, perhaps for lack of file descriptors. Use the writer thread
-      // instead.
-      if (checkpointer === undefined) {
-        return await this.#writer.call('emptyWal', { keepsSize: this.#freeBytes < WAL_KEPT_BELOW_BYTES });
-      }
-      const { point, walBytes } = await checkpointer.call('checkpoint', undefined);
+      const result = await checkpointer.call('checkpoint', undefined);
+      this.#readerWatch.noteCheckpoint(result, [...this.#longReads, ...this.#listings]);
+      const { point, walBytes } = result;
       const isQuiet = point?.lsn === this.#applied.lsn;
       if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
       // SQLite's WAL is large or writes have paused, so empty the WAL. That blocks SQLite's writer only
@@ -400,11 +407,12 @@ export class SqliteStore implements Store {
   }
 
   /** A thread costs 16 MiB, so the writer does the checkpoints until one is large enough to hold it up. */
-  async #threadForCheckpoint(): Promise<StoreThread | undefined> {
+  async #threadForCheckpoint(): Promise<StoreThread> {
     const isSmall = this.#uncheckpointedBytes <= SMALL_CHECKPOINT_BYTES;
     this.#uncheckpointedBytes = 0;
     if (isSmall && !this.#lasting.has('checkpointer')) return this.#writer;
-    return this.#lastingThread('checkpointer').catch(() => undefined);
+    // The writer also steps in if the thread can't start, perhaps for lack of file descriptors.
+    return this.#lastingThread('checkpointer').catch(() => this.#writer);
   }
 
   /**
@@ -505,11 +513,12 @@ export class SqliteStore implements Store {
   }
 
   async exportSnapshot(path: string): Promise<SnapshotFile> {
-    const thread = await this.#beginTask('export');
+    const thread = await this.#beginLongRead('export');
     this.#copies.set(thread, path);
     try {
       const exporting = flushingCopy(path, thread.call('exportSnapshot', { path }));
       const { epochs, clusterId, lsn, chain, sizeBytes } = await exporting;
+      this.#longReads.delete(thread);
       const sha256 = this.#digestFile(thread, path);
       // The caller may never await the hash, so avoid an unhandled rejection.
       sha256.catch(() => {});
@@ -602,7 +611,7 @@ export class SqliteStore implements Store {
   }
 
   async *rowsAfter(afterLsn: number): AsyncGenerator<KeyedRow, void> {
-    const thread = await this.#beginTask('rows');
+    const thread = await this.#beginLongRead('rows');
     try {
       await thread.call('pin', undefined);
       for (let afterRowId: number | null = 0; afterRowId !== null;) {
@@ -616,10 +625,11 @@ export class SqliteStore implements Store {
   }
 
   async copyTable(path: string): Promise<TableCopy> {
-    const thread = await this.#beginTask('copy');
+    const thread = await this.#beginLongRead('copy');
     this.#copies.set(thread, path);
     try {
       const { rowCount, ...applied } = await flushingCopy(path, thread.call('copyTable', { path }));
+      this.#longReads.delete(thread);
       return {
         ...stateOf(applied),
         rowCount,
@@ -653,7 +663,7 @@ export class SqliteStore implements Store {
   }
 
   async #inTask<Result>(name: string, run: (thread: StoreThread) => Promise<Result>): Promise<Result> {
-    const thread = await this.#beginTask(name);
+    const thread = await this.#beginLongRead(name);
     try {
       return await run(thread);
     } finally {
@@ -672,6 +682,12 @@ export class SqliteStore implements Store {
     );
     this.#lasting.set(name, started);
     return started;
+  }
+
+  async #beginLongRead(name: string): Promise<StoreThread> {
+    const thread = await this.#beginTask(name);
+    this.#longReads.add(thread);
+    return thread;
   }
 
   async #beginTask(name: string, mode: OpenRequest['mode'] = 'read'): Promise<StoreThread> {
@@ -693,6 +709,7 @@ export class SqliteStore implements Store {
     await thread.close();
     this.#tasks.delete(thread);
     this.#copies.delete(thread);
+    this.#longReads.delete(thread);
   }
 }
 
@@ -755,6 +772,18 @@ function joined(
     },
     next: { clusterId: applied.clusterId, lsn, chain, history },
   };
+}
+
+/** Only the writer thread takes the write lock, so a lock that it waits for in vain is another process's. */
+function isLocked(error: unknown): boolean {
+  return messageOf(error).includes('SQLITE_BUSY');
+}
+
+/** A lock or an I/O error may pass, so neither is a reason to discard the data. */
+function adviceAtOpen(error: ShiplogError): string {
+  if (isLocked(error)) return `another process has locked the file: ${FOREIGN_LOCK_REMEDY}`;
+  if (error.message.includes('SQLITE_IOERR')) return 'look at the disk before you start this node again';
+  return DAMAGE_REMEDY;
 }
 
 /**

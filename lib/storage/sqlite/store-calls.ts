@@ -172,6 +172,8 @@ export interface CheckpointResult {
    */
   readonly point: LogPoint | undefined;
   readonly walBytes: number;
+  /** How many frames of SQLite's WAL are in the database file by now. */
+  readonly copiedFrames: number;
 }
 
 export interface ExportResult extends AppliedRecord {

@@ -11,6 +11,7 @@ import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Backlog } from '../write-throttle.ts';
+import { FOREIGN_LOCK_REMEDY, FOREIGN_LOCKS, refuseIfLocked } from './foreign-lock.ts';
 import { StepTimer } from './step-timer.ts';
 import type { Store } from './store.ts';
 
@@ -53,6 +54,7 @@ export class Checkpointer implements Backlog {
   #running: Promise<void> | undefined;
   #isStopped = false;
   readonly #diskFullWarning: LogOnce;
+  readonly #readerWarning: LogOnce;
   /**
    * True while a long read, such as a table copy, blocks checkpoints and the disk has space to spare. The log
    * may then grow beyond its normal size limit, so that writes can continue.
@@ -69,6 +71,7 @@ export class Checkpointer implements Backlog {
   constructor(options: CheckpointerOptions) {
     this.#options = options;
     this.#diskFullWarning = new LogOnce(options.logger, 'no disk space for a checkpoint; trying again');
+    this.#readerWarning = new LogOnce(options.logger, 'this node can not checkpoint; trying again');
     this.#stepTimer = new StepTimer(options.clock);
     this.#checkpointedLsn = options.checkpointedLsn;
     this.#schedule(options.intervalMs);
@@ -94,11 +97,13 @@ export class Checkpointer implements Backlog {
    * much a restart must replay.
    * @throws ShiplogError `disk-full` if a checkpoint runs out of space.
    * @throws ShiplogError `stopping` if the node is stopping.
+   * @throws ShiplogError `overloaded` if `failsIfLocked` is set, and another process has locked the table.
    */
-  async waitForCapacity(): Promise<void> {
+  async waitForCapacity({ failsIfLocked = false } = {}): Promise<void> {
     while (!this.hasCapacity) {
       if (this.#isStopped) throw new ShiplogError('stopping', 'this node is stopping; ask another one');
       this.request();
+      if (failsIfLocked) refuseIfLocked(this.#options.store.foreignLock);
       const earlierRefusal = this.#lastRefusal;
       await this.#progress.next();
       if (this.#lastRefusal !== undefined && this.#lastRefusal !== earlierRefusal) throw this.#lastRefusal;
@@ -112,6 +117,11 @@ export class Checkpointer implements Backlog {
   get headroomBytes(): number {
     const bytesMax = this.#isHeldUp ? LIMITS.uncheckpointedBytesDuringCopyMax : LIMITS.uncheckpointedBytesMax;
     return bytesMax - this.#options.uncheckpointedBytes();
+  }
+
+  /** True if the log since the last checkpoint is more than halfway to its current size limit. */
+  get isHalfFull(): boolean {
+    return this.headroomBytes < this.#options.uncheckpointedBytes();
   }
 
   get stepMs(): number {
@@ -147,7 +157,17 @@ export class Checkpointer implements Backlog {
     // Wake the waiting commits only if the checkpoint made progress or the log has room again. Otherwise each
     // woken commit would request another checkpoint at once, in a busy loop.
     if (isFurther || this.hasCapacity) this.#progress.fire();
+    this.#noteForeignReader();
     this.#schedule(point === undefined ? RETRY_MS : this.#options.intervalMs);
+  }
+
+  /** Logs a reader in another process, and wakes the waiting commits once, so that they can give up. */
+  #noteForeignReader(): void {
+    if (this.#options.store.foreignLock !== 'read') return this.#readerWarning.end();
+    // The reader may stay for hours. Counted as one slow checkpoint, it would throttle writes ever more.
+    this.#stepTimer.finish(0);
+    if (this.#readerWarning.reason === undefined) this.#progress.fire();
+    this.#readerWarning.note(FOREIGN_LOCKS.read, { whatToDo: FOREIGN_LOCK_REMEDY });
   }
 
   /**

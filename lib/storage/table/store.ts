@@ -14,6 +14,7 @@ import type { KeyBounds, KeyDetail } from '../../protocol/key-range.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { KeyedRow, StoredRow } from '../../protocol/row.ts';
 import type { Value } from '../../protocol/value.ts';
+import type { ForeignLock } from './foreign-lock.ts';
 import type { UsageSlice, UsageSliceRequest } from './usage-slice.ts';
 
 /** The metadata that the store updates in the same transaction as the rows. */
@@ -206,6 +207,12 @@ export interface Store {
    * checkpoint.
    */
   checkpoint(isUnderLoad?: () => boolean): Promise<LogPoint | undefined>;
+
+  /**
+   * The lock of another process that has blocked the last `apply` or the last checkpoints. The store's own
+   * reads never count. An `apply` that has failed on the write lock may be repeated.
+   */
+  readonly foreignLock?: ForeignLock | undefined;
 
   /**
    * Writes a consistent copy of the table to `path`, which must not exist. The copy includes at least

@@ -17,7 +17,8 @@ import type { OperationCursor } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { Watermark } from '../../base/async/watermark.ts';
-import type { Clock, Timer } from '../../env/time/clock.ts';
+import { type Clock, type Timer, sleep } from '../../env/time/clock.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import { BUFFER_BYTES, UNKNOWN_COST, planApplying } from './apply-plan.ts';
@@ -25,6 +26,7 @@ import type { ClusterTime } from './cluster-time.ts';
 import { hashOfKey } from './key-hash.ts';
 import { PendingRows } from './pending-rows.ts';
 import { RowCache } from './row-cache.ts';
+import { FOREIGN_LOCK_REMEDY, FOREIGN_LOCKS, refuseIfLocked } from './foreign-lock.ts';
 import { StepTimer } from './step-timer.ts';
 import type { Backlog } from '../write-throttle.ts';
 import type { DueKey, Store, TableDigest } from './store.ts';
@@ -77,6 +79,8 @@ const REST_MS_MAX = 2_000;
  * the table checksums that they take after each transaction.
  */
 const COMMON_END_MS = 1_000;
+
+const LOCK_RETRY_MS = 200;
 
 export class VisibleTable implements Backlog {
   readonly visible: Watermark;
@@ -166,6 +170,7 @@ export class VisibleTable implements Backlog {
   }
 
   get stepMs(): number {
+    if (this.#options.store.foreignLock === 'write') return 0;
     const isApplying = !this.#isStopped && this.#failure === undefined && this.#fullDisk === undefined;
     return isApplying ? this.#transactionTimer.estimateMs : 0;
   }
@@ -352,12 +357,17 @@ export class VisibleTable implements Backlog {
   /**
    * Applies backpressure: resolves when at most `bytesMax` of payload are waiting for the store.
    * @throws ShiplogError `disk-full`, `stopping`, or the error with which the store has failed.
+   * @throws ShiplogError `overloaded` if `failsIfLocked` is set, and another process holds the write lock.
    */
-  async waitForCapacity(bytesMax = this.#plan.backlogBytesMax): Promise<void> {
+  async waitForCapacity({
+    bytesMax = this.#plan.backlogBytesMax,
+    failsIfLocked = false,
+  } = {}): Promise<void> {
     while (this.#unappliedBytes > bytesMax) {
       if (this.#failure !== undefined) throw this.#failure;
       if (this.#isStopped) throw new ShiplogError('stopping', 'this node is stopping; ask another one');
       this.#throwIfFull();
+      if (failsIfLocked) this.#throwIfLocked();
       await this.#progress.next();
     }
   }
@@ -372,7 +382,7 @@ export class VisibleTable implements Backlog {
   /**
    * Resolves once SQLite has applied the log up to `lsn`. Unlike `appliedThrough`, it fails on a full disk
    * instead of waiting for space.
-   * @throws ShiplogError `disk-full`.
+   * @throws ShiplogError `disk-full`, or `overloaded` if another process holds the write lock.
    */
   async appliedOrFull(lsn: number, signal: AbortSignal): Promise<void> {
     const abandoned = new AbortController();
@@ -381,11 +391,16 @@ export class VisibleTable implements Backlog {
     try {
       while (this.applied.lsn < lsn) {
         this.#throwIfFull();
+        this.#throwIfLocked();
         await Promise.race([reached, this.#progress.next()]);
       }
     } finally {
       abandoned.abort();
     }
+  }
+
+  #throwIfLocked(): void {
+    if (this.#options.store.foreignLock === 'write') refuseIfLocked('write');
   }
 
   #throwIfFull(): void {
@@ -534,7 +549,7 @@ export class VisibleTable implements Backlog {
     await this.#beginDigests();
     while (this.#isDue && !this.#isStopped) {
       this.#isDelayOver = false;
-      const batches = await this.#apply(this.#closeBuffers());
+      const batches = await this.#applyOnceUnlocked(this.#closeBuffers());
       if (batches === undefined) break;
       this.#release(batches);
       this.#progress.fire();
@@ -608,6 +623,23 @@ export class VisibleTable implements Backlog {
         amplification: (this.#options.store.lastWrittenBytes ?? 0) / bytes,
       };
     }
+  }
+
+  /** Calls `#apply` until no other process holds the write lock, or the table is stopped. */
+  async #applyOnceUnlocked(buffers: readonly PendingRows[]): Promise<readonly Batch[] | undefined> {
+    const { clock, store, logger } = this.#options;
+    const warning = new LogOnce(logger, 'this node can not apply its log; trying again');
+    do {
+      try {
+        return await this.#apply(buffers);
+      } catch (error) {
+        if (store.foreignLock !== 'write') throw error;
+      }
+      warning.note(FOREIGN_LOCKS.write, { whatToDo: FOREIGN_LOCK_REMEDY });
+      this.#progress.fire();
+      await sleep(clock, LOCK_RETRY_MS, this.#stopping.signal).catch(() => {});
+    } while (!this.#isStopped);
+    return undefined;
   }
 
   /**

@@ -279,6 +279,64 @@ describe('SqliteStore', () => {
     reader.close();
   });
 
+  describe('beside another connection', () => {
+    let store: SqliteStore;
+    let other: SqliteDatabase.Database;
+
+    beforeEach(async () => {
+      createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
+      store = await openStore();
+      await store.checkpoint();
+      await store.apply([log.beginEpoch(1), log.write(put('a', '1'))]);
+      other = new SqliteDatabase(path);
+    });
+
+    afterEach(() => other.close());
+
+    async function lockAfterCheckpoints(): Promise<string | undefined> {
+      for (const index of range(10)) {
+        await store.apply([log.write(put('a', `${index}`))]);
+        await store.checkpoint();
+      }
+      return store.foreignLock;
+    }
+
+    it('blames that reader for blocked checkpoints, even while a finished copy is open', async () => {
+      const copy = await store.copyTable(join(directory, 'copy.sqlite'));
+      other.exec('BEGIN; SELECT count(*) FROM kv');
+      expect(await lockAfterCheckpoints()).to.equal('read');
+      other.exec('ROLLBACK');
+      await store.checkpoint();
+      expect(store.foreignLock).to.equal(undefined);
+      await copy.close();
+    });
+
+    it('blames nobody while a read of its own may be the cause', async () => {
+      const rows = store.rowsAfter(0);
+      await rows.next();
+      expect(await lockAfterCheckpoints()).to.equal(undefined);
+      other.exec('BEGIN; SELECT count(*) FROM kv');
+      await rows.return();
+      expect(await lockAfterCheckpoints()).to.equal('read');
+    });
+
+    it('reports its write lock, and applies the same batch afterwards (slow)', async () => {
+      const batch = log.write(put('a', '2'));
+      other.exec('BEGIN IMMEDIATE');
+      await rejectionOf(store.apply([batch]));
+      expect(store.foreignLock).to.equal('write');
+      other.exec('ROLLBACK');
+      await store.apply([batch]);
+      expect([store.foreignLock, store.get('a')?.value]).to.deep.equal([undefined, '2']);
+    });
+
+    it('does not call the database damaged if it is locked at a start (slow)', async () => {
+      await store.close();
+      other.exec('PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE');
+      expect(String(await rejectionOf(openStore()))).to.include('another process');
+    });
+  });
+
   it('keeps the WAL file bounded though the writer never pauses (slow)', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const store = await openStore();
