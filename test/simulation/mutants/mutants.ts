@@ -127,7 +127,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B6',
     story: 'the disk forgets names: syncs of directories are not carried out',
     environment: { diskFault: (call) => (call.name === 'syncDirectory' ? { kind: 'lie' } : undefined) },
-    caughtAt: 6,
+    caughtAt: 10,
   },
   {
     name: 'small-files-not-synced-by-name',
@@ -148,7 +148,7 @@ export const MUTANTS: readonly Mutant[] = [
         ['promote-when-dead', 3],
       ],
     },
-    caughtAt: 89,
+    caughtAt: 137,
   },
   {
     name: 'segment-names-not-synced',
@@ -233,7 +233,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: FLIPPED_BITS,
-    caughtAt: 175,
+    caughtAt: 182,
   },
   {
     name: 'rows-do-not-come-with-their-position',
@@ -416,7 +416,7 @@ export const MUTANTS: readonly Mutant[] = [
       actions: [['force', 1]],
     },
     mayNeverRest: true,
-    caughtAt: 2,
+    caughtAt: 3,
   },
   {
     name: 'promised-replicas-go-on-following',
@@ -477,7 +477,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: '  if (!continues && !isAtEnd && firstLsn < 0) {\n',
       },
     ],
-    caughtAt: 59,
+    caughtAt: 77,
   },
   {
     name: 'nothing-set-aside',
@@ -634,7 +634,7 @@ export const MUTANTS: readonly Mutant[] = [
       { file: 'storage/wal/wal.ts', from: '  if (chain !== header.chain) {', to: '  if (chain < 0) {' },
     ],
     plan: FLIPPED_BITS,
-    caughtAt: 5,
+    caughtAt: 7,
   },
   {
     name: 'old-confirmation-counts',
