@@ -156,8 +156,6 @@ export const LIMITS = {
    */
   uncheckpointedBytesDuringCopyMax: 1024 * MIB,
   segmentBytes: 64 * MIB,
-  /** For this long after its start, a node does not write an existing cluster's first renewal. */
-  firstRenewalDelayMs: 10 * 60_000,
   segmentBytesMin: 64 * KIB,
   /** The size of the in-memory cache of the newest log frames. All followers that are caught up share it. */
   tailBytesMax: 8 * MIB,

@@ -93,6 +93,7 @@ export async function createProgram(
       failover: async () => (await import('./commands/failover.ts')).addFailoverCommand(program, context),
       rejoin: async () => (await import('./commands/rejoin.ts')).addRejoinCommand(program, context),
       forget: async () => (await import('./commands/forget.ts')).addForgetCommand(program, context),
+      upgrade: async () => (await import('./commands/upgrade.ts')).addUpgradeCommand(program, context),
       salvage: async () => (await import('./commands/salvage.ts')).addSalvageCommand(program, context),
       snapshot: async () => (await import('./commands/snapshot.ts')).addSnapshotCommand(program, context),
       verify: async () => (await import('./commands/verify.ts')).addVerifyCommand(program, context),

@@ -1,9 +1,13 @@
-/** Executes an operator's commands: promote, forget, rejoin, and those of automatic failover. */
+/** Executes an operator's commands: promote, forget, rejoin, upgrade, and those of automatic failover. */
 import { EventEmitter, on } from 'node:events';
 
 import { ShiplogError } from '../base/errors.ts';
+import { type Writes, executeBatch } from '../data/write-api.ts';
+import { randomId } from '../env/random.ts';
 import type { FailoverPauseOutcome } from '../protocol/failover-document.ts';
+import { upgradeRequest } from '../protocol/format-gate.ts';
 import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
+import { NEWEST_WRITE_KIND } from '../protocol/write-level.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { Promotion } from '../cluster/failover/promotion.ts';
 import type { Member, MemberList } from '../cluster/membership/member-list.ts';
@@ -13,6 +17,12 @@ import type { NodeOptions } from './node-options.ts';
 
 /** `forget` waits at most this long for the primary to drop a holder that has just stopped. */
 const DROP_TIMEOUT_MS = 1_000;
+
+/** A batch needs an operation. This one deletes a key only if that key is absent. */
+const NO_CHANGE = {
+  operation: { kind: 'delete', key: '.shiplog/upgrade' },
+  condition: { ifNoneMatch: '*' },
+} as const;
 
 export interface AdminServiceParts extends Pick<
   ClusterParts,
@@ -31,6 +41,7 @@ export interface AdminServiceParts extends Pick<
   readonly node: Pick<NodeOptions, 'environment' | 'logger'>;
   readonly directory: Pick<DataDirectory, 'identity'>;
   readonly members: Pick<MemberList, 'all'>;
+  readonly writes: Pick<Writes, 'execute'>;
 }
 
 export class AdminService implements AdminApi {
@@ -117,6 +128,16 @@ export class AdminService implements AdminApi {
       throw new ShiplogError('bad-request', 'this node has no arbiter, so there is no automatic failover');
     }
     return arbitration.setPaused(isPaused);
+  }
+
+  async finishUpgrade(): Promise<void> {
+    const { node, role, generation, writes } = this.#parts;
+    if (role.state !== 'primary' || generation.downstream === undefined) {
+      throw new ShiplogError('not-primary', 'only the primary can finish an upgrade');
+    }
+    generation.downstream.knownWrites.admit(NEWEST_WRITE_KIND);
+    const request = upgradeRequest(randomId(node.environment.random));
+    await executeBatch(writes, [NO_CHANGE], {}, { request, awaitsSync: true });
   }
 
   async resign(): Promise<void> {

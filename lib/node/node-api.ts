@@ -74,6 +74,12 @@ export interface AdminApi {
    */
   setFailoverPaused(isPaused: boolean): Promise<FailoverPauseOutcome>;
   /**
+   * Begins all stored formats of this release, for good. Only the primary can do this.
+   * @throws ShiplogError `not-primary`; `outdated-member` if a member or a connected follower is older; the
+   * errors of a write.
+   */
+  finishUpgrade(): Promise<void>;
+  /**
    * Asks the best replica to become the primary by a switchover. Call it before a primary begins to stop.
    * It resolves within a few seconds, also if no replica has taken over, and never rejects. It does nothing
    * on a replica, on a node without an arbiter, or while automatic failover is paused.

@@ -18,6 +18,8 @@ import { sleep } from '../env/time/clock.ts';
 import type { CheckSource } from '../protocol/check-document.ts';
 import type { TableFinding } from '../protocol/digest-point.ts';
 import { EpochHistory } from '../protocol/epoch-history.ts';
+import { judgeFormats } from '../protocol/format-gate.ts';
+import type { FormatsStatus } from '../protocol/formats-document.ts';
 import { POSITION_ZERO, epochTagOf, formatPosition } from '../protocol/position.ts';
 import type {
   DiskStatus,
@@ -178,6 +180,7 @@ export class NodeReport {
       failover: this.#options.arbitration?.status() ?? null,
       archive: this.role === 'primary' ? this.#withFoundingWarning(archiving?.status() ?? null) : null,
       checks: this.#options.checkSources().flatMap((source) => source?.checks() ?? []),
+      formats: this.#formats(),
       quotas: generation.current?.quotas.status() ?? [],
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
       salvage: this.#options.salvage.pending,
@@ -208,6 +211,15 @@ export class NodeReport {
       },
     );
     await Promise.race([asking, sleep(clock, DISK_WAIT_MS)]);
+  }
+
+  #formats(): FormatsStatus {
+    const { engine, downstream } = this.#options.generation;
+    if (engine === undefined) return { allowed: [], waiting: [], olderNodes: [] };
+    return {
+      ...judgeFormats(engine.history, engine.table.writeLevel),
+      olderNodes: downstream?.olderNodes ?? [],
+    };
   }
 
   #diskStatus(): DiskStatus {

@@ -176,7 +176,13 @@ export class Node implements NodeApi {
       snapshots: this.#snapshots,
       routing: this.#data.routing,
     });
-    this.admin = new AdminService({ ...this.#cluster, node: options, directory, members });
+    this.admin = new AdminService({
+      ...this.#cluster,
+      node: options,
+      directory,
+      members,
+      writes: this.#data.writes,
+    });
     this.#recovery = new Recovery({
       time: this.#cluster.time,
       node: options,

@@ -30,7 +30,7 @@ import { Archiving } from './archiving.ts';
 import type { NodeOptions } from './node-options.ts';
 import { Renewer } from '../write/renewer.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
-import { LIMITS } from '../base/limits.ts';
+import { judgeFormats } from '../protocol/format-gate.ts';
 
 export interface OpenGenerationOptions {
   readonly node: NodeOptions;
@@ -194,20 +194,13 @@ export class OpenGeneration {
     if (this.#downstream?.isClosed === true) this.#downstream = this.#newDownstream();
   }
 
-  /**
-   * The first renewal shuts older followers out, and no client has asked for that. A follower that is no
-   * member is known only while it is connected. So in an existing cluster, it gets time to reconnect.
-   */
+  /** The first renewal shuts older followers out, and no client has asked for that. So it needs a permission. */
   #newRenewer(): Renewer {
-    const { clock } = this.#options.node.environment;
     const { wal, table } = this.engine;
-    const isNewCluster = wal.end.lsn <= 1;
-    const readersKnownAtMs = clock.monotonicMs() + (isNewCluster ? 0 : LIMITS.firstRenewalDelayMs);
     const admitRenewal = (): boolean => {
       if (table.writeLevel >= WRITE_KINDS.renewals.level) return true;
-      return (
-        clock.monotonicMs() >= readersKnownAtMs && this.downstream?.knownWrites.tryAdmit('renewals') === true
-      );
+      const { allowed } = judgeFormats(wal.history, table.writeLevel);
+      return allowed.includes('renewals') && this.downstream?.knownWrites.tryAdmit('renewals') === true;
     };
     return new Renewer({ wal, table, admitRenewal });
   }

@@ -19,6 +19,7 @@ import type { RoleEvent } from '../cluster/role-machine.ts';
 import type { Role } from '../cluster/role.ts';
 import { randomId } from '../env/random.ts';
 import { EpochHistory } from '../protocol/epoch-history.ts';
+import { markedWithOwnLevel } from '../protocol/format-gate.ts';
 import { isLoopback } from '../protocol/node-url.ts';
 import { OWN_WRITE_LEVEL } from '../protocol/write-level.ts';
 import { DAMAGE_REMEDY } from '../storage/damage-remedy.ts';
@@ -373,7 +374,10 @@ export class Recovery {
     const { failed } = role;
     const { wal, table } = engine!;
     const number = directory.current!.firstEpochNumber ?? (wal.history.current?.number ?? 0) + 1;
-    await epochs.commitEpochBegin('first', { number, id: randomId(node.environment.random) }, 0);
+    const id = randomId(node.environment.random);
+    // A new cluster may use all formats of this release. A restored one keeps those of its backup.
+    const isNew = wal.history.current === undefined;
+    await epochs.commitEpochBegin('first', { number, id: isNew ? markedWithOwnLevel(id) : id }, 0);
     // Wait until SQLite has applied the log record that begins the epoch. Snapshots are copies of the SQLite
     // database, so one taken earlier would not include this epoch.
     await Promise.race([table.appliedThrough(wal.end.lsn), failed]);

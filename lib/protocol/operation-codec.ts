@@ -8,6 +8,7 @@ import { assert, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { isZero, readU64, writeU64 } from '../base/integers.ts';
 import { isText } from '../base/utf8.ts';
+import { markedLevelOf } from './format-gate.ts';
 import type {
   IdempotencyOperation,
   Batch,
@@ -442,9 +443,17 @@ export class OperationCursor {
    * The lowest version of the log format that includes this operation. `write-level.ts` lists the versions.
    */
   get writeLevel(): number {
-    if (this.isIdempotencyRecord) return WRITE_KINDS.answers.level;
+    if (this.isIdempotencyRecord) return Math.max(WRITE_KINDS.answers.level, this.upgradeLevel ?? 0);
     if (this.isBinary) return WRITE_KINDS.binary.level;
     return (this.flags & FLAG_EXPIRY) === 0 ? FIRST_WRITE_LEVEL : WRITE_KINDS.expiry.level;
+  }
+
+  /** The write level that an upgrade record begins (see format-gate.ts), or undefined for other operations. */
+  get upgradeLevel(): number | undefined {
+    const { keyStart, valueStart } = this;
+    return this.isIdempotencyRecord && isZero(this.#bytes, valueStart, valueStart + FINGERPRINT_BYTES)
+      ? markedLevelOf(this.#bytes.toString('hex', keyStart, valueStart))
+      : undefined;
   }
 
   /**

@@ -3,6 +3,7 @@ import type { ArchiveStatus } from './archive-document.ts';
 import type { Check } from './check-document.ts';
 import type { EpochHistory, EpochRef } from './epoch-history.ts';
 import type { FailoverStatus } from './failover-document.ts';
+import type { FormatsStatus } from './formats-document.ts';
 import type { QuotaStatus } from './quota.ts';
 
 export type NodeRole = 'primary' | 'replica';
@@ -68,6 +69,8 @@ export interface NodeStatus {
   readonly archive: ArchiveStatus | null;
   /** This node's own checks. A check that does not apply to the node is left out. */
   readonly checks: readonly Check[];
+  /** The stored formats that the cluster may begin. Releases up to 0.30 omit them. */
+  readonly formats?: FormatsStatus | undefined;
   /** The quotas in this node's token file. A limited token sees only its own. */
   readonly quotas: readonly QuotaStatus[];
   /** Whether the table is damaged, meaning that its rows differ from what was written to the log. */

@@ -38,6 +38,9 @@ export type WriteKind = keyof typeof WRITE_KINDS;
  */
 export const FIRST_WRITE_LEVEL = 1;
 export const OWN_WRITE_LEVEL: number = Math.max(...Object.values(WRITE_KINDS).map(({ level }) => level));
+export const NEWEST_WRITE_KIND = (Object.keys(WRITE_KINDS) as WriteKind[]).find(
+  (kind) => WRITE_KINDS[kind].level === OWN_WRITE_LEVEL,
+)!;
 
 /**
  * Names the features that a node at level `known` lacks, compared with level `needed`.

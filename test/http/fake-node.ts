@@ -424,6 +424,10 @@ export class FakeNode implements NodeApi {
     return Promise.reject(new ShiplogError('bad-request', 'this node needs no rejoin'));
   }
 
+  finishUpgrade(): Promise<void> {
+    return Promise.resolve();
+  }
+
   setFailoverPaused(_isPaused: boolean): Promise<FailoverPauseOutcome> {
     return Promise.reject(new ShiplogError('bad-request', 'this node has no arbiter'));
   }

@@ -1,4 +1,3 @@
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
@@ -31,16 +30,18 @@ describe(`a pair of ${RELEASE.version} with an arbiter`, () => {
   });
   after(() => cluster?.dispose());
 
-  it('upgrades, goes back and upgrades again under writes, and has no way back after a renewal', async () => {
+  it('upgrades, goes back and upgrades again under writes, and has no way back once finished', async () => {
     await underWrites(async () => {
       await install(LAUNCHER);
       await untilStreamedEarly();
-      // So soon after the upgrade, a touch still logs its value.
+      // Until the upgrade is finished, a touch still logs its value.
       await touchSession();
       await install(previous);
-      await install(launcherWithoutRenewalDelay(cluster.directory));
+      await install(LAUNCHER);
       await untilStreamedEarly();
     });
+    const finishes = await Promise.all(nodes.map((node) => node.request('POST', '/admin/upgrade/finish')));
+    expect(finishes.filter(({ status }) => status === 200)).to.have.length(1);
     await touchSession();
 
     for (const node of nodes) expect(await node.stop()).to.equal(0);
@@ -110,16 +111,3 @@ describe(`a pair of ${RELEASE.version} with an arbiter`, () => {
     expect((await nodes[0].request('POST', '/touch/session?ttl=1h&ack=all')).status).to.equal(200);
   }
 });
-
-/** Writes a launcher for this checkout whose node does not wait minutes before a cluster's first renewal. */
-function launcherWithoutRenewalDelay(directory: string): string {
-  const limits = import.meta.resolve('../../lib/base/limits.ts');
-  const preload = join(directory, 'no-renewal-delay.mjs');
-  writeFileSync(preload, `import { LIMITS } from '${limits}';\nLIMITS.firstRenewalDelayMs = 0;\n`);
-  const program = join(import.meta.dirname, '../../bin/shiplog');
-  const launcher = join(directory, 'shiplog');
-  writeFileSync(launcher, `#!/bin/sh\nNODE_OPTIONS='--import="${preload}"' exec '${program}' "$@"\n`, {
-    mode: 0o755,
-  });
-  return launcher;
-}

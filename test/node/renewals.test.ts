@@ -134,16 +134,13 @@ describe('a touch of a large value', () => {
     expect(JSON.stringify(b.node.report.status())).to.include('renewals without their values');
   });
 
-  it('gives unknown followers time to reconnect before the first renewal', async () => {
-    cluster = new MemoryCluster();
-    const a = cluster.machine('a');
-    await a.start();
-    await write(a, put('k', LARGE));
-    await a.stop();
-    await a.start();
-    expect(await kindsOf(a, TOUCH)).to.equal('put');
-    await cluster.clock.advance(LIMITS.firstRenewalDelayMs);
-    expect(await kindsOf(a, TOUCH)).to.equal('renew');
+  it('leaves the value out in a new cluster whose founder was replaced before the first touch', async () => {
+    const pair = await start();
+    await pair.promote();
+    await pair.primary.stop();
+    await pair.primary.start();
+    await write(pair.primary, put('k', LARGE));
+    expect(await kindsOf(pair.primary, TOUCH)).to.equal('renew');
   });
 
   it('shows its value in watch and history after an overwrite, on a node that never had the put', async () => {

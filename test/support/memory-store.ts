@@ -10,6 +10,7 @@ import type { IdempotencyRecord } from '../../lib/protocol/idempotency-record.ts
 import type { Batch } from '../../lib/protocol/operation.ts';
 import { operationsOf } from '../../lib/protocol/operation-codec.ts';
 import { type KeyedRow, type StoredRow, digestOfRow, rowOf } from '../../lib/protocol/row.ts';
+import { markedLevelOf } from '../../lib/protocol/format-gate.ts';
 import { FIRST_WRITE_LEVEL, WRITE_KINDS } from '../../lib/protocol/write-level.ts';
 import { type ValueDocument, isBinary, valueDocumentOf, valueInDocument } from '../../lib/protocol/value.ts';
 import { type Clock, nextTurn } from '../../lib/env/time/clock.ts';
@@ -380,7 +381,7 @@ export class MemoryStore implements Store {
   async copyTable(path: string): Promise<TableCopy> {
     this.#assertOpen();
     assert(!(await this.#options.disk.exists(path)), `${path} exists already`);
-    const { applied, rows } = this.#newest;
+    const { applied, rows, writeLevel } = this.#newest;
     await nextTurn(this.#options.clock);
     this.#assertOpen();
     const open = (): void => this.#assertOpen();
@@ -388,6 +389,7 @@ export class MemoryStore implements Store {
     return {
       ...applied,
       rowCount: rows.size,
+      writeLevel,
       rows: async function* (prefix) {
         for (const [key, row] of inOrder) {
           open();
@@ -460,6 +462,9 @@ export class MemoryStore implements Store {
             outcome: operation.outcome,
           });
           writeLevel = Math.max(writeLevel, WRITE_KINDS.answers.level);
+          if (/^0+$/.test(operation.fingerprint)) {
+            writeLevel = Math.max(writeLevel, markedLevelOf(operation.requestId));
+          }
         }
         if (operation.kind === 'epoch-begin') {
           assert(

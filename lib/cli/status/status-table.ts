@@ -8,6 +8,7 @@ import { remarksOnArchive } from './archive-remarks.ts';
 import { expectsFailover, remarksOnFailover } from './failover-remarks.ts';
 import { type NodeAnswer, lacksAccess, waitsForCluster } from './status-survey.ts';
 import { readableDuration } from '../../base/readable-units.ts';
+import { remarksOnUpgrade } from './upgrade-state.ts';
 
 export const STATUS_HEADING: readonly string[] = [
   'node',
@@ -61,6 +62,7 @@ export function remarksOn(answers: readonly NodeAnswer[], isWhole: boolean): rea
     ...answers.flatMap(({ url, status }) => (status === null ? [] : remarksOf(url, status))),
     ...remarksOnOutsiders(answers),
     ...remarksOnVersions(answers),
+    ...remarksOnUpgrade(answers),
     ...remarksOnFailover(answers),
     ...remarksOnArchive(answers),
     ...remarksOnPrimaries(answers, isWhole),

@@ -314,6 +314,14 @@ export class ShiplogClient {
     return this.#changeFailover('/admin/failover/resume');
   }
 
+  /**
+   * Begins all stored formats of the primary's release, which ends the way back. Only the primary accepts this.
+   * @throws the same errors as `set`.
+   */
+  async finishUpgrade(): Promise<void> {
+    await this.#command('/admin/upgrade/finish', this.#timeoutMs);
+  }
+
   async #changeFailover(target: string): Promise<FailoverPauseOutcome> {
     const call = { ...calls.document<FailoverPauseOutcome>(target), method: 'POST', isWrite: true } as const;
     const outcome = await this.#run(call, this.#timeoutMs, 'it may have been carried out; run it again');

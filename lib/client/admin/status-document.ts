@@ -1,6 +1,7 @@
 import type { ArchiveStatus } from '../../protocol/archive-document.ts';
 import type { Check } from '../../protocol/check-document.ts';
 import type { FailoverStatus } from '../../protocol/failover-document.ts';
+import type { FormatsStatus } from '../../protocol/formats-document.ts';
 import type { QuotaStatus } from '../../protocol/quota.ts';
 
 /**
@@ -79,6 +80,8 @@ export interface StatusDocument {
   readonly archive?: ArchiveStatus | null;
   /** The node's own checks. Earlier releases omit them, and a token with prefixes does not get them. */
   readonly checks?: readonly Check[];
+  /** The stored formats that the cluster may begin. Releases up to 0.30 omit them. */
+  readonly formats?: FormatsStatus | undefined;
   /** The quotas of tokens. Nodes before version 0.24 omit them. */
   readonly quotas?: readonly QuotaStatus[];
   readonly table: {

@@ -13,6 +13,7 @@
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
+import { FIRST_WRITE_LEVEL, OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
 import { KnownWrites } from '../membership/known-writes.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import { Membership, type MembershipOptions } from '../membership/membership.ts';
@@ -100,6 +101,14 @@ export class Downstream {
     this.#clock = options.clock;
     this.#onSweep = options.onSweep;
     this.#scheduleSweep();
+  }
+
+  /** The names of the members and followers, connected or not, whose write level is below this node's. */
+  get olderNodes(): readonly string[] {
+    const names = [...this.membership.readers, ...this.followers.all]
+      .filter(({ writeLevel = FIRST_WRITE_LEVEL }) => writeLevel < OWN_WRITE_LEVEL)
+      .map(({ name }) => name);
+    return [...new Set([...names, ...this.sender.outdatedFollowers.names])];
   }
 
   get isClosed(): boolean {

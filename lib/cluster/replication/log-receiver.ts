@@ -43,7 +43,7 @@ export interface LogReceiverOptions extends StreamSessionOptions {
    * lasted for seconds.
    */
   readonly onRefused: (error: ShiplogError) => void;
-  /** Is called after the receiver has stopped because it could not store frames, or an assertion failed. */
+  /** Is called after the receiver has stopped because it could not read or store frames, or an assertion failed. */
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -223,6 +223,10 @@ export class LogReceiver {
         if (this.#stopping.signal.aborted) return;
         if (error instanceof SinkFailure) return this.#options.onFailed(error.cause);
         if (isFailedAssertion(error)) return this.#options.onFailed(error);
+        // A replica within a program has no status or messages that anyone reads, and would serve old values.
+        if (this.#options.neverTakesOver === true && isShiplogError(error, 'outdated-member')) {
+          return this.#options.onFailed(error);
+        }
         this.#isReplaced = isShiplogError(error, 'other-cluster') && this.#options.isProven?.() === true;
         if (!this.#isReplaced && isShiplogError(error) && this.#isFinal(error)) {
           return this.#options.onRefused(error);

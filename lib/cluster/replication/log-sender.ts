@@ -21,7 +21,9 @@ import type { KnownWrites } from '../membership/known-writes.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
 import type { LeaseGranter } from '../step/lease-granter.ts';
 import type { FollowerTable } from './follower-table.ts';
+import type { FollowerIdentity } from './follower.ts';
 import { type LogHolder, lowestLsn } from './log-holder.ts';
+import { OutdatedFollowers } from './outdated-followers.ts';
 import { OutgoingStream } from './outgoing-stream.ts';
 import type { RollCalls } from './roll-calls.ts';
 import { type HeartbeatFrame, encodeControl } from './stream-protocol.ts';
@@ -72,12 +74,14 @@ const NO_CONFIRMATIONS_HINT =
   'turn off its buffering of requests (nginx: proxy_request_buffering off; proxy_http_version 1.1)';
 
 export class LogSender implements LogHolder {
+  readonly outdatedFollowers: OutdatedFollowers;
   readonly #options: LogSenderOptions;
   readonly #streams = new Map<string, OutgoingStream>();
   #isClosed = false;
 
   constructor(options: LogSenderOptions) {
     this.#options = options;
+    this.outdatedFollowers = new OutdatedFollowers(options.clock);
   }
 
   /** Returns the open streams by their id. */
@@ -103,12 +107,12 @@ export class LogSender implements LogHolder {
    * `position-gone`, `duplicate-node`.
    */
   async serve(request: TransportRequest): Promise<TransportResponse> {
-    const { wal, disk, knownWrites, nodeId } = this.#options;
+    const { wal, disk, nodeId } = this.#options;
     this.#refuseWhenClosed();
     const query = parseWalRequest(request);
     refuseOtherHistory(query, this.#options);
     if (query.node !== undefined) {
-      knownWrites.refuseOutdated(query.node.writeLevel);
+      this.#refuseOutdated(query.node);
       refuseImposter(query, query.node.nodeId, nodeId);
       this.#admit(query.node.nodeId);
     }
@@ -187,6 +191,16 @@ export class LogSender implements LogHolder {
     if (this.#isClosed) throw new ShiplogError('stopping', 'this node is stopping');
   }
 
+  #refuseOutdated(node: FollowerIdentity): void {
+    try {
+      this.#options.knownWrites.refuseOutdated(node.writeLevel);
+    } catch (error) {
+      this.outdatedFollowers.add(node);
+      throw error;
+    }
+    this.outdatedFollowers.forget(node.nodeId);
+  }
+
   /**
    * Allows only one stream per node id. Otherwise two nodes that run on copies of one data directory could
    * both confirm writes under the same id.
@@ -217,10 +231,10 @@ export class LogSender implements LogHolder {
    * another stream.
    */
   #begin({ node, afterLsn }: WalRequest, cursor: WalCursor): OutgoingStream {
-    const { random, clock, knownWrites, followers, leases } = this.#options;
+    const { random, clock, followers, leases } = this.#options;
     this.#refuseWhenClosed();
     if (node !== undefined) {
-      knownWrites.refuseOutdated(node.writeLevel);
+      this.#refuseOutdated(node);
       this.#admit(node.nodeId);
     }
     const stream = new OutgoingStream(randomId(random), node, cursor, clock.monotonicMs());

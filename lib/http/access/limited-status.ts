@@ -31,6 +31,7 @@ export function limitedStatusOf(
     promise: status.promise,
     fence: status.fence,
     failover: status.failover,
+    formats: status.formats,
     table: status.table,
     quotas: status.quotas.filter((quota) => quota.name === quotaName),
     tasks: [],

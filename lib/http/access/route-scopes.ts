@@ -58,6 +58,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'POST /rejoin': 'admin',
   'POST /admin/failover/pause': 'admin',
   'POST /admin/failover/resume': 'admin',
+  'POST /admin/upgrade/finish': 'admin',
 };
 
 /** Returns the scope that a route needs, or undefined if there is no such route. */

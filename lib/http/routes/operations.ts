@@ -52,6 +52,19 @@ export function addOperationRoutes(router: Router<HttpState>, options: RouteOpti
 
   router.post('/admin/failover/pause', (ctx: HttpContext) => setFailoverPaused(ctx, options, true));
   router.post('/admin/failover/resume', (ctx: HttpContext) => setFailoverPaused(ctx, options, false));
+
+  router.post('/admin/upgrade/finish', async (ctx: HttpContext) => {
+    refuseParameters(ctx);
+    logger.info('an operator asks to finish the upgrade', callerOf(ctx));
+    await admin.finishUpgrade();
+    ctx.body = 'OK';
+  });
+}
+
+function refuseParameters({ state: { target } }: HttpContext): void {
+  if (target.search.length > 1) {
+    throw new ShiplogError('unknown-parameter', `${target.route} takes no parameters`);
+  }
 }
 
 async function setFailoverPaused(
@@ -59,9 +72,7 @@ async function setFailoverPaused(
   { node, logger }: RouteOptions,
   isPaused: boolean,
 ): Promise<void> {
-  if (ctx.state.target.search.length > 1) {
-    throw new ShiplogError('unknown-parameter', `${ctx.state.target.route} takes no parameters`);
-  }
+  refuseParameters(ctx);
   logger.info(`an operator asks to ${isPaused ? 'pause' : 'resume'} automatic failover`, callerOf(ctx));
   const outcome = await node.admin.setFailoverPaused(isPaused);
   ctx.set('Content-Type', 'application/json');

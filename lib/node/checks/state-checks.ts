@@ -50,6 +50,7 @@ export class StateChecks implements CheckSource {
     return [
       this.#replication.sample(),
       triedCheck('versions', this.#otherVersions()),
+      triedCheck('log-format', this.#outdatedFollowers()),
       triedCheck('table', this.#damage()),
       this.#parts.generation.engine?.isLockedOut === true
         ? triedCheck('table-lock', this.#foreignLock())
@@ -110,6 +111,15 @@ export class StateChecks implements CheckSource {
     return {
       cause: `it runs ${own}, but ${others.join(', ')}`,
       remedy: 'bring all nodes to the same release',
+    };
+  }
+
+  #outdatedFollowers(): CheckFailure | undefined {
+    const names = this.#parts.generation.downstream?.sender.outdatedFollowers.names ?? [];
+    if (names.length === 0) return undefined;
+    return {
+      cause: `its log is too new for ${names.join(', ')}, where reads get old values`,
+      remedy: 'upgrade that follower, or stop it',
     };
   }
 

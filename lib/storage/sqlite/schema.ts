@@ -130,6 +130,11 @@ export function allowRenewals(database: Database): void {
   database.pragma(`user_version = ${FORMAT.withRenewals}`);
 }
 
+/** Raises the file's format version to that of the gated formats at `writeLevel`: see protocol/format-gate. */
+export function allowGatedFormats(database: Database, writeLevel: number): void {
+  if (writeLevel >= FORMAT.withRenewals) allowRenewals(database);
+}
+
 export function allowsRenewals(database: Database): boolean {
   return formatOf(database) >= FORMAT.withRenewals;
 }

@@ -628,11 +628,15 @@ export class SqliteStore implements Store {
     const thread = await this.#beginLongRead('copy');
     this.#copies.set(thread, path);
     try {
-      const { rowCount, ...applied } = await flushingCopy(path, thread.call('copyTable', { path }));
+      const { rowCount, writeLevel, ...applied } = await flushingCopy(
+        path,
+        thread.call('copyTable', { path }),
+      );
       this.#longReads.delete(thread);
       return {
         ...stateOf(applied),
         rowCount,
+        writeLevel,
         rows: (prefix) => rowsOfCopy(thread, prefix),
         close: () => this.#endTask(thread),
       };

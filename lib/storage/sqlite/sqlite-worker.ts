@@ -260,7 +260,11 @@ class SqliteWorker {
     copyDatabase(database, path);
     database.close();
     this.#database = openReader(path);
-    return { ...readAppliedRecord(this.#database), rowCount: this.calls.countRows(undefined) };
+    return {
+      ...readAppliedRecord(this.#database),
+      rowCount: this.calls.countRows(undefined),
+      writeLevel: formatOf(this.#database),
+    };
   }
 
   #rowsByKey({ prefix, afterKey }: KeyedRowsRequest): KeyedRowsPage {

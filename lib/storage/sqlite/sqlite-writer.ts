@@ -15,6 +15,7 @@ import { ShortSleeps } from './short-sleeps.ts';
 import {
   allowBinaryValues,
   allowDeadlines,
+  allowGatedFormats,
   givesSpaceBack,
   readAppliedState,
   replaceEpochs,
@@ -286,6 +287,8 @@ export class SqliteWriter {
     const last = new LastWrites(bytes, end.lsn - after.lsn);
     const operation = new OperationCursor(bytes);
     for (let index = 0; operation.next(); index += 1) {
+      const { upgradeLevel } = operation;
+      if (upgradeLevel !== undefined) allowGatedFormats(this.#database, upgradeLevel);
       if (!operation.isData) continue;
       this.#sleeps.count(1);
       last.note(operation, index);

@@ -203,6 +203,7 @@ export interface RowsPage {
 }
 
 export interface CopiedTable extends AppliedRecord {
+  readonly writeLevel: number;
   readonly rowCount: number;
 }
 

@@ -3,7 +3,7 @@ import type { Database, Statement } from 'better-sqlite3';
 import { messageOf } from '../../base/errors.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import type { AppliedState } from '../table/store.ts';
-import { allowBinaryValues, allowDeadlines, replaceEpochs } from './schema.ts';
+import { allowBinaryValues, allowDeadlines, allowGatedFormats, replaceEpochs } from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 import { openUnchecked } from './sqlite-connection.ts';
 import { createSqliteDatabase } from './sqlite-store.ts';
@@ -17,6 +17,11 @@ export interface LoadedRow extends Omit<StoredRow, 'value'> {
   readonly isBinary: boolean;
 }
 
+interface LoadedState extends AppliedState {
+  /** The write level of the table that the rows come from, if it is known. */
+  readonly writeLevel?: number | undefined;
+}
+
 /** One SQL statement inserts this many rows, which saves most of the overhead of calling SQLite. */
 const ROWS_PER_STATEMENT = 32;
 
@@ -28,7 +33,7 @@ const ROWS_PER_STATEMENT = 32;
  */
 export async function loadTable(
   path: string,
-  state: AppliedState,
+  state: LoadedState,
   pages: AsyncIterable<readonly LoadedRow[]>,
 ): Promise<void> {
   createSqliteDatabase(path, state);
@@ -72,7 +77,8 @@ class TableLoader {
     while (values.length > 0) this.#insertOne.run(values.splice(0, ROW_COLUMNS.length));
   }
 
-  finish({ lsn, chain, history }: AppliedState): void {
+  finish({ lsn, chain, history, writeLevel }: LoadedState): void {
+    if (writeLevel !== undefined) allowGatedFormats(this.#database, writeLevel);
     if (this.#hasDeadline) allowDeadlines(this.#database);
     if (this.#hasBinaryValue) allowBinaryValues(this.#database);
     this.#database.prepare('UPDATE applied SET lsn = ?, chain = ?').run(lsn, chain);

@@ -70,6 +70,7 @@ export interface SnapshotFile extends LogPoint {
  * A copy of the table at one position, in a separate file. Reading it blocks neither writes nor checkpoints.
  */
 export interface TableCopy extends LogPoint {
+  readonly writeLevel: number;
   readonly clusterId: string;
   readonly history: EpochHistory;
   readonly rowCount: number;

@@ -60,6 +60,7 @@ async function operate(session: Session, node: ServeProcess): Promise<void> {
   await session.run('top', node.url);
   await session.run('failover pause', '--url', node.url);
   await session.run('failover resume', '--url', node.url);
+  await session.run('upgrade finish', '--url', node.url);
   await session.scrape(node);
 }
 

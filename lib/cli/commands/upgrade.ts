@@ -1,0 +1,91 @@
+/** `shiplog upgrade finish` lets an upgraded cluster begin the stored formats of its release. */
+import type { Command } from 'commander';
+import { ShiplogError } from '../../base/errors.ts';
+import { printable } from '../../env/observe/printable.ts';
+import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION } from '../arguments/common-options.ts';
+import type { CommandContext } from '../command-context.ts';
+import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
+import { obstaclesToFinish, waitingFormats } from '../status/upgrade-state.ts';
+import { quickSurvey } from './status.ts';
+
+interface FinishOptions {
+  readonly url?: string;
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+  readonly json?: boolean;
+}
+
+const WHAT_IT_ENDS =
+  "Finishing ends the way back: a release without the new formats can't follow the cluster, " +
+  'open its data, or restore its later backups.';
+
+export function addUpgradeCommand(program: Command, context: CommandContext): void {
+  program
+    .command('upgrade')
+    .summary('finish an upgrade')
+    .description('Finishes an upgrade. To prepare one, use `shiplog init upgrade`.')
+    .command('finish')
+    .summary('begin the stored formats of the new release')
+    .description(
+      `An upgraded cluster keeps its stored formats until you run this command. ${WHAT_IT_ENDS} ` +
+        'The command asks all members, and refuses while one of them knows of an older node. ' +
+        'It does not see gateways, commands, or the followers of nodes that are no members.',
+    )
+    .option('--dry-run', 'check and say what would begin, but change nothing')
+    .option(
+      '--force',
+      'go on although a member is silent, or an older follower is offline or behind a replica',
+    )
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog upgrade finish --dry-run
+  $ shiplog upgrade finish --url http://10.0.0.2:4455
+
+Exit code 1: a node is older, or a member is silent. Exit code 75: there is no primary.
+It is safe to run the command again.`,
+    )
+    .action((options: FinishOptions) => finish(context, options));
+}
+
+async function finish(context: CommandContext, options: FinishOptions): Promise<void> {
+  const { url, dryRun: isDryRun = false, force = false, json = false } = options;
+  const { start, primary } = await findPrimaryWithProgress(context, { url });
+  if (primary === undefined) {
+    throw new ShiplogError('no-primary', `none of the nodes that ${start.name} knows is the primary`);
+  }
+  if (primary.status.formats === undefined) {
+    throw refusal([`the primary ${primary.status.name} runs an earlier release`]);
+  }
+  const answers = await quickSurvey(context, url === undefined ? [] : [url]).ask();
+  const formats = waitingFormats([{ url: primary.client.url, status: primary.status }, ...answers]);
+  if (formats.length > 0) {
+    const obstacles = obstaclesToFinish(answers);
+    if (obstacles.length > 0 && !force) throw refusal(obstacles);
+    if (!isDryRun) await primary.client.finishUpgrade();
+  }
+  if (json) context.terminal.json({ formats, isDryRun });
+  else showOutcome(context, formats, isDryRun);
+}
+
+function refusal(obstacles: readonly string[]): ShiplogError {
+  return new ShiplogError(
+    'outdated-member',
+    `nothing was changed: ${obstacles.join('; ')}. Upgrade and start all nodes first`,
+  );
+}
+
+function showOutcome({ terminal }: CommandContext, formats: readonly string[], isDryRun: boolean): void {
+  if (formats.length === 0) {
+    terminal.success('there is nothing to finish: the cluster may use all formats of its primary');
+    return;
+  }
+  const state = isDryRun ? 'can be finished' : 'is finished';
+  terminal.success(`the upgrade ${state}; new formats: ${printable(formats.join(', '))}`);
+  terminal.note(WHAT_IT_ENDS);
+}
