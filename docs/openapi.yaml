@@ -1613,6 +1613,15 @@ components:
           description: The quotas of tokens. A token with prefixes gets only its own.
           type: array
           items: { $ref: '#/components/schemas/Quota' }
+        formats: { $ref: '#/components/schemas/Formats' }
+    Formats:
+      description: The stored formats that begin without a call asking for them. Without this member, take none as allowed.
+      type: object
+      required: [allowed, waiting, olderNodes]
+      properties:
+        allowed: { type: array, items: { type: string }, description: Nodes and gateways may write these formats. }
+        waiting: { type: array, items: { type: string }, description: These wait for `shiplog upgrade finish`. }
+        olderNodes: { type: array, items: { type: string }, description: These members and followers lack a format. }
     Quota:
       type: object
       required: [name, quotaBytes, usedBytes, isCounting, refusals]
