@@ -58,7 +58,7 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
     }: ShiplogLevelOptions & AbstractDatabaseOptions<Key, Value> = {},
   ) {
     super(MANIFEST, options);
-    this.client = clientOf(cluster, { token, tokenFile, timeout, ca, fetch });
+    this.client = clientOf(cluster, { ...options, token, tokenFile, timeout, ca, fetch });
     this.#prefix = prefix;
     this.#storesRawBytes = rawBytes;
   }

@@ -17,7 +17,7 @@ import shiplogDriver from '../../../lib/client/adapters/unstorage.ts';
 import { type Client, connect } from '../../../lib/client/index.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { TestCluster, eventually } from '../../support/cluster.ts';
-import { silent } from '../fake-fetch.ts';
+import { inOrder, silent, success } from '../fake-fetch.ts';
 import { TcpProxy } from '../../support/tcp-proxy.ts';
 
 const HOUR_MS = 3_600_000;
@@ -405,6 +405,15 @@ describe('the adapter', () => {
       expect(() => new Adapter(urls, { ca })).to.throw('ca holds no certificate');
     }
     expect(() => shiplogDriver({ urls, ca })).to.throw('ca holds no certificate');
+  });
+
+  it('passes the option fresh to its client', async () => {
+    for (const Adapter of [KeyvShiplog, ShiplogLevel, ShiplogStore]) {
+      const stale = success('stale');
+      stale.headers.set('shiplog-step', 'behind');
+      const { client } = new Adapter(urls, { fresh: true, fetch: inOrder(stale, success('new')) });
+      expect(await client.get('key'), Adapter.name).to.equal('new');
+    }
   });
 
   it('for abstract-level stores text as it is, and any bytes in their order', async () => {
