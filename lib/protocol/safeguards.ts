@@ -5,7 +5,7 @@ export type Safeguard = 'failover' | 'archive';
 
 /** Mixed versions are in neither list, because a rolling upgrade waits for a ready failover at each step. */
 const CHECK_NAMES: Readonly<Record<Safeguard, RegExp>> = {
-  failover: /^(failover|arbiter|witness|replication|certificates|table|disk-.+)$/,
+  failover: /^(failover|arbiter|witness|replication|certificates|table|table-lock|disk-.+)$/,
   archive: /^(archive.*|clock|table|disk-.+)$/,
 };
 

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { createSandbox } from 'sinon';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
+import { supports } from '../../lib/protocol/safeguards.ts';
 import type { ForeignLock } from '../../lib/storage/table/foreign-lock.ts';
 import { ArbitratedCluster } from '../cluster/arbitration/arbitrated-cluster.ts';
 import { untilEqual } from '../cluster/failover/three-nodes.ts';
@@ -46,6 +47,13 @@ describe("another process's lock on the table", () => {
     expect(cluster.primaries).to.deep.equal(['a']);
     unlock();
     await untilVerdict(cluster, a, 'table-lock', 'ok');
+  });
+
+  it('takes the tick from automatic failover, because a locked replica falls behind', async () => {
+    lock(b, 'read');
+    await cluster.expectWritten(a, 'first');
+    await untilVerdict(cluster, b, 'table-lock', 'failed');
+    expect(supports(b.node.report.status().checks, 'failover')).to.equal(false);
   });
 
   it('makes the primary hand over when a reader has let the log grow halfway to its limit', async () => {
