@@ -84,6 +84,7 @@ describe('HAProxy with config/haproxy-clusters.cfg', function () {
     ['GET', '/watch?prefix=order/&prefix=session/&wait=1ms'],
     ['POST', '/mget', '{"keys":["order/1"]}'],
     ['POST', '/batch', '{"operations":[{"del":"order/1"}]}'],
+    ['POST', '/borrow', '{}'],
     ['POST', '/import', '{"del":"order/1"}'],
   ] as const) {
     it(`refuses ${method} ${target} at the shared address`, async () => {
@@ -107,6 +108,12 @@ describe('HAProxy with config/haproxy-clusters.cfg', function () {
     const watch = await fetch(`${shopUrl}/watch?prefix=order/&after=${after}&limit=1`);
     expect(await watch.text()).to.contain('"value":"paid"');
     expect(await connect(sessionsUrl).get('order/2')).to.equal(undefined);
+  });
+
+  it("passes a gateway's poll for its near cache at a cluster's own address", async () => {
+    const viaProxy = await fetch(`${shopUrl}/borrow`, { method: 'POST', body: '{}' });
+    const direct = await shop[0].request('POST', '/borrow', { body: '{}' });
+    expect([viaProxy.status, await viaProxy.text()]).to.deep.equal([direct.status, direct.body]);
   });
 
   it('lets a replica answer reads', async () => {
