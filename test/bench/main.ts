@@ -17,7 +17,7 @@ Measures the figures of docs/benchmarks.md, beside valkey-server or redis-server
   --rows A,B       only some of ${ROWS.map((row) => row.name).join(',')}
   --save           write the figures and the chart into docs/; with --rows, each section names its release
   --runs N         rounds that count (3)
-  --seconds N      length of a load in a round (2)
+  --seconds N      length of a load in a round (5)
   --duration N     seconds of a sustained load (60)
   --connections N  connections to a single node, and for collections (64)
   --keys N         keys (100000); larger tables are multiples of it
@@ -48,7 +48,7 @@ function readPlan(): Plan | undefined {
       rows: { type: 'string' },
       save: { type: 'boolean', default: false },
       runs: { type: 'string', default: '3' },
-      seconds: { type: 'string', default: '2' },
+      seconds: { type: 'string', default: '5' },
       duration: { type: 'string', default: '60' },
       connections: { type: 'string', default: '64' },
       keys: { type: 'string', default: '100000' },
