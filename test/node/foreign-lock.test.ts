@@ -49,7 +49,7 @@ describe("another process's lock on the table", () => {
     await untilVerdict(cluster, a, 'table-lock', 'ok');
   });
 
-  it('takes the tick from automatic failover, because a locked replica falls behind', async () => {
+  it('keeps failover from being shown as ready, because a locked replica falls behind', async () => {
     lock(b, 'read');
     await cluster.expectWritten(a, 'first');
     await untilVerdict(cluster, b, 'table-lock', 'failed');
