@@ -316,20 +316,10 @@ export class Node implements NodeApi {
    * waits only briefly for their answers. With an arbiter, it may then remain in the state `proving`.
    */
   async takeUpRole(): Promise<void> {
-    const { role, control, fullDisk } = this.#cluster;
+    const { control, fullDisk } = this.#cluster;
     const directory = this.#directory;
-    const { fence } = directory.identity;
-    if (this.#state !== 'starting' || this.#firstEvent === undefined) return;
-    if (this.#firstEvent === 'recovered-without-data') {
-      this.#firstEvent = await this.#recovery.beginWithoutData();
-    } else if (fence === null && (await this.#restored.yieldAtStart())) {
-      this.#firstEvent = 'recovered-without-data';
-    }
-    if (this.#state !== 'starting') return;
-    if (fence !== null) {
-      role.apply(fence.kind === 'diverged' ? 'history-diverged' : 'superseded');
-    } else if (this.#firstEvent !== 'recovered-as-primary') role.apply(this.#firstEvent);
-    else await this.#beginAsPrimary();
+    // News of another primary can fence a node at any step of its start. It needs the control loop all the more.
+    if (this.#state === 'starting') await this.#takeFirstRole();
     if (isEnding(this.#state)) return;
     // If the data directory was copied from another node, record that it now belongs to this node. Recording
     // the new owner erases the evidence of the copy. So the code above must first have checked whether the
@@ -339,6 +329,18 @@ export class Node implements NodeApi {
     );
     control.start();
     this.#restored.start();
+  }
+
+  async #takeFirstRole(): Promise<void> {
+    const { role } = this.#cluster;
+    const { fence } = this.#directory.identity;
+    let event = this.#firstEvent!;
+    if (event === 'recovered-without-data') event = await this.#recovery.beginWithoutData();
+    else if (fence === null && (await this.#restored.yieldAtStart())) event = 'recovered-without-data';
+    if (this.#state !== 'starting') return;
+    if (fence !== null) role.apply(fence.kind === 'diverged' ? 'history-diverged' : 'superseded');
+    else if (event !== 'recovered-as-primary') role.apply(event);
+    else await this.#beginAsPrimary();
   }
 
   async #beginAsPrimary(): Promise<void> {

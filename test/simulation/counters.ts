@@ -65,6 +65,7 @@ export const ALSO_COUNTED = [
   'renewals',
   'nearCacheHits',
   'recalls',
+  'slowStarts',
 ] as const;
 
 const ALL_NAMES = [...COUNTED, ...COUNTED_WITH_ARBITER, ...COUNTED_WITH_ARCHIVE, ...ALSO_COUNTED];

@@ -160,6 +160,7 @@ function replayFlags({ profile, steps, plan }: Order): string {
 function countedIn({ profile, plan }: Order): readonly CounterName[] {
   const counted: CounterName[] = [...(profile === 'failover' ? COUNTED_WITH_ARBITER : COUNTED)];
   if ((plan.renewingClients ?? 0) > 0) counted.push('renewals');
+  if ((plan.slowStarts ?? 0) > 0) counted.push('slowStarts');
   if ((plan.borrowers ?? 0) > 0) counted.push('nearCacheHits', 'recalls');
   return plan.archive === undefined ? counted : [...counted, ...COUNTED_WITH_ARCHIVE];
 }
@@ -238,8 +239,8 @@ function readOrder(): Order | undefined {
     profile: (['failover', 'swarm'] as const).find((name) => values[name] === true) ?? 'default',
     isQuiet: values.quiet === true,
     plan: {
-      // Only a search adds these clients, so that recorded seeds keep their runs. A failure prints the plan.
-      ...(values.seeds !== undefined && !isForMutants && { renewingClients: 1 }),
+      // Only a search adds these clients and faults, so that recorded seeds keep their runs. A failure prints the plan.
+      ...(values.seeds !== undefined && !isForMutants && { renewingClients: 1, slowStarts: 0.2 }),
       ...(values.seeds !== undefined && !isForMutants && values.failover === true && { borrowers: 2 }),
       ...(values.archive === true && { archive: {} }),
       ...(JSON.parse(values.plan ?? '{}') as Partial<SimulationPlan>),

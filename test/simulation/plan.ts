@@ -138,6 +138,8 @@ export interface SimulationPlan {
   readonly renewingClients?: number;
   /** The number of gateways with a near cache, at most two. Only a world with an arbiter has them. */
   readonly borrowers?: number;
+  /** The share of starts in which each step takes long: see `SlowStarts`. */
+  readonly slowStarts?: number;
   /** If true, the first fault is a failover that an idle primary does not notice. */
   readonly hasIdleFailover?: boolean;
   /** Share by which clocks run faster or slower than true time. */

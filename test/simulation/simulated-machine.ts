@@ -21,6 +21,7 @@ import type { SeededRandom } from '../support/seeded-random.ts';
 import { DiscardedLogs } from './discarded-logs.ts';
 import { nodeHandler } from './node-handler.ts';
 import { ProcessClock } from './process-clock.ts';
+import { SlowStarts } from './slow-starts.ts';
 import type { World } from './world.ts';
 
 export const DATA_DIRECTORY = '/data/node';
@@ -122,6 +123,7 @@ export class SimulatedMachine {
   readonly #random: SeededRandom;
   readonly #diskRandom: SeededRandom;
   readonly #clockRate: number;
+  readonly #slowStarts: SlowStarts | undefined;
   #incarnation: Incarnation | undefined;
   #isFirstStart = true;
   #armed: ArmedFault[] = [];
@@ -148,8 +150,9 @@ export class SimulatedMachine {
     this.config = config;
     this.#random = world.random.fork();
     this.#diskRandom = world.random.fork();
-    const { drift } = world.plan;
+    const { drift, slowStarts } = world.plan;
     this.#clockRate = drift === undefined ? 1 : 1 + world.random.fork().pick([-drift, 0, drift]);
+    this.#slowStarts = slowStarts === undefined ? undefined : new SlowStarts(world.random.fork(), slowStarts);
     this.disk = this.emptyDisk();
     this.stores = this.#newStores();
   }
@@ -266,6 +269,9 @@ export class SimulatedMachine {
   }
 
   async #live(process: Incarnation): Promise<void> {
+    // The cluster has to exist before its faults begin.
+    const slowStart = !this.#isFirstStart && this.#slowStarts?.begin() ? this.#slowStarts : undefined;
+    if (slowStart !== undefined) this.#world.counters.slowStarts += 1;
     const node = await Node.start(this.#nodeOptions(process));
     if (process.isOver) return;
     if (this.#durable !== undefined) {
@@ -274,9 +280,12 @@ export class SimulatedMachine {
         lsn: Math.min(this.#durable.lsn, this.#setAsideAfterLsn),
       });
     }
+    if (slowStart !== undefined) await slowStart.pause(process.clock);
     this.network.listen(this.url, nodeHandler(node));
     this.node = node;
+    if (slowStart !== undefined) await slowStart.pause(process.clock);
     await node.takeUpRole();
+    slowStart?.end();
     this.startErrors.splice(0);
     const failure = await node.failed;
     if (process.isOver) return;
@@ -548,6 +557,7 @@ export class SimulatedMachine {
     this.#armed = [];
     this.diskSlowness = 1;
     this.syncDelayMs = 0;
+    this.#slowStarts?.heal();
     this.#freeDisk();
   }
 
@@ -591,7 +601,7 @@ export class SimulatedMachine {
     if (clock === undefined) return DONE;
     const delayMs =
       this.#world.plan.diskMs * this.diskSlowness * (0.5 + this.#random.uniform()) +
-      (call.name.startsWith('sync') ? this.syncDelayMs : 0);
+      (call.name.startsWith('sync') ? this.syncDelayMs + (this.#slowStarts?.syncDelayMs ?? 0) : 0);
     if (this.#diskHang !== undefined) return this.#diskHang.promise.then(() => sleep(clock, delayMs));
     return sleep(clock, delayMs);
   }

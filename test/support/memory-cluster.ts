@@ -97,6 +97,8 @@ export class Machine {
   archive: Partial<ArchiveOptions> | undefined;
   /** How far this machine's wall clock is ahead of the true time. */
   clockErrorMs = 0;
+  /** A start waits for this after it has opened the port, and before the node takes up its role. */
+  beforeRole: (() => Promise<void>) | undefined;
   #node: Node | undefined;
   #incarnation: { readonly clock: { end(): void }; readonly transport: { end(): void } } | undefined;
 
@@ -180,6 +182,7 @@ export class Machine {
     });
     this.#node = node;
     network.listen(this.url, this.#cluster.handlerOf(node));
+    if (this.beforeRole !== undefined) await this.beforeRole();
     await node.takeUpRole();
     return node;
   }

@@ -420,6 +420,21 @@ export const MUTANTS: readonly Mutant[] = [
     caughtAt: 3,
   },
   {
+    name: 'no-control-loop-after-an-early-fence',
+    bug: 'B38',
+    story: 'a node that is fenced during its start never looks for the primary',
+    edits: [
+      {
+        file: 'node/node.ts',
+        from: "if (this.#state === 'starting') await this.#takeFirstRole();",
+        to: "if (this.#state !== 'starting') return; await this.#takeFirstRole();",
+      },
+    ],
+    plan: { slowStarts: 0.6 },
+    mayNeverRest: true,
+    caughtAt: 5,
+  },
+  {
     name: 'promised-replicas-go-on-following',
     bug: 'B13',
     story: 'a replica that has promised itself goes on following and confirming',
