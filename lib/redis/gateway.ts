@@ -69,6 +69,7 @@ export class Gateway {
   readonly #connections = new Set<Connection>();
   readonly #closed = new AbortController();
   readonly #startedMs: number;
+  #urls: readonly string[];
   #password: string | undefined;
 
   constructor(options: GatewayOptions) {
@@ -81,6 +82,7 @@ export class Gateway {
       abortGrace: ABORT_GRACE,
       nodeSockets: true,
     });
+    this.#urls = urls;
     this.#password = password;
     this.#startedMs = environment.clock.monotonicMs();
     this.#parts = this.#assemble(options);
@@ -109,6 +111,8 @@ export class Gateway {
   /** Closes no connection. @throws ShiplogError `bad-config`, with nothing changed. */
   reconfigure({ urls, access = {}, password }: GatewaySettings): void {
     this.#client.reconfigure(urls, access);
+    if (urls.join() !== this.#urls.join()) this.#parts.cluster.nearCache?.noteMove();
+    this.#urls = urls;
     this.#password = password;
   }
 

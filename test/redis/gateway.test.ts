@@ -44,6 +44,17 @@ describe('the gateway', () => {
       expect(other.link.requests).to.have.length.below(12);
     });
 
+    it("spares a gateway whose prefix is a database above 15, unless that is the client's own", async () => {
+      await using neighbour = await GatewayRig.start(node, { prefix: `${rig.prefix}17/` });
+      await neighbour.wire.call('set', 'login', 'ann');
+      await rig.wire.pipeline([['select', '0'], ['set', '0/page', 'v'], ['flushall']]);
+      expect(await neighbour.wire.call('get', 'login')).to.equal('$3 ann');
+      expect(await storedKeyCount()).to.equal(1);
+      expect(rig.local.log.join()).to.include('FLUSHDB in database 17');
+      await rig.wire.pipeline([['select', '17'], ['flushall']]);
+      expect(await storedKeyCount()).to.equal(0);
+    });
+
     it('flushes the ones that it knows if its token may not list them all', async () => {
       rig.link.answers = (request) =>
         /delimiter|cursors/.test(request) ? problem(403, 'prefix-required') : undefined;
@@ -112,14 +123,26 @@ describe('the gateway', () => {
       expect((await rig.wire.pipeline([...COMMANDS, ['exec']])).at(-1)).to.match(/^-ERR disk-full/);
     });
 
-    it('gives an error for each command to a client like phpredis', async () => {
-      expect(await execute()).to.match(/^\*2( -ERR disk-full: the detail of disk-full){2}$/);
+    it('gives one error to a client like phpredis, and closes its connection if it stays silent', async () => {
+      expect(await execute()).to.match(/^-ERR disk-full/);
+      rig.clock.advanceSync(2_000);
+      await rig.wire.closed;
+      expect(rig.local.log.join()).to.match(/silent after its EXEC was refused.*disk-full/);
+    });
+
+    it('keeps the connection of a client that goes on after the error', async () => {
+      await execute();
+      await rig.wire.call('echo', 'next');
+      rig.clock.advanceSync(2_000);
+      expect(await rig.wire.call('echo', 'later')).to.equal('$5 later');
     });
 
     for (const introduction of ['hello 2', 'client setinfo lib-name ioredis']) {
       it(`gives one error to a client that has sent ${introduction}`, async () => {
         await rig.wire.call(...introduction.split(' '));
         expect(await execute()).to.match(/^-ERR disk-full/);
+        rig.clock.advanceSync(2_000);
+        expect(await rig.wire.call('echo', 'later')).to.equal('$5 later');
       });
     }
   });

@@ -96,6 +96,20 @@ describe('the near cache', () => {
     );
   });
 
+  it("drops its copies when a reload names other nodes, and ignores the old primary's last answer", async () => {
+    await start();
+    await wire.call('set', 'theme', 'old');
+    await untilHit('get', 'theme');
+    const other = await cluster.start('other');
+    await other.set(`${prefix}theme`, 'new');
+    await untilHit('get', 'theme');
+    await holdPolls();
+    local.gateway.reconfigure({ urls: [other.url] });
+    expect(figures()).to.include({ keyCount: 0, hasLease: false });
+    await link.deliver();
+    expect(await untilHit('get', 'theme')).to.equal('$3 new');
+  });
+
   it('shows each kind of write at once', async () => {
     await start();
     const key = `${prefix}k`;

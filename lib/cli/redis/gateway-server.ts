@@ -72,6 +72,12 @@ export class GatewayServer {
     this.#context = context;
     const name = `${hostname()}:${process.pid}`;
     this.#gateway = new Gateway({ ...options, ...accessOf(settings), environment, version, name, log });
+    const { prefix } = GATEWAY_DEFAULTS;
+    if (options.prefix.startsWith(prefix) && /^\d+(?:\/|$)/.test(options.prefix.slice(prefix.length))) {
+      log.warn(
+        `--prefix ${options.prefix} lies within a database of gateways with the prefix ${prefix}, whose flushes can delete its keys`,
+      );
+    }
     this.#tls = settings.tls?.identity && this.#tlsAcceptor(settings.tls.identity);
   }
 

@@ -35,6 +35,8 @@ const LINGER_MS = 5_000;
 /** A client is least likely to send just after a burst of commands, or when it has long been idle. */
 const AFTER_BURST_MS = 5;
 const LONG_IDLE_MS = 1_000;
+/** A client that is silent for this long after a refused EXEC is taken to wait for further replies. */
+const AFTER_REFUSAL_MS = 2_000;
 
 export class Connection implements ConnectionControl, MemoryHolder {
   readonly #socket: Socket;
@@ -57,6 +59,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
   /** When the first reply was sent to a client that had closed its side. */
   #halfClosedReplyMs: number | undefined;
   #drainTimer: Timer | undefined;
+  #silenceTimer: Timer | undefined;
 
   constructor(socket: Socket, id: number, parts: ConnectionParts) {
     this.#socket = socket;
@@ -108,6 +111,15 @@ export class Connection implements ConnectionControl, MemoryHolder {
     void this.#serve();
   }
 
+  endUnlessUsed(refusal: string): void {
+    if (this.hasMoreInput) return;
+    this.#silenceTimer = this.#parts.clock.setTimer(AFTER_REFUSAL_MS, () => {
+      if (!readsInput(this.#phase)) return;
+      this.#parts.warn(`closed a connection that stayed silent after its EXEC was refused: ${refusal}`);
+      this.end();
+    });
+  }
+
   /** Fails the commands that are running, and ends the connection after their replies. */
   abandon(): void {
     this.#apply('abandon');
@@ -141,6 +153,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
 
   #receive(chunk: Buffer): void {
     if (!readsInput(this.#phase)) return;
+    this.#silenceTimer?.cancel();
     this.#parts.stats.counts.receivedBytes += chunk.length;
     this.#inbox.push(chunk.toString('latin1'), this.#parts.clock.monotonicMs());
     void this.#serve();

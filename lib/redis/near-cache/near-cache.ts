@@ -44,6 +44,8 @@ export class NearCache {
   readonly #counts = { hits: 0, misses: 0, recalls: 0 };
   #phase: 'idle' | 'polling' | 'paused' | 'closed' = 'idle';
   #pollCount = 0;
+  /** The polls up to this number were sent to other URLs than the present ones. */
+  #lastVoidPoll = 0;
   #reportedHits = 0;
   /** What the loans rest on, or undefined if the next poll starts over. */
   #basisId: string | undefined;
@@ -100,6 +102,12 @@ export class NearCache {
     this.#readCounts.reset(key);
   }
 
+  /** Drops all copies, because the gateway now uses other nodes. Their primary may know nothing of the loans. */
+  noteMove(): void {
+    this.#lastVoidPoll = this.#pollCount;
+    this.#startOver();
+  }
+
   /** Gives all loans back, so that no write waits for the end of the lease. Never rejects. */
   async close(): Promise<void> {
     const hasLoans = this.#basisId !== undefined;
@@ -140,7 +148,7 @@ export class NearCache {
     if (!wantsLease) this.#leaseEndsMs = -Infinity;
     const [sentMs, sentWallMs] = [clock.monotonicMs(), clock.wallMs()];
     const answer = await this.#send(wantsLease);
-    if (this.#phase === 'closed') return false;
+    if (this.#phase === 'closed' || this.#pollCount === this.#lastVoidPoll) return false;
     if ('refusal' in answer) {
       this.#refusal = answer.refusal;
       this.#startOver();

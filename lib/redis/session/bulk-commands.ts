@@ -8,6 +8,11 @@ import { type Reply, ReplyError, sizeOfReply } from '../resp/reply.ts';
 import { SplitAndRetry } from '../transactions/evaluate.ts';
 import type { Command, Session } from './session.ts';
 
+interface Selection {
+  readonly prefix: string;
+  readonly spares?: (storedKey: string) => boolean;
+}
+
 /** A batch of any release takes this many deletes, even of the longest keys. */
 const FLUSH_PAGE_KEYS = 4_000;
 
@@ -47,7 +52,7 @@ export async function flushDatabase(session: Session): Promise<void> {
   const { context, caller, database } = session;
   await context.queue.waitForReservations(caller);
   await caller.call('read', (options) => context.cluster.settle({ prefix: database.layout.prefix }, options));
-  await deleteUnder(session, [database.layout.prefix]);
+  await deleteUnder(session, [{ prefix: database.layout.prefix }]);
 }
 
 export async function flushAll(session: Session): Promise<void> {
@@ -56,32 +61,47 @@ export async function flushAll(session: Session): Promise<void> {
   await queue.waitForReservations(caller);
   await caller.call('read', (options) => databases.settle(options));
   const indexes = await caller.call('read', (options) => databases.usedIndexes(options));
-  const prefixes = indexes.map((index) => databases.get(index).layout.prefix);
-  await deleteUnder(session, prefixes);
+  await deleteUnder(
+    session,
+    indexes.map((index) => ownKeysOf(session, index)),
+  );
   // Stored cursors name keys. A token that may not delete them has not stored any.
-  await deleteUnder(session, [cursors.prefix]).catch((error: unknown) => {
+  await deleteUnder(session, [{ prefix: cursors.prefix }]).catch((error: unknown) => {
     if (!isShiplogError(error) || error.status !== 403) throw brokenOff(error);
   });
 }
 
+/** Selects a database, without the keys of a neighbouring gateway. The session's own database has no neighbour. */
+function ownKeysOf({ context, databaseIndex }: Session, index: number): Selection {
+  const { prefix } = context.databases.get(index).layout;
+  const spares = (key: string): boolean => {
+    if (index === databaseIndex || !context.databases.mayBeNeighbours(index, key)) return false;
+    context.warn(
+      `FLUSHALL spares keys that look like those of a gateway with --prefix ${prefix}; FLUSHDB in database ${index} deletes them`,
+    );
+    return true;
+  };
+  return { prefix, spares };
+}
+
 /**
- * Deletes all stored keys with these prefixes, one batch for each page. A node's own deletion of a range can't be
+ * Deletes the selected keys, one batch for each page. A node's own deletion of a range can't be
  * called off, so one that a client had given up could delete that client's later writes.
  */
 async function deleteUnder(
   { context: { cluster }, caller }: Session,
-  prefixes: readonly string[],
+  selections: readonly Selection[],
 ): Promise<void> {
   let hasDeleted = false;
   try {
-    for (const prefix of prefixes) {
+    for (const { prefix, spares } of selections) {
       let after: string | undefined;
       do {
         const range = { prefix, after, limit: FLUSH_PAGE_KEYS };
         const { keys, next } = await caller.call('read', (options) =>
           cluster.read((client) => client.page({ ...range, ...options })),
         );
-        const deletes = keys.map(({ key }) => ({ del: key }));
+        const deletes = keys.filter(({ key }) => spares?.(key) !== true).map(({ key }) => ({ del: key }));
         if (deletes.length > 0) await caller.call('write', (options) => cluster.write(deletes, options));
         hasDeleted ||= deletes.length > 0;
         after = next;

@@ -64,6 +64,8 @@ export interface ConnectionControl {
   /** True if the client has sent more than the commands that are running. */
   readonly hasMoreInput: boolean;
   quit(): void;
+  /** Ends the connection if the client sends nothing for a while, and then logs the refusal that it may have missed. */
+  endUnlessUsed(refusal: string): void;
 }
 
 /** The commands since MULTI. */

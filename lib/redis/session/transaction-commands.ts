@@ -1,10 +1,10 @@
+import { messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { ALL_KEYS } from '../commands/command.ts';
 import { UNWATCH } from '../commands/data-commands.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Words, sizeOfWords } from '../resp/command-parser.ts';
 import { OK, type Reply, ReplyError } from '../resp/reply.ts';
-import { errorReply } from './error-reply.ts';
 import { type Commands, type Multi, type Session, sessionCommand } from './session.ts';
 
 export const TRANSACTION_COMMANDS: Commands = {
@@ -38,11 +38,11 @@ async function execute(session: Session): Promise<Reply> {
   try {
     return (await session.execute({ commands: multi.commands, watched })) ?? { isNullArray: true };
   } catch (error) {
-    // phpredis 5 waits for a reply to each queued command even after an error, unless it has sent a pipeline. All
-    // other clients get the one error, because some of them would not notice errors within an array.
+    // phpredis 5 waits for a reply to each queued command even after an error, unless it has sent a pipeline.
+    // Only the end of its connection stops that wait. Other clients would not notice errors within an array.
     const mayBePhpredis = !session.hasIntroducedItself && !multi.isPipelined;
-    if (!mayBePhpredis || multi.commands.length === 0) throw error;
-    return Array<Reply>(multi.commands.length).fill(errorReply(session, error));
+    if (mayBePhpredis && multi.commands.length > 0) session.connection.endUnlessUsed(messageOf(error));
+    throw error;
   }
 }
 

@@ -4,7 +4,7 @@ import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Cluster } from './cluster.ts';
 import { Database } from './database.ts';
 
-/** A token that may not list the databases probably has some of these, which any Redis has. */
+/** Any Redis has this many databases. A token that may not list the databases probably has some of these. */
 const USUAL_COUNT = 16;
 const PAGE_KEYS = 1_000;
 
@@ -25,6 +25,16 @@ export class Databases {
       this.#opened.set(index, database);
     }
     return database;
+  }
+
+  /**
+   * Returns true if a key of this database looks like one of a gateway whose prefix is that of the database. Releases
+   * up to 0.30 had only the usual databases, so a prefix such as `redis/42/` was free for a second gateway.
+   */
+  mayBeNeighbours(index: number, storedKey: string): boolean {
+    if (index < USUAL_COUNT) return false;
+    const [, folder] = /^([^/]*)\//.exec(storedKey.slice(this.get(index).layout.prefix.length)) ?? [];
+    return folder !== undefined && (isDatabaseName(folder) || folder === 'cursors');
   }
 
   /** Resolves when no earlier write of any database can land any more. */
@@ -49,12 +59,14 @@ export class Databases {
       const page = await this.#cluster.read((client) => client.page({ ...range, ...options }));
       for (const folder of page.prefixes ?? []) {
         const name = folder.slice(this.#prefix.length, -1);
-        if (/^(?:0|[1-9]\d*)$/.test(name) && Number(name) < GATEWAY_LIMITS.databaseCount) {
-          indexes.push(Number(name));
-        }
+        if (isDatabaseName(name)) indexes.push(Number(name));
       }
       after = page.next;
     } while (after !== undefined);
     return indexes;
   }
+}
+
+function isDatabaseName(name: string): boolean {
+  return /^(?:0|[1-9]\d*)$/.test(name) && Number(name) < GATEWAY_LIMITS.databaseCount;
 }
