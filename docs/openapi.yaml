@@ -1662,6 +1662,7 @@ components:
         prefix: { type: string }
         boundBytes: { type: integer, format: int64 }
         evictsAll: { type: boolean, description: Keys without a deadline are evicted too. }
+        sparedTtlMs: { type: integer, format: int64, description: A key that expires within this time is not evicted. Without this member it is five minutes. }
         usedBytes: { type: integer, format: int64 }
         isCounting: { type: boolean, description: The node has not yet counted all keys into `usedBytes`. }
         evictedKeys: { type: integer, format: int64, description: The keys that this node has evicted as the primary. }

@@ -7,7 +7,12 @@ export interface EvictionBound {
   readonly boundBytes: number;
   /** If true, keys without a deadline are evicted too. */
   readonly evictsAll: boolean;
+  /** A key that expires within this time is not evicted. If the bound does not say, `SPARED_TTL_MS` applies. */
+  readonly sparedTtlMs?: number;
 }
+
+/** A key that ends within this time is probably a lock, and it frees its space soon. */
+export const SPARED_TTL_MS = 300_000;
 
 export interface BoundStatus extends EvictionBound {
   /** The bytes of keys and values under the prefix. */
@@ -23,4 +28,16 @@ export function describeBound({ prefix, boundBytes, usedBytes, isCounting }: Bou
   const percent = Math.floor((100 * usedBytes) / boundBytes);
   const use = `${isCounting ? 'at least ' : ''}${readableBytes(usedBytes)}`;
   return `${prefix} holds ${use}, ${percent}% of its bound of ${readableBytes(boundBytes)}`;
+}
+
+/** Returns a warning if the bound's prefix probably covers other keys than its author meant. */
+export function doubtAbout({ prefix }: EvictionBound): string | undefined {
+  if (/=[\d.]+ ?[KMG]?i?B/.test(prefix)) {
+    return `the bound covers only keys that begin with the whole text "${prefix}": separate two bounds with a comma`;
+  }
+  if (!/[\p{L}\p{N}]$/u.test(prefix)) return undefined;
+  const neighbours = /\/[1-9]\d{0,2}$/.test(prefix)
+    ? `${prefix}0/, ${prefix}1/ and so on, which a gateway uses for other databases`
+    : `${prefix}2/ and ${prefix}-old/`;
+  return `the bound of ${prefix} evicts all keys that begin with that text, also under ${neighbours}: add a slash to cover only ${prefix}/`;
 }

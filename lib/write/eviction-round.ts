@@ -11,7 +11,7 @@
  */
 import type { Clock } from '../env/time/clock.ts';
 import { whileOverloaded } from '../env/time/while-overloaded.ts';
-import type { EvictionBound } from '../protocol/eviction-bound.ts';
+import { type EvictionBound, SPARED_TTL_MS } from '../protocol/eviction-bound.ts';
 import { boundsOf } from '../protocol/key-range.ts';
 import { NO_REQUEST } from '../protocol/operation.ts';
 import { isPageKey, splitPageKey } from '../protocol/pages.ts';
@@ -44,15 +44,23 @@ export interface RoundOptions {
   readonly onEvicted: (keyCount: number) => void;
 }
 
-export interface RoundOutcome {
-  /** The bytes of the live keys that may not go. */
-  readonly sparedBytes: number;
+/** The live keys that may not go. */
+export type SparedKeys = Pick<EvictionSlice, 'sparedBytes' | 'shortLivedBytes'>;
+
+export interface RoundOutcome extends SparedKeys {
   /** False if the round has found nothing to evict. */
   readonly hadVictims: boolean;
 }
 
 /** A round frees this share of the bound in addition to the excess, so that one scan serves many writes. */
 export const HEADROOM_SHARE = 0.05;
+
+/**
+ * If spared keys take more than this share of a bound, keeping the bound would wipe out all other keys. Those then
+ * get `CROWDED_ROOM_SHARE` of the bound, on top of the spared keys.
+ */
+const CROWDED_SHARE = 0.9;
+const CROWDED_ROOM_SHARE = 0.5;
 
 const SAMPLE_COUNT = 16_384;
 /** A sweep adds no deletes to a write queue of this length, so that the queue keeps its room for clients. */
@@ -74,21 +82,25 @@ export class EvictionRound {
   async run(): Promise<RoundOutcome> {
     const { table } = this.#parts;
     const { bound, signal } = this.#options;
-    const { samples, evictableBytes, sparedBytes } = await this.#survey();
-    const liveBytes = evictableBytes + sparedBytes;
-    if (liveBytes <= bound.boundBytes || evictableBytes === 0) return { sparedBytes, hadVictims: false };
-    const excessBytes = liveBytes - (1 - HEADROOM_SHARE) * bound.boundBytes;
+    const { samples, evictableBytes, ...spared } = await this.#survey();
+    const { boundBytes } = bound;
+    const roomBytes = isCrowded(bound, spared)
+      ? CROWDED_ROOM_SHARE * boundBytes
+      : boundBytes - spared.sparedBytes;
+    if (evictableBytes <= roomBytes) return { ...spared, hadVictims: false };
+    const excessBytes = evictableBytes - roomBytes + HEADROOM_SHARE * boundBytes;
     await this.#sweep(lsnCovering(samples, excessBytes) ?? table.applied.lsn);
     await table.appliedThrough(table.visible.lsn, signal);
-    return { sparedBytes, hadVictims: true };
+    return { ...spared, hadVictims: true };
   }
 
-  async #survey(): Promise<Pick<EvictionSlice, 'samples' | 'evictableBytes' | 'sparedBytes'>> {
-    const total = { samples: [] as AgeSample[], evictableBytes: 0, sparedBytes: 0 };
+  async #survey(): Promise<SparedKeys & Pick<EvictionSlice, 'samples' | 'evictableBytes'>> {
+    const total = { samples: [] as AgeSample[], evictableBytes: 0, sparedBytes: 0, shortLivedBytes: 0 };
     for await (const slice of this.#slices({ bytesPerSample: this.#options.usedBytes / SAMPLE_COUNT })) {
       total.samples.push(...slice.samples);
       total.evictableBytes += slice.evictableBytes;
       total.sparedBytes += slice.sparedBytes;
+      total.shortLivedBytes += slice.shortLivedBytes;
     }
     return total;
   }
@@ -111,11 +123,17 @@ export class EvictionRound {
   ): AsyncGenerator<EvictionSlice & { readonly foundAtLsn: number }> {
     const { store, table } = this.#parts;
     const { bound, signal } = this.#options;
-    const { prefix, evictsAll } = bound;
+    const { prefix, evictsAll, sparedTtlMs = SPARED_TTL_MS } = bound;
     for (let bounds = boundsOf({ prefix }); ;) {
       signal.throwIfAborted();
       const foundAtLsn = table.applied.lsn;
-      const slice = await store.evictionSlice({ bounds, nowMs: table.nowMs(), evictsAll, ...asked });
+      const slice = await store.evictionSlice({
+        bounds,
+        nowMs: table.nowMs(),
+        evictsAll,
+        sparedTtlMs,
+        ...asked,
+      });
       yield { ...slice, foundAtLsn };
       if (slice.next === undefined) return;
       bounds = boundsOf({ prefix, after: slice.next });
@@ -141,6 +159,11 @@ export class EvictionRound {
     const { written } = await whileOverloaded(clock, attempt, signal);
     onEvicted(written.filter(({ key }) => !isPageKey(key)).length);
   }
+}
+
+/** Returns true if the spared keys leave too little of the bound to the other keys, so that it is not kept. */
+export function isCrowded({ boundBytes }: EvictionBound, { sparedBytes }: SparedKeys): boolean {
+  return sparedBytes > CROWDED_SHARE * boundBytes;
 }
 
 /** Returns the LSN through which the oldest keys add up to `wantedBytes`, or undefined if all are too few. */

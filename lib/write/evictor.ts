@@ -2,15 +2,26 @@
  * Keeps the prefixes of the option `evict` within their bounds. The primary begins an `EvictionRound` whenever a
  * meter shows an excess. Replicas keep the meters too, so a new primary goes on at once. No write is refused.
  */
-import { readableBytes } from '../base/readable-units.ts';
+import { readableBytes, readableDuration } from '../base/readable-units.ts';
 import { mixText } from '../base/text-hash.ts';
 import { LogOnce } from '../env/observe/log-once.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import type { Timer } from '../env/time/clock.ts';
 import { TICK_MS, setRestTimer } from '../env/time/ticks.ts';
 import type { CheckFailure } from '../protocol/check-document.ts';
-import type { BoundStatus, EvictionBound } from '../protocol/eviction-bound.ts';
-import { type EvictionParts, EvictionRound, HEADROOM_SHARE } from './eviction-round.ts';
+import {
+  type BoundStatus,
+  type EvictionBound,
+  SPARED_TTL_MS,
+  doubtAbout,
+} from '../protocol/eviction-bound.ts';
+import {
+  type EvictionParts,
+  EvictionRound,
+  HEADROOM_SHARE,
+  type SparedKeys,
+  isCrowded,
+} from './eviction-round.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
 export interface EvictorOptions extends EvictionParts {
@@ -27,7 +38,7 @@ interface Account {
   readonly warning: LogOnce;
   evictedKeys: number;
   /** What the last round could not evict. */
-  sparedBytes: number;
+  spared: SparedKeys;
   isRunning: boolean;
   lastChange?: { readonly bytes: number; readonly atMs: number };
   /** After a round without success, the next one waits for this time, or for the meter to pass this mark. */
@@ -92,8 +103,8 @@ export class Evictor {
 
   /** Says why this node, as the primary, can't keep a bound. */
   failure(): CheckFailure | undefined {
-    for (const { bound, sparedBytes, warning } of this.#accounts) {
-      const { prefix, boundBytes, evictsAll } = bound;
+    for (const { bound, spared, warning } of this.#accounts) {
+      const { prefix, boundBytes } = bound;
       if (this.#options.meters.sizeOf(prefix).bytes <= boundBytes) continue;
       if (warning.reason !== undefined) {
         return {
@@ -101,15 +112,7 @@ export class Evictor {
           remedy: 'mend that cause',
         };
       }
-      if (sparedBytes <= boundBytes) continue;
-      return {
-        cause:
-          `${readableBytes(sparedBytes)} under ${prefix} may not be evicted, which exceeds its bound of ` +
-          `${readableBytes(boundBytes)}: those keys ${evictsAll ? '' : 'have no deadline, '}end within 5 minutes, or are locks`,
-        remedy: evictsAll
-          ? 'raise the bound'
-          : 'raise the bound, or add ",all" if keys without a deadline may go',
-      };
+      if (isCrowded(bound, spared)) return crowdingOf(bound, spared);
     }
     return undefined;
   }
@@ -121,8 +124,12 @@ export class Evictor {
   }
 
   #newAccount(bound: EvictionBound, evictedKeys: number): Account {
-    const warning = new LogOnce(this.#options.logger, 'keys could not be evicted; trying again');
-    return { bound, ending: new AbortController(), warning, evictedKeys, sparedBytes: 0, isRunning: false };
+    const { logger } = this.#options;
+    const doubt = doubtAbout(bound);
+    if (doubt !== undefined) logger.warn(doubt);
+    const warning = new LogOnce(logger, 'keys could not be evicted; trying again');
+    const spared = { sparedBytes: 0, shortLivedBytes: 0 };
+    return { bound, ending: new AbortController(), warning, evictedKeys, spared, isRunning: false };
   }
 
   /** A round can also become due without a write: by a promotion, a new bound, or the end of a pause. */
@@ -146,12 +153,12 @@ export class Evictor {
     let isAtRisk = false;
     this.#isAtRest = this.#accounts.length > 0;
     for (const account of this.#accounts) {
-      const { bound, sparedBytes } = account;
+      const { bound, spared } = account;
       const { bytes } = meters.sizeOf(bound.prefix);
       if (bytes !== account.lastChange?.bytes) account.lastChange = { bytes, atMs: nowMs };
       const hasChanged = nowMs - account.lastChange.atMs < ACTIVE_MS;
       if (hasChanged) this.#isAtRest = false;
-      const isActive = hasChanged && sparedBytes <= bound.boundBytes;
+      const isActive = hasChanged && !isCrowded(bound, spared);
       isAtRisk ||=
         isActive &&
         table.unappliedBytes > Math.max(bound.boundBytes - bytes, 0) + LAG_SHARE * bound.boundBytes;
@@ -180,9 +187,9 @@ export class Evictor {
     account.isRunning = true;
     try {
       const round = new EvictionRound(this.#options, { bound, usedBytes, signal: ending.signal, onEvicted });
-      const { sparedBytes, hadVictims } = await round.run();
-      account.sparedBytes = sparedBytes;
-      hasSucceeded = hadVictims && sparedBytes <= bound.boundBytes;
+      const { hadVictims, ...spared } = await round.run();
+      account.spared = spared;
+      hasSucceeded = hadVictims && !isCrowded(bound, spared);
       warning.end();
     } catch (error) {
       // A failure is expected if the bound has changed, or if this node is stopping or no longer the primary.
@@ -200,6 +207,25 @@ export class Evictor {
   }
 }
 
-function textOf({ prefix, boundBytes, evictsAll }: EvictionBound): string {
-  return JSON.stringify([prefix, boundBytes, evictsAll]);
+/** Blames the larger group of spared keys, because each group has a remedy of its own. */
+function crowdingOf(bound: EvictionBound, { sparedBytes, shortLivedBytes }: SparedKeys): CheckFailure {
+  const { prefix, boundBytes, evictsAll, sparedTtlMs = SPARED_TTL_MS } = bound;
+  const cause = `${readableBytes(sparedBytes)} under ${prefix} may not be evicted, and its bound is ${readableBytes(boundBytes)}`;
+  if (shortLivedBytes > sparedBytes / 2) {
+    return {
+      cause: `${cause}: most of those keys end within ${readableDuration(sparedTtlMs)}`,
+      remedy:
+        'give cache entries a longer TTL, raise the bound, or spare less: add ",spare=10s" if no lock there lives longer',
+    };
+  }
+  if (evictsAll) return { cause: `${cause}: most of those keys are locks`, remedy: 'raise the bound' };
+  return {
+    cause: `${cause}: most of those keys have no deadline`,
+    remedy: 'raise the bound, or add ",all" if keys without a deadline may go',
+  };
+}
+
+/** A bound without `spare` has the text that it has in release 0.31, so that both releases compute one hash. */
+function textOf({ prefix, boundBytes, evictsAll, sparedTtlMs }: EvictionBound): string {
+  return JSON.stringify([prefix, boundBytes, evictsAll, ...(sparedTtlMs === undefined ? [] : [sparedTtlMs])]);
 }

@@ -1,5 +1,7 @@
 import { expect } from 'chai';
 import { ShiplogError } from '../../lib/base/errors.ts';
+import { remarksOnChecks } from '../../lib/cli/status/check-remarks.ts';
+import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import type { LiveNodeOptions } from '../../lib/node/node-options.ts';
 import type { Check } from '../../lib/protocol/check-document.ts';
 import { formatPageIndex, pageKeyOf } from '../../lib/protocol/pages.ts';
@@ -92,6 +94,40 @@ describe('eviction', () => {
     expect(present(['k/soon', 'k/endless'])).to.deep.equal(['k/soon']);
   });
 
+  it('spares keys only for the time that the bound names', async () => {
+    await pair.write(entry('k/lock', 20_000), ...keysOf(30).map((key) => entry(key, 300_000)));
+    await bind('k/=2000B,spare=30s');
+    expect(present(['k/lock', ...keysOf(30)])).to.deep.equal(['k/lock', ...keysOf(30).slice(12)]);
+  });
+
+  it('leaves half of the bound to the other keys if the spared ones fill it, and says why', async () => {
+    await fill(15);
+    await pair.write(...keysOf(30).map((key) => entry(`${key}/short`, 300_000)));
+    await bind('k/=2000B');
+    expect(present(keysOf(15))).to.deep.equal(keysOf(15).slice(6));
+    const { cause, remedy } = checkOf(pair.primary)!;
+    expect(cause).to.include('end within 5m');
+    expect(remedy).to.include('spare=').and.not.include(',all');
+  });
+
+  for (const [text, expected] of [
+    ['redis/1=1MiB', /redis\/10\/.*other databases.*only redis\/1\/$/],
+    ['cache=1MiB', /cache-old\//],
+    ['cache/=2GiB;page/=1GiB', /whole text "cache\/=2GiB;page\/"/],
+    ['session:=1MiB', /^$/],
+  ] as const) {
+    it(`says in the log and in status what ${text} covers, if that may surprise`, async () => {
+      const logged: string[] = [];
+      await pair.replica.stop();
+      pair.replica.logger = { ...SILENT_LOGGER, warn: (message) => logged.push(message) };
+      const node = await pair.replica.start({ live: { ...LIVE, bounds: boundsIn([text]) } });
+      const { warnings } = remarksOnChecks([{ url: pair.replica.url, status: node.report.status() }]);
+      for (const lines of [logged, warnings]) {
+        expect(lines.filter((line) => line.startsWith('the bound ')).join()).to.match(expected);
+      }
+    });
+  }
+
   it('never takes a lock', async () => {
     await pair.write(entry('lock/a'), put('large', 'v'.repeat(2_000)));
     await bind('l=1KiB,all');
@@ -110,7 +146,7 @@ describe('eviction', () => {
     expect(checkOf(pair.replica)).to.equal(undefined);
     await bind('k/=2000B');
     expect(checkOf(pair.replica)!.verdict).to.equal('ok');
-    for (const texts of [['k/=2000B,all'], []]) {
+    for (const texts of [['k/=2000B,all'], ['k/=2000B,spare=1s'], []]) {
       pair.replica.node.reconfigure({ ...LIVE, bounds: boundsIn(texts) });
       expect(checkOf(pair.replica)!.cause).to.include("differ from the primary's");
     }

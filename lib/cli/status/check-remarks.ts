@@ -2,7 +2,7 @@
 import { counted } from '../../base/counted.ts';
 import { readableDuration } from '../../base/readable-units.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
-import { describeBound } from '../../protocol/eviction-bound.ts';
+import { describeBound, doubtAbout } from '../../protocol/eviction-bound.ts';
 import type { Safeguard } from '../../protocol/safeguards.ts';
 import { archiveSummary } from './archive-remarks.ts';
 import { ClusterChecks, type NodeCheck, type Standing } from './cluster-checks.ts';
@@ -35,15 +35,17 @@ export function remarksOnChecks(
   const claims = summaries('claimed').map((line) => `unproven: ${line}`);
   const hasSubject = checks.all.length > 0 || claims.length > 0;
   const allHold = `all checks hold on ${counted(checks.statuses.length, 'node')}`;
+  const bounds = (checks.statuses.find(takesWrites) ?? checks.statuses[0])?.bounds ?? [];
   return {
     warnings: [
       ...remarksOnDoubts(checks.all, remarksOn(answers, false)),
       ...(hasSubject ? remarksOnMissing(checks) : []),
       ...claims,
       ...remarksOnQuotas(checks.statuses),
+      ...bounds.flatMap((bound) => doubtAbout(bound) ?? []),
     ],
     assurances: [...(hasSubject && checks.verdict === 'ok' ? [allHold] : []), ...summaries('proven')],
-    bounds: (checks.statuses.find(takesWrites) ?? checks.statuses[0])?.bounds?.map(describeBound) ?? [],
+    bounds: bounds.map(describeBound),
   };
 }
 

@@ -1,13 +1,14 @@
-/** Parses the option `evict`: a list of bounds such as `cache/=2GiB` or `redis/1/=512MiB,all`. */
+/** Parses the option `evict`: a list of bounds such as `cache/=2GiB` or `redis/1/=512MiB,all,spare=30s`. */
 import { KIB } from '../../base/limits.ts';
 import type { EvictionBound } from '../../protocol/eviction-bound.ts';
 import { LOCK_PREFIX } from '../../protocol/lock-prefix.ts';
-import { type OptionType, Refusal, listOf, size } from './option-types.ts';
+import { type OptionType, Refusal, duration, listOf, size } from './option-types.ts';
 import { PREFIX_EXPECTED, decodePrefix } from './token-terms.ts';
 
-const FORM = /^(?<prefix>.*)=(?<size>[^=,]*)(?<all>,all)?$/s;
-/** Commas separate the bounds in a flag or a variable, except for the comma of `,all`. */
-const SEPARATOR = /,(?!all(?:,|$))/;
+const FORM = /^(?<prefix>[^,]*)=(?<size>[^=,]*)(?<suffixes>(?:,all|,spare=[^,]*)*)$/s;
+/** Commas separate the bounds in a flag or a variable, except those of a suffix. `spare=1GiB` is a bound. */
+const SEPARATOR = /,(?!(?:all|spare=[^,B]*)(?:,|$))/;
+const SPARED_TTL_MS_MAX = 365 * 86_400_000;
 /** These characters seldom mean what their author wants, so a prefix has to have them percent-encoded. */
 const SUSPECT = /[\s\p{C},*"']/u;
 
@@ -38,7 +39,11 @@ export function boundsIn(texts: readonly string[]): readonly EvictionBound[] {
 
 function parseBound(raw: unknown): EvictionBound | Refusal {
   const parts = typeof raw === 'string' ? FORM.exec(raw)?.groups : undefined;
-  if (parts === undefined) return new Refusal('PREFIX=SIZE or PREFIX=SIZE,all, such as cache/=2GiB', raw);
+  if (parts === undefined)
+    return new Refusal(
+      'PREFIX=SIZE, PREFIX=SIZE,all or PREFIX=SIZE,spare=TIME, such as cache/=2GiB; a comma in a prefix is %2C',
+      raw,
+    );
   const prefix = SUSPECT.test(parts['prefix']!) ? undefined : decodePrefix(parts['prefix']!);
   if (prefix === undefined) {
     const escapes = 'with spaces, commas, quotes, * and % percent-encoded; * is no wildcard';
@@ -52,5 +57,14 @@ function parseBound(raw: unknown): EvictionBound | Refusal {
   if (boundBytes instanceof Refusal || !parts['size']!.endsWith('B')) {
     return new Refusal('a size of at least 1KiB, with its unit: KiB, MiB or GiB', raw);
   }
-  return { prefix, boundBytes, evictsAll: parts['all'] !== undefined };
+  const suffixes = parts['suffixes']!.split(',').slice(1);
+  const bound = { prefix, boundBytes, evictsAll: suffixes.includes('all') };
+  const [spare, ...repeats] = suffixes.filter((suffix) => suffix !== 'all');
+  if (spare === undefined) return bound;
+  // A number without a unit would count milliseconds, and let locks be evicted.
+  const sparedTtlMs = duration(0, SPARED_TTL_MS_MAX)(spare.slice('spare='.length));
+  if (sparedTtlMs instanceof Refusal || /\d$/.test(spare) || repeats.length > 0) {
+    return new Refusal('one spared time, with its unit, such as spare=30s', raw);
+  }
+  return { ...bound, sparedTtlMs };
 }

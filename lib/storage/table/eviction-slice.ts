@@ -16,6 +16,8 @@ export interface EvictionSliceRequest {
   readonly nowMs: number;
   /** If true, keys without a deadline may go too. */
   readonly evictsAll: boolean;
+  /** A key that ends within this time stays. */
+  readonly sparedTtlMs: number;
   /** Asks for about one sample for this many evictable bytes. Default: no samples. */
   readonly bytesPerSample?: number;
   /** Asks for the evictable keys that were last written at or before this LSN. Default: none. */
@@ -37,6 +39,8 @@ export interface EvictionSlice {
   readonly evictableBytes: number;
   /** The bytes of the live keys that may not go. */
   readonly sparedBytes: number;
+  /** The part of `sparedBytes` that stays only because it ends soon. */
+  readonly shortLivedBytes: number;
   readonly samples: readonly AgeSample[];
   readonly victims: readonly Victim[];
   /** The key after which the next slice begins, or undefined at the end of the range. */
@@ -55,9 +59,6 @@ interface Entry {
   /** The keys of the pages that the value names. They are looked up when the first page turns up. */
   named?: ReadonlySet<string>;
 }
-
-/** A key that ends within this time stays. It is probably a lock, and it frees its space soon. */
-const SPARED_TTL_MS = 300_000;
 
 const SLICE_ROWS = 4_096;
 /** SQLite stores an LSN behind its value, so a large value takes longer to pass. */
@@ -98,17 +99,20 @@ export function evictionSliceOf(
 
 function judge(
   entries: Iterable<Entry>,
-  { nowMs, evictsAll, bytesPerSample = Infinity, victimsThroughLsn = 0 }: EvictionSliceRequest,
+  { nowMs, evictsAll, sparedTtlMs, bytesPerSample = Infinity, victimsThroughLsn = 0 }: EvictionSliceRequest,
 ): Omit<EvictionSlice, 'next'> {
   const samples: AgeSample[] = [];
   const victims: Victim[] = [];
   let evictableBytes = 0;
   let sparedBytes = 0;
+  let shortLivedBytes = 0;
   for (const { key, lsn, expiresAtMs, bytes, pageKeys } of entries) {
     if (expiresAtMs !== null && expiresAtMs <= nowMs) continue;
-    const mayGo = expiresAtMs === null ? evictsAll : expiresAtMs > nowMs + SPARED_TTL_MS;
-    if (!mayGo || key.startsWith(LOCK_PREFIX)) {
+    const isLock = key.startsWith(LOCK_PREFIX);
+    const mayGo = expiresAtMs === null ? evictsAll : expiresAtMs > nowMs + sparedTtlMs;
+    if (!mayGo || isLock) {
       sparedBytes += bytes;
+      if (expiresAtMs !== null && !isLock) shortLivedBytes += bytes;
       continue;
     }
     evictableBytes += bytes;
@@ -117,7 +121,7 @@ function judge(
     }
     if (lsn <= victimsThroughLsn) victims.push({ key, lsn, bytes, pageKeys });
   }
-  return { evictableBytes, sparedBytes, samples, victims };
+  return { evictableBytes, sparedBytes, shortLivedBytes, samples, victims };
 }
 
 /** A damaged index names no pages, and does not stop the eviction of other keys. */

@@ -5,7 +5,7 @@ import { planCluster, serveFlags } from '../../../lib/cli/local-cluster/cluster-
 import { boundsIn } from '../../../lib/server/config/eviction-option.ts';
 import { composeConfig } from '../../../lib/server/config/load.ts';
 
-const TEXTS = ['a=b%2C/=1KiB,all', 'all/=1.5MiB'];
+const TEXTS = ['a=b%2C/=1KiB,all', 'all/=1.5MiB', 'spare=1KiB,spare=30s,all'];
 
 describe('the option evict', () => {
   it('comes from repeated flags, a variable or a file', () => {
@@ -21,6 +21,7 @@ describe('the option evict', () => {
       expect(boundsIn(values.evict)).to.deep.equal([
         { prefix: 'a=b,/', boundBytes: 1_024, evictsAll: true },
         { prefix: 'all/', boundBytes: 1_572_864, evictsAll: false },
+        { prefix: 'spare', boundBytes: 1_024, evictsAll: true, sparedTtlMs: 30_000 },
       ]);
     }
   });
@@ -33,6 +34,8 @@ describe('the option evict', () => {
     'lock/a=1GiB': 'locks are never evicted',
     'a/=2048': 'with its unit',
     'a/=0B': 'at least 1KiB',
+    'a/=1GiB,spare=30': 'with its unit',
+    'a/=1GiB,spare=1s,spare=2s': 'one spared time',
     'a/=1GiB,any': 'PREFIX=SIZE,all',
   })) {
     it(`refuses ${evict}`, () => {
