@@ -29,8 +29,9 @@ export class SlowStarts {
 
   /** Passes the time between two steps of a slow start. */
   async pause(clock: Clock): Promise<void> {
-    if (this.syncDelayMs > 0 && this.#random.chance(0.5))
+    if (this.syncDelayMs > 0 && this.#random.chance(0.5)) {
       await sleep(clock, this.#random.below(PAUSE_MS_MAX));
+    }
   }
 
   end(): void {

@@ -39,11 +39,12 @@ export function boundsIn(texts: readonly string[]): readonly EvictionBound[] {
 
 function parseBound(raw: unknown): EvictionBound | Refusal {
   const parts = typeof raw === 'string' ? FORM.exec(raw)?.groups : undefined;
-  if (parts === undefined)
+  if (parts === undefined) {
     return new Refusal(
       'PREFIX=SIZE, PREFIX=SIZE,all or PREFIX=SIZE,spare=TIME, such as cache/=2GiB; a comma in a prefix is %2C',
       raw,
     );
+  }
   const prefix = SUSPECT.test(parts['prefix']!) ? undefined : decodePrefix(parts['prefix']!);
   if (prefix === undefined) {
     const escapes = 'with spaces, commas, quotes, * and % percent-encoded; * is no wildcard';
