@@ -49,7 +49,7 @@ const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
 /** Accepts a number of bytes, such as `67108864` or `"64MiB"`. */
 export function size(from: number, through: number): OptionType<number> {
   return optionType(`bytes, e.g. "64MiB", from ${formatSize(from)} to ${formatSize(through)}`, (raw) =>
-    within(withUnit(raw, SIZE_UNITS), from, through),
+    within(bytesIn(raw), from, through),
   );
 }
 
@@ -189,7 +189,14 @@ function withUnit(raw: unknown, units: ReadonlyMap<string, number>): unknown {
   if (typeof raw !== 'string') return raw;
   const match = /^(\d+(?:\.\d+)?) ?([A-Za-z]*)$/.exec(raw);
   const factor = match === null ? undefined : units.get(match[2]!);
-  return factor === undefined ? REFUSED : Number(match![1]) * factor;
+  // In floating point, 1.1h would miss a whole number of milliseconds by a tiny amount.
+  return factor === undefined ? REFUSED : Number((Number(match![1]) * factor).toFixed(6));
+}
+
+/** Rounds a size such as 1.2GiB to whole bytes. A fraction without such a unit stays, and is refused. */
+function bytesIn(raw: unknown): unknown {
+  const bytes = withUnit(raw, SIZE_UNITS);
+  return typeof bytes === 'number' && String(raw).endsWith('iB') ? Math.round(bytes) : bytes;
 }
 
 function within(value: unknown, from: number, through: number): number | typeof REFUSED {

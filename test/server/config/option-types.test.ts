@@ -19,6 +19,8 @@ describe('option types', () => {
   const accepted = [
     ['size', size(0, 2 ** 40), '64KiB', 64 * KIB],
     ['size', size(0, 2 ** 40), '1.5MiB', 1536 * KIB],
+    ['size', size(0, 2 ** 40), '1.2GiB', 1_288_490_189],
+    ['duration', duration(0, 1e9), '1.1h', 3_960_000],
     ['size', size(0, 2 ** 40), '2 GiB', 2 * KIB ** 3],
     ['size', size(0, 2 ** 40), '512B', 512],
     ['size', size(0, 2 ** 40), '4096', 4096],
