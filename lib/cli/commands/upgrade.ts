@@ -5,7 +5,7 @@ import { printable } from '../../env/observe/printable.ts';
 import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
-import { obstaclesToFinish, waitingFormats } from '../status/upgrade-state.ts';
+import { obstaclesOfPrimary, obstaclesToFinish, waitingFormats } from '../status/upgrade-state.ts';
 import { quickSurvey } from './status.ts';
 
 interface FinishOptions {
@@ -35,8 +35,8 @@ export function addUpgradeCommand(program: Command, context: CommandContext): vo
     .option('--dry-run', 'run the checks and list the new formats, but change nothing')
     .option(
       '--force',
-      'finish even if a member is unreachable, or a node with an older release is offline or ' +
-        'follows a replica',
+      'finish even if a member is unreachable, or a replica that is no member has an older release ' +
+        'and is offline or follows a replica; a member with an older release must be upgraded or forgotten',
     )
     .option(...URL_OPTION)
     .option(...TOKEN_OPTION)
@@ -68,8 +68,8 @@ async function finish(context: CommandContext, options: FinishOptions): Promise<
   const answers = await quickSurvey(context, url === undefined ? [] : [url]).ask();
   const formats = waitingFormats([{ url: primary.client.url, status: primary.status }, ...answers]);
   if (formats.length > 0) {
-    const obstacles = obstaclesToFinish(answers);
-    if (obstacles.length > 0 && !force) throw refusal(obstacles);
+    const obstacles = force ? obstaclesOfPrimary(primary.status) : obstaclesToFinish(answers);
+    if (obstacles.length > 0) throw refusal(obstacles);
     if (!isDryRun) await primary.client.finishUpgrade();
   }
   if (json) context.terminal.json({ formats, isDryRun });

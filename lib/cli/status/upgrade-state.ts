@@ -1,4 +1,5 @@
 /** Judges from the nodes' statuses how far an upgrade has come. This module is pure. */
+import type { StatusDocument } from '../../client/admin/status-document.ts';
 import type { NodeAnswer } from './status-survey.ts';
 
 /** Returns the names of the formats that wait for `shiplog upgrade finish` on any node. */
@@ -14,6 +15,14 @@ export function obstaclesToFinish(answers: readonly NodeAnswer[]): readonly stri
     return olderNodes.map((name) => `${name} was last seen with an earlier release`);
   });
   return [...new Set(obstacles)];
+}
+
+/** Returns the reasons for which the primary itself refuses to finish, so that `--force` does not help. */
+export function obstaclesOfPrimary({ formats, members, followers }: StatusDocument): readonly string[] {
+  const readers = [...members, ...followers.filter(({ connected }) => connected)];
+  return (formats?.olderNodes ?? [])
+    .filter((name) => readers.some((reader) => reader.name === name))
+    .map((name) => `${name} has an earlier release, and even --force does not leave it behind`);
 }
 
 export function remarksOnUpgrade(answers: readonly NodeAnswer[]): readonly string[] {
