@@ -33,6 +33,12 @@ export interface SettingsListener {
   readonly warn: (message: string) => void;
 }
 
+/** These parts of a line in redis.conf are easily copied along with the password. */
+const NO_PASSWORD_PARTS = [
+  [/^requirepass\s/i, 'the word requirepass'],
+  [/^["'‘“„].*["'’”“]$/, 'its quotation marks'],
+] as const;
+
 export class GatewayFiles {
   readonly #names: GatewayFileNames;
   readonly #reloaders: (FileReloader | TlsReloader)[] = [];
@@ -60,12 +66,14 @@ export class GatewayFiles {
 
   watch({ clock, disk }: Environment, { onChange, warn }: SettingsListener): void {
     const onInvalid = (error: unknown): void => warn(`${messageOf(error)}; the gateway keeps what it had`);
+    this.#warnOfPassword(warn);
     const apply = (change: Partial<LoadedSettings>, source: string): void => {
       const settings = { ...this.#settings, ...change };
       if (isDeepStrictEqual(settings, this.#settings)) return;
       try {
         onChange(settings, source);
         this.#settings = settings;
+        if (change.password !== undefined) this.#warnOfPassword(warn);
       } catch (error) {
         onInvalid(error);
       }
@@ -101,6 +109,14 @@ export class GatewayFiles {
 
   async close(): Promise<void> {
     await Promise.all(this.#reloaders.map((reloader) => reloader.close()));
+  }
+
+  /** Such a password stays as it is, because clients may already send it that way. */
+  #warnOfPassword(warn: SettingsListener['warn']): void {
+    const { password = '' } = this.#settings;
+    const [, part] = NO_PASSWORD_PARTS.find(([pattern]) => pattern.test(password)) ?? [];
+    if (part === undefined) return;
+    warn(`the whole line in ${this.#names.passwordFile} is the password, including ${part}`);
   }
 
   #textFiles(): ReadonlySet<string> {

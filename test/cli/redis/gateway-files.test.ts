@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { parseUrlList } from '../../../lib/cli/arguments/common-options.ts';
 import { type GatewayFileNames, GatewayFiles } from '../../../lib/cli/redis/gateway-files.ts';
+import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 
 describe("a gateway's file of URLs", () => {
   const COMMENTED = '\uFEFF# shop\r\nhttps://a:1 # first\r\n\r\n  #https://b:2\r\n"https://c:3"\r\n';
@@ -30,5 +31,29 @@ describe("a gateway's file of URLs", () => {
     for (const text of ['# http://a:1', 'shop\nhttp://a:1']) {
       expect(() => read(text), text).to.throw('is no list of nodes');
     }
+  });
+});
+
+describe("a gateway's password file", () => {
+  let directory: string;
+  before(() => void (directory = mkdtempSync(join(tmpdir(), 'shiplog-password-'))));
+  after(() => rmSync(directory, { recursive: true }));
+
+  it('causes a warning for what redis.conf has around a password, at the start and at a reload', async () => {
+    const passwordFile = join(directory, 'password');
+    writeFileSync(passwordFile, '"secret"\n');
+    const files = new GatewayFiles({ passwordFile, tls: {} } as GatewayFileNames, []);
+    const warnings: string[] = [];
+    files.watch(createRealEnvironment(), { onChange() {}, warn: (message) => warnings.push(message) });
+    expect(files.settings.password).to.equal('"secret"');
+    for (const text of ['requirepass secret', 'sec"ret']) {
+      writeFileSync(passwordFile, text);
+      await files.reload();
+    }
+    await files.close();
+    expect(warnings).to.deep.equal([
+      `the whole line in ${passwordFile} is the password, including its quotation marks`,
+      `the whole line in ${passwordFile} is the password, including the word requirepass`,
+    ]);
   });
 });
