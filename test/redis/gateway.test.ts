@@ -21,6 +21,14 @@ describe('the gateway', () => {
     return connect(node.url).count({ prefix: rig.prefix });
   }
 
+  it('lists its keys although another program has stored a row among the hashed ones', async () => {
+    await rig.wire.call('set', 'k', 'v');
+    await connect(node.url).set(`${rig.prefix}0/~shiplog-long/text`, 'y');
+    await connect(node.url).set(`${rig.prefix}0/~shiplog-long/number`, '1');
+    expect(await rig.wire.call('keys', '*')).to.equal('*1 $1 k');
+    expect(await rig.wire.call('scan', '0')).to.equal('*2 $1 0 *1 $1 k');
+  });
+
   describe('with many databases', () => {
     beforeEach(async () => {
       for (const index of ['0', '17', '1023']) {

@@ -2,7 +2,6 @@ import { dirname } from 'node:path';
 import type { Writable } from 'node:stream';
 import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
-import { ShiplogError } from '../../base/errors.ts';
 import type { ExportFooter } from '../../protocol/export-document.ts';
 import { ExportDownload } from '../../client/admin/export-download.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
@@ -26,6 +25,7 @@ import {
 import { FAIL_IF_BEHIND_OPTION, checkLag } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import type { RedisExportOptions } from '../export/redis-export.ts';
+import { checkOutput } from '../files/output-file.ts';
 import { beginPartFile } from '../files/part-file.ts';
 import { isRedisUrl } from '../import/redis/redis-address.ts';
 import { readableBytes } from '../../base/readable-units.ts';
@@ -50,6 +50,11 @@ export function addExportCommand(program: Command, context: CommandContext, resu
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
     .option('--prefix <prefix>', 'export only keys with this prefix (default: all keys)', parseText)
+    .option(
+      '--strip-prefix <prefix>',
+      'remove only this beginning of --prefix from the keys that go to Redis (default: all of --prefix)',
+      parseText,
+    )
     .option(
       '--min <position>',
       'wait until the node has applied the write at this log position, such as 1.c04d-42; every ' +
@@ -77,7 +82,8 @@ Examples:
   $ shiplog export all.ndjson --url http://127.0.0.1:4466
   $ shiplog export --prefix user/ | jq -r 'select(.key) | .value'
   $ shiplog export | shiplog import - --url http://other.example:4455
-  $ shiplog export redis://127.0.0.1:6380/0 --prefix redis/0/`,
+  $ shiplog export redis://127.0.0.1:6380/0 --prefix redis/0/
+  $ shiplog export redis://127.0.0.1:6380/0 --prefix redis/0/session: --strip-prefix redis/0/`,
     )
     .action(async (file: string, options: RedisExportOptions, command: Command) => {
       if (isRedisUrl(file)) {
@@ -85,7 +91,7 @@ Examples:
         const { exportRedis } = await import('../export/redis-export.ts');
         return exportRedis(context, file, options);
       }
-      refuseFlags(command, REDIS_TLS_FLAGS, 'an export to a Redis URL');
+      refuseFlags(command, ['strip-prefix', ...REDIS_TLS_FLAGS], 'an export to a Redis URL');
       const { url, prefix, min, json } = options;
       const { terminal, environment } = context;
       const { disk } = environment;
@@ -95,20 +101,9 @@ Examples:
         ...(prefix !== undefined && { prefix }),
         ...(min !== undefined && { min }),
       });
-      if (file === '-' && json === true) {
-        throw new ShiplogError(
-          'bad-request',
-          'with --json, name a file: standard output has the export itself',
-        );
-      }
-      if (file !== '-' && (await disk.exists(file))) {
-        throw new ShiplogError(
-          'bad-request',
-          `${file} exists already: name another file, or remove it first`,
-        );
-      }
+      const output = await checkOutput(file, 'export', options);
       await checkLag(context, new ShiplogClient(connection), options);
-      if (file === '-') return writeResults(results, download.chunks());
+      if (output === 'standard-output') return writeResults(results, download.chunks());
       const partPath = await beginPartFile(context, file);
       const bar = terminal.progress('export', (keys) => counted(keys, 'key'));
       try {

@@ -172,7 +172,7 @@ async function importFile(context: CommandContext, file: string, options: Import
     file === '-' ? context.stdin : await openFile(disk, file, (done, total) => bar.show(done, total));
   const { skip, format } = options;
   const source = new ImportSource({ bytes, file, format, choices: options, skip });
-  const { upload, showUndo } = createUpload(context, options, source.lines());
+  const { upload, showRemarks } = createUpload(context, options, source.lines());
   const { account, error } = await upload.run().finally(() => {
     bar.stop();
     // Close standard input, or an open pipe would keep the process alive.
@@ -186,7 +186,7 @@ async function importFile(context: CommandContext, file: string, options: Import
     const subject = count === 1 ? `1 ${source.unit} is` : `${count} ${source.unit}s are`;
     if (options.json === true) terminal.json({ lines, position, ...(leftOut > 0 && { leftOut }) });
     else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
-    showUndo();
+    showRemarks();
     return;
   }
   // Detect an import that was resumed with the wrong file. `--skip N` claims that the file's first N

@@ -79,14 +79,9 @@ function storedEntryOf(row: RowDocument, layout: KeyLayout): StoredEntry {
 }
 
 function hashedKeyIn(storedKey: string, value: Buffer, layout: KeyLayout): Bytes {
-  let cause: unknown;
-  try {
-    const key = layout.keyIn(value);
-    if (layout.storedKey(key) === storedKey) return key;
-  } catch (error) {
-    cause = error;
-  }
-  throw damaged(storedKey, 'its value does not begin with the key that has this hash', cause);
+  const key = layout.keyIn(storedKey, value);
+  if (key !== undefined) return key;
+  throw damaged(storedKey, 'its value does not begin with the key that has this hash');
 }
 
 function entryOf(stored: StoredEntry): GatewayEntry {

@@ -12,6 +12,8 @@ import { jsonLines } from '../../client/request/json-lines.ts';
 import { randomId } from '../../env/random.ts';
 import type { ExportFailure, ExportFooter, ExportHeader } from '../../protocol/export-document.ts';
 import type { RowDocument } from '../../protocol/row.ts';
+import { bytesOfText } from '../../redis/resp/reply.ts';
+import { isDatabasePrefix } from '../../redis/store/key-layout.ts';
 import type { RedisTlsFlags } from '../arguments/redis-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { type LagFlags, checkLag } from '../connection/lag-check.ts';
@@ -21,12 +23,14 @@ import { type RedisAddress, nameOf, parseRedisUrl } from '../import/redis/redis-
 import { RedisConnection, RedisError } from '../import/redis/redis-connection.ts';
 import { codeOf, readTls } from '../import/redis/redis-import.ts';
 import { isInClusterMode } from '../import/redis/redis-role.ts';
+import { commandLine } from '../terminal/command-line.ts';
 import { gatewayEntries } from './gateway-entries.ts';
 import { RedisWriter } from './redis-writer.ts';
 
 export interface RedisExportOptions extends LagFlags, RedisTlsFlags {
   readonly url?: string;
   readonly prefix?: string;
+  readonly stripPrefix?: string;
   readonly min?: string;
   readonly json?: boolean;
 }
@@ -35,6 +39,8 @@ type ExportLine = ExportHeader | RowDocument | ExportFooter | ExportFailure;
 
 /** These prefixes select several databases of a gateway, or end within the name of one. */
 const NO_DATABASE = /^redis(?:\/(\d*))?$/;
+/** Matches the part of a prefix that names a gateway's database, or else a whole prefix that ends in a slash. */
+const CONTAINER = /^.*?\d\/|^.*\/$/s;
 const SCAN_CURSORS = 'redis/cursors/';
 
 export async function exportRedis(
@@ -47,12 +53,16 @@ export async function exportRedis(
   const address = parseRedisUrl(url, context.variables['REDISCLI_AUTH']);
   const credentials = readTls(address, options);
   const prefix = prefixOf(options, address);
+  const stripped = strippedPartOf(context, prefix, options);
+  const keptPart = bytesOfText(prefix.slice(stripped.length));
+  // The gateway's hashed keys lie elsewhere in their database, and only their values tell their names.
+  const readPrefix = isDatabasePrefix(stripped) ? stripped : prefix;
   const node = connectionOf(context, options.url);
   await checkLag(context, new ShiplogClient(node), options);
 
   let position: string | null = null;
   async function* rows(): AsyncGenerator<RowDocument, void> {
-    const download = new ExportDownload({ ...node, prefix, ...(min !== undefined && { min }) });
+    const download = new ExportDownload({ ...node, prefix: readPrefix, ...(min !== undefined && { min }) });
     for await (const line of jsonLines(
       download.chunks(),
       LIMITS.importLineBytesMax,
@@ -72,7 +82,8 @@ export async function exportRedis(
     );
     await checkTarget(redis, address);
     writer = new RedisWriter(redis, randomId(context.environment.random));
-    for await (const entry of gatewayEntries(rows(), prefix)) {
+    for await (const entry of gatewayEntries(rows(), stripped)) {
+      if (!entry.key.startsWith(keptPart)) continue;
       const countBefore = writer.keyCount;
       await writer.write(entry);
       if (writer.keyCount > countBefore) activity.show(`export: wrote ${counted(writer.keyCount, 'key')}`);
@@ -100,6 +111,30 @@ function prefixOf({ prefix }: RedisExportOptions, { database = 0 }: RedisAddress
     `an export to Redis copies one database: pass --prefix redis/${suggested}/ for the gateway's database ` +
       `${suggested}. \`shiplog du redis/\` lists the databases, and --prefix '' copies all keys under their full names`,
   );
+}
+
+/**
+ * Returns the beginning of `prefix` that the keys lose on their way to Redis.
+ * @throws ShiplogError `bad-flag` if `prefix` does not begin with `--strip-prefix`.
+ */
+function strippedPartOf(
+  { terminal }: CommandContext,
+  prefix: string,
+  { stripPrefix }: RedisExportOptions,
+): string {
+  if (stripPrefix !== undefined) {
+    if (prefix.startsWith(stripPrefix)) return stripPrefix;
+    throw new ShiplogError('bad-flag', '--prefix has to begin with --strip-prefix');
+  }
+  const [container = ''] = CONTAINER.exec(prefix) ?? [];
+  const name = prefix.slice(container.length);
+  if (name !== '') {
+    terminal.warn(
+      `the keys lose all of --prefix, so ${JSON.stringify(`${name}1`)} arrives as "1"; ` +
+        `to keep the names, add ${commandLine([], { 'strip-prefix': container })}`,
+    );
+  }
+  return prefix;
 }
 
 /** Fails before the node copies its table for the export. */

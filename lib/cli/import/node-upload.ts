@@ -3,11 +3,13 @@ import { isShiplogError } from '../../base/errors.ts';
 import { type ImportAccount, ImportUpload } from '../../client/admin/import-upload.ts';
 import { randomId } from '../../env/random.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
+import type { BoundStatus } from '../../protocol/eviction-bound.ts';
 import type { CommandContext } from '../command-context.ts';
-import { connectionOf } from '../connection/node-client.ts';
+import { clientOf, connectionOf } from '../connection/node-client.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import type { ClientFiles } from '../terminal/command-line.ts';
 import { undoCommand } from '../undo/undo-command.ts';
+import { BoundedImports } from './bounded-imports.ts';
 import { ImportedKeys } from './imported-keys.ts';
 
 export interface UploadOptions extends ClientFiles {
@@ -19,8 +21,8 @@ export interface UploadOptions extends ClientFiles {
 
 export interface NodeUpload {
   readonly upload: ImportUpload;
-  /** Prints the command that takes the finished upload back, if it had keys and `json` is not set. */
-  readonly showUndo: () => void;
+  /** After a finished upload, warns of bounds that it exceeds, and prints the command that takes it back. */
+  readonly showRemarks: () => void;
 }
 
 /** Prepares the upload of `lines`. From now on, a signal aborts the upload, and a second one ends the process. */
@@ -36,22 +38,33 @@ export function createUpload(
   void stop.then((signal) => leave.abort(new Error(`ended by ${signal}`)));
   void stopNow.then(() => context.exitNow('outcomeUnknown'));
   const imported = new ImportedKeys();
+  const bounded = new BoundedImports();
+  const measured = bounded.measuring(lines, () => boundsOf(context, url));
   const upload = new ImportUpload({
     ...connectionOf(context, url),
     id: randomId(random),
     skip,
     ...(ack !== undefined && { ack }),
-    lines: json === true ? lines : imported.noting(lines),
+    lines: json === true ? measured : imported.noting(measured),
     leave: leave.signal,
   });
-  const showUndo = (): void => {
+  const showRemarks = (): void => {
+    for (const warning of bounded.warnings) context.terminal.warn(warning);
     const { range: keys } = imported;
     const { positionBefore: to, account } = upload;
     if (keys === undefined || to === undefined || account.position === null || account.lines <= skip) return;
     const command = undoCommand({ keys, to, until: account.position }, options);
     context.terminal.note(`To take ${skip === 0 ? 'it' : 'this part'} back: ${command}`);
   };
-  return { upload, showUndo };
+  return { upload, showRemarks };
+}
+
+/** The bounds only serve a warning. If the node can't be asked, the upload itself reports why. */
+async function boundsOf(context: CommandContext, url: string | undefined): Promise<readonly BoundStatus[]> {
+  const status = await clientOf(context, url)
+    .status()
+    .catch(() => undefined);
+  return status?.bounds ?? [];
 }
 
 /**

@@ -55,10 +55,20 @@ export class KeyLayout {
     return this.isOrdinary(key) ? bytes : bytes.slice(bytes.indexOf('\n') + 1);
   }
 
-  /** Returns the key of a row under `hashedPrefix`. */
-  keyIn(stored: Uint8Array): Bytes {
-    return JSON.parse(latin1Of(stored).split('\n', 1)[0]!) as Bytes;
+  /** Returns the key of a row under `hashedPrefix`, or undefined if another program has put the row there. */
+  keyIn(storedKey: string, stored: Uint8Array): Bytes | undefined {
+    try {
+      const key: unknown = JSON.parse(latin1Of(stored).split('\n', 1)[0]!);
+      return typeof key === 'string' && this.storedKey(key) === storedKey ? key : undefined;
+    } catch {
+      return undefined;
+    }
   }
+}
+
+/** A gateway stores each database under its own prefix, the database's number and a slash. */
+export function isDatabasePrefix(prefix: string): boolean {
+  return /\d\/$/.test(prefix);
 }
 
 /** Returns bytes in a form that Shiplog's client stores unchanged. */

@@ -75,8 +75,10 @@ export class KeyScans {
       if (storedKey.startsWith(layout.hashedPrefix) !== isHashed) continue;
       const stored = (): Buffer =>
         base64 === undefined ? Buffer.from(value!) : Buffer.from(base64, 'base64');
-      const key = isHashed ? layout.keyIn(stored()) : bytesOfText(storedKey.slice(layout.prefix.length));
-      if (!glob.matches(key)) continue;
+      const key = isHashed
+        ? layout.keyIn(storedKey, stored())
+        : bytesOfText(storedKey.slice(layout.prefix.length));
+      if (key === undefined || !glob.matches(key)) continue;
       if (type === undefined || typeOf(layout.valueIn(key, stored())) === type) keys.push(key);
     }
     if (page.next !== undefined) return { keys, next: { isHashed, after: page.next } };

@@ -103,6 +103,36 @@ describe('shiplog export redis://…', () => {
     }
   });
 
+  it('brings back the names that the import has to hash', async () => {
+    for (const key of ['~shiplog-long/x', 'long'.repeat(500), Buffer.of(0xff)]) {
+      await redis.client.set(key, 'é');
+    }
+    await redis.client.hset(Buffer.of(0xfe), 'a', '1');
+    const digest = await redis.client.call('DEBUG', 'DIGEST');
+    expect(JSON.parse((await runImport()).stdout)).to.include({ keys: 4, leftOut: 0 });
+    const stored = await node.request('GET', `/get/${new KeyLayout(PREFIX).storedKey('~shiplog-long/x')}`);
+    expect(stored.body).to.equal('"~shiplog-long/x"\né');
+    await redis.client.flushall();
+    await runExport();
+    expect(await redis.client.call('DEBUG', 'DIGEST')).to.equal(digest);
+  });
+
+  it('warns that a longer prefix shortens the names, and keeps them with --strip-prefix', async () => {
+    const sessions = ['session:1', 'session:'.padEnd(2_000, 'x')];
+    for (const key of [...sessions, 'other']) await redis.client.set(key, '1');
+    await runImport();
+    await redis.client.flushall();
+    const exportSessions = (...flags: string[]) =>
+      run('export', redis.url, '--prefix', `${PREFIX}session:`, ...flags);
+
+    expect((await exportSessions()).stderr).to.include(`to keep the names, add --strip-prefix ${PREFIX}`);
+    expect(await redis.client.keys('*')).to.deep.equal(['1']);
+    await redis.client.flushall();
+    expect((await exportSessions('--strip-prefix', PREFIX)).stderr).not.to.include('keep the names');
+    expect(await redis.client.keys('*')).to.have.members(sessions);
+    expect((await exportSessions('--strip-prefix', 'redis/1/')).code).to.equal(2);
+  });
+
   it('leaves a key in Redis alone if a page is altered or missing, or the value is damaged', async () => {
     await redis.client.sadd('large', names(500));
     await runImport();

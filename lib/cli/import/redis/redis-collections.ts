@@ -6,8 +6,7 @@ import { PageTree } from '../../../redis/collections/page-tree.ts';
 import type { Members } from '../../../redis/collections/stored-value.ts';
 import { type WrittenCollection, writeTree } from '../../../redis/collections/tree-writer.ts';
 import { GATEWAY_LIMITS } from '../../../redis/limits.ts';
-import { bytesOfText } from '../../../redis/resp/reply.ts';
-import { KeyLayout } from '../../../redis/store/key-layout.ts';
+import { KeyLayout, latin1Of } from '../../../redis/store/key-layout.ts';
 import { type RedisCommand, type RedisConnection, RedisRefusal } from './redis-connection.ts';
 
 export interface CollectionRules {
@@ -23,7 +22,7 @@ export interface CollectionLimit {
 }
 
 export interface CountedCollection {
-  readonly key: string;
+  readonly key: Buffer;
   readonly type: CollectionType;
   readonly memberCount: number;
   readonly limit: CollectionLimit;
@@ -39,12 +38,12 @@ const MEMBER_BYTES_MIN = 4;
 const MEMORY_OVERHEAD = { factor: 2, memberBytes: 256, keyBytes: 64 * KIB };
 
 export function limitOf(
-  key: string,
+  key: Buffer,
   addedPrefix: string,
   { bytesMax, allowsPages }: CollectionRules,
 ): CollectionLimit {
   const { collectionBytes, unpagedCollectionBytes } = GATEWAY_LIMITS;
-  if (allowsPages && new KeyLayout(addedPrefix).hasRoomForPages(bytesOfText(key))) {
+  if (allowsPages && new KeyLayout(addedPrefix).hasRoomForPages(latin1Of(key))) {
     return { bytesMax: bytesMax ?? collectionBytes, mayHavePages: true };
   }
   return {

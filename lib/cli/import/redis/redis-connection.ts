@@ -12,11 +12,12 @@ import { type RedisAddress, nameOf } from './redis-address.ts';
 
 /** The import sends only these commands. None of them writes, and none walks through all keys at once. */
 export type RedisCommand =
-  | readonly ['AUTH' | 'SELECT' | 'SCAN' | 'HSCAN' | 'SSCAN' | 'ZSCAN', ...string[]]
-  | readonly ['TYPE' | 'STRLEN' | 'GET' | 'PEXPIRETIME' | 'PTTL', key: string]
-  | readonly ['HLEN' | 'SCARD' | 'ZCARD' | 'HGETALL' | 'SMEMBERS', key: string]
-  | readonly ['ZRANGE', key: string, '0', '-1', 'WITHSCORES']
-  | readonly ['MEMORY', 'USAGE', key: string, 'SAMPLES', '0']
+  | readonly ['AUTH' | 'SELECT' | 'SCAN', ...string[]]
+  | readonly ['HSCAN' | 'SSCAN' | 'ZSCAN', key: Buffer, ...string[]]
+  | readonly ['TYPE' | 'STRLEN' | 'GET' | 'PEXPIRETIME' | 'PTTL', key: Buffer]
+  | readonly ['HLEN' | 'SCARD' | 'ZCARD' | 'HGETALL' | 'SMEMBERS', key: Buffer]
+  | readonly ['ZRANGE', key: Buffer, '0', '-1', 'WITHSCORES']
+  | readonly ['MEMORY', 'USAGE', key: Buffer, 'SAMPLES', '0']
   | readonly ['DBSIZE']
   | readonly ['HELLO', '2']
   | readonly ['INFO', 'keyspace' | 'memory' | 'replication']

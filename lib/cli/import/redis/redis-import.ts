@@ -63,7 +63,7 @@ export async function importRedis(
     const totalCount = pattern === ALL_KEYS ? source.keyCount : undefined;
     activity.show(describeProgress(lines.keyCount + notices.leftOutCount, totalCount));
   };
-  const { upload, showUndo } = createUpload(context, options, lines.chunks(source.groups(), showProgress));
+  const { upload, showRemarks } = createUpload(context, options, lines.chunks(source.groups(), showProgress));
   const end = await upload
     .run()
     .catch(endBeforeFirstKey)
@@ -73,7 +73,7 @@ export async function importRedis(
     });
   for (const notice of notices.lines) terminal.warn(notice);
   report(context, options, { ...end, keys: lines.keysIn(end.account.lines), leftOut: notices.leftOutCount });
-  if (end.error === undefined) showUndo();
+  if (end.error === undefined) showRemarks();
 }
 
 function patternOf({ match, prefix = '' }: RedisImportOptions): string {

@@ -16,6 +16,7 @@ import { COLLECTION_MARK, COLLECTION_TYPES, type CollectionType } from '../../..
 import { type Members, encodeString } from '../../../redis/collections/stored-value.ts';
 import { GATEWAY_LIMITS } from '../../../redis/limits.ts';
 import type { Bytes } from '../../../redis/resp/reply.ts';
+import { KeyLayout, isDatabasePrefix, latin1Of } from '../../../redis/store/key-layout.ts';
 import type { ImportNotices } from '../import-choices.ts';
 import {
   type CollectionLimit,
@@ -52,7 +53,7 @@ export interface RedisScanOptions {
 type KeyType = CollectionType | 'string';
 
 interface TypedKey {
-  readonly key: string;
+  readonly key: Buffer;
   readonly type: KeyType;
 }
 
@@ -97,11 +98,14 @@ const VALUE_TOO_LARGE = `value larger than ${readableBytes(LIMITS.valueBytesMax)
 export class RedisScan {
   readonly #connection: RedisConnection;
   readonly #options: RedisScanOptions;
+  /** The gateway's layout, if the keys go into one of its databases. */
+  readonly #layout: KeyLayout | undefined;
   #deadlineCommand: 'PEXPIRETIME' | 'PTTL' = 'PEXPIRETIME';
 
   constructor(connection: RedisConnection, options: RedisScanOptions) {
     this.#connection = connection;
     this.#options = options;
+    this.#layout = isDatabasePrefix(options.addedPrefix) ? new KeyLayout(options.addedPrefix) : undefined;
   }
 
   /**
@@ -125,26 +129,28 @@ export class RedisScan {
 
   /** Redis before 7.0 lacks PEXPIRETIME, and tells only the time that is left. */
   async #chooseDeadlineCommand(): Promise<void> {
-    const reply = await this.#connection.tryCall(['PEXPIRETIME', 'any key']);
+    const reply = await this.#connection.tryCall(['PEXPIRETIME', Buffer.from('any key')]);
     if (reply instanceof RedisRefusal && reply.message.includes('unknown command')) {
       this.#deadlineCommand = 'PTTL';
     }
   }
 
-  #validKeysAmong(names: readonly Buffer[]): readonly string[] {
+  /** For the gateway, every name is valid, because its layout hashes the names that a node would refuse. */
+  #validKeysAmong(names: readonly Buffer[]): readonly Buffer[] {
+    if (this.#layout !== undefined) return names;
     const addedBytes = Buffer.byteLength(this.#options.addedPrefix);
-    const keys: string[] = [];
+    const keys: Buffer[] = [];
     for (const name of names) {
       const sizeBytes = addedBytes + name.length;
       if (!isUtf8(name)) this.#leaveOut(name, 'key that is not UTF-8 text');
       else if (sizeBytes === 0) this.#leaveOut(name, 'empty key');
       else if (sizeBytes > LIMITS.keyBytesMax) this.#leaveOut(name, KEY_TOO_LONG);
-      else keys.push(name.toString());
+      else keys.push(name);
     }
     return keys;
   }
 
-  async #wantedAmong(keys: readonly string[]): Promise<readonly TypedKey[]> {
+  async #wantedAmong(keys: readonly Buffer[]): Promise<readonly TypedKey[]> {
     const types = await this.#connection.pipeline(keys.map((key) => ['TYPE', key]));
     const wanted: TypedKey[] = [];
     for (const [index, key] of keys.entries()) {
@@ -250,32 +256,44 @@ export class RedisScan {
   }
 
   /** Returns undefined for a string that is left out. */
-  #storedString(key: string, content: Buffer): StoredContent | undefined {
+  #storedString(key: Buffer, content: Buffer): StoredContent | undefined {
     // Only a string that begins with the mark changes, so no other needs a copy.
     const hasMark = content.toString('latin1', 0, COLLECTION_MARK.length) === COLLECTION_MARK;
     const value = hasMark ? Buffer.from(encodeString(content.toString('latin1')), 'latin1') : content;
-    if (value.length <= LIMITS.valueBytesMax) return { value };
-    this.#leaveOut(key, VALUE_TOO_LARGE);
-    return undefined;
+    return this.#rowOf(key, { value });
   }
 
   /** Returns undefined for a collection that is left out. */
-  #storedCollection(key: string, type: CollectionType, members: Members): StoredContent | undefined {
+  #storedCollection(key: Buffer, type: CollectionType, members: Members): StoredContent | undefined {
     const written = storedCollection(type, members, this.#limitOf(key));
-    if (written !== undefined) return { value: Buffer.from(written.value, 'latin1'), pages: written.pages };
+    if (written !== undefined) {
+      return this.#rowOf(key, { value: Buffer.from(written.value, 'latin1'), pages: written.pages });
+    }
     this.#leaveOutTooLarge(key, type, members.size);
     return undefined;
   }
 
-  #entryOf(key: string, stored: StoredContent, time: number, askedAtMs: number): RedisEntry {
+  /** Applies the gateway's layout. Returns undefined for a value that is then too large, and is left out. */
+  #rowOf(key: Buffer, content: StoredContent): StoredContent | undefined {
+    const name = latin1Of(key);
+    const value =
+      this.#layout?.isOrdinary(name) === false
+        ? Buffer.from(this.#layout.storedValue(name, latin1Of(content.value)))
+        : content.value;
+    if (value.length <= LIMITS.valueBytesMax) return { ...content, value };
+    this.#leaveOut(key, VALUE_TOO_LARGE);
+    return undefined;
+  }
+
+  #entryOf(key: Buffer, stored: StoredContent, time: number, askedAtMs: number): RedisEntry {
     return {
-      key: this.#options.addedPrefix + key,
+      key: this.#layout?.storedKey(latin1Of(key)) ?? this.#options.addedPrefix + key.toString(),
       ...stored,
       expiresAtMs: this.#deadlineOf(key, time, askedAtMs),
     };
   }
 
-  #limitOf(key: string): CollectionLimit {
+  #limitOf(key: Buffer): CollectionLimit {
     return limitOf(key, this.#options.addedPrefix, this.#options.collections!);
   }
 
@@ -285,7 +303,7 @@ export class RedisScan {
     return isCountingDown ? Math.abs(before - after) <= PTTL_TOLERANCE_MS : before === after;
   }
 
-  #deadlineOf(key: string, time: number, askedAtMs: number): number | undefined {
+  #deadlineOf(key: Buffer, time: number, askedAtMs: number): number | undefined {
     if (time === NO_DEADLINE) return undefined;
     const deadlineMs = this.#deadlineCommand === 'PTTL' ? askedAtMs + time : time;
     if (deadlineMs <= DEADLINE_MS_MAX) return deadlineMs;
@@ -294,7 +312,7 @@ export class RedisScan {
   }
 
   /** @throws RedisError unless the refusal concerns this key alone. */
-  #leaveOutRefused(command: RedisCommand, key: string, refusal: RedisRefusal): void {
+  #leaveOutRefused(command: RedisCommand, key: Buffer, refusal: RedisRefusal): void {
     if (refusal.message.startsWith('WRONGTYPE')) {
       this.#leaveOut(key, 'changed to another type during the import');
     } else if (/^NOPERM .*permissions to access/.test(refusal.message)) {
@@ -304,7 +322,7 @@ export class RedisScan {
     }
   }
 
-  #leaveOutTooLarge(key: string, type: CollectionType, memberCount: number): void {
+  #leaveOutTooLarge(key: Buffer, type: CollectionType, memberCount: number): void {
     const { notices, collections } = this.#options;
     const { collectionBytes, collectionMembersMax } = GATEWAY_LIMITS;
     if (memberCount > collectionMembersMax) {
@@ -317,7 +335,7 @@ export class RedisScan {
     if (bytesMax < (mayHavePages ? collectionBytes : LIMITS.valueBytesMax)) notices.addHint(SIZE_HINT);
   }
 
-  #leaveOut(key: string | Buffer, reason: string): void {
+  #leaveOut(key: Buffer, reason: string): void {
     this.#options.notices.addLeftOut(reason, shownKey(key));
   }
 }
@@ -327,7 +345,7 @@ function isCollectionType(type: string): type is CollectionType {
 }
 
 /** One command reads a whole collection, so that its members belong to one moment. */
-function readCommand(key: string, type: KeyType): RedisCommand {
+function readCommand(key: Buffer, type: KeyType): RedisCommand {
   return type === 'zset' ? ['ZRANGE', key, '0', '-1', 'WITHSCORES'] : [READ_COMMANDS[type], key];
 }
 
@@ -348,8 +366,7 @@ function* groupedBySize(keys: readonly SizedKey[]): Generator<readonly TypedKey[
 }
 
 /** Quotes the start of a key. A key that is not text gets `\xNN` escapes, as in redis-cli. */
-function shownKey(key: string | Buffer): string {
-  const bytes = typeof key === 'string' ? Buffer.from(key) : key;
+function shownKey(bytes: Buffer): string {
   const start = bytes.subarray(0, SHOWN_KEY_BYTES_MAX);
   const text = isUtf8(bytes) ? start.toString() : start.toString('latin1').replaceAll(/[^ -~]/g, hexEscaped);
   return `"${text}${start.length < bytes.length ? '…' : ''}"`;
