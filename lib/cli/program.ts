@@ -1,7 +1,8 @@
 /** Builds the Commander program with all its commands and their common settings. */
 import type { Writable } from 'node:stream';
-import { Command } from 'commander';
+import type { Command } from 'commander';
 import { withoutSecrets } from '../client/request/secrets.ts';
+import { GuardedCommand } from './arguments/guarded-command.ts';
 import type { ClusterCommandOptions } from './commands/cluster.ts';
 import type { CommandContext } from './command-context.ts';
 import { EXIT_CODES, type ExitReason } from './exit-codes.ts';
@@ -29,7 +30,7 @@ export async function createProgram(
   options: ProgramOptions,
   wanted?: string,
 ): Promise<Command> {
-  const program = new Command('shiplog')
+  const program = new GuardedCommand('shiplog', context.terminal)
     .description('A replicated key-value store over HTTP.')
     .version(context.version)
     .exitOverride()
@@ -95,7 +96,8 @@ export async function createProgram(
       forget: async () => (await import('./commands/forget.ts')).addForgetCommand(program, context),
       upgrade: async () => (await import('./commands/upgrade.ts')).addUpgradeCommand(program, context),
       salvage: async () => (await import('./commands/salvage.ts')).addSalvageCommand(program, context),
-      snapshot: async () => (await import('./commands/snapshot.ts')).addSnapshotCommand(program, context),
+      snapshot: async () =>
+        (await import('./commands/snapshot.ts')).addSnapshotCommand(program, context, options.results),
       verify: async () => (await import('./commands/verify.ts')).addVerifyCommand(program, context),
       wal: async () => (await import('./commands/wal.ts')).addWalCommand(program, context, options.results),
       bench: async () => (await import('./commands/bench.ts')).addBenchCommand(program, context),
@@ -111,7 +113,9 @@ export async function createProgram(
     program.commandsGroup(heading);
     for (const [name, add] of Object.entries(commands)) if (!isKnown || name === wanted) await add();
   }
-  return program;
+  // Otherwise the program would look for its `-V` in the words of a command, and find it in a value such as
+  // `-Verbose`. The setting comes last, so that the commands don't inherit it.
+  return program.enablePositionalOptions();
 }
 
 function exitCodeTable(): string {

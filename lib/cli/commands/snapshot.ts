@@ -1,8 +1,14 @@
+import { open, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { SILENT_LOGGER } from '../../env/observe/logger.ts';
 import { printable } from '../../env/observe/printable.ts';
+import { randomId } from '../../env/random.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import type { CommandContext } from '../command-context.ts';
 import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl } from '../arguments/common-options.ts';
@@ -10,19 +16,20 @@ import { FAIL_IF_BEHIND_OPTION, type LagFlags, reportLag } from '../connection/l
 import { clientOf, nodeTransport } from '../connection/node-client.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { commandLine } from '../terminal/command-line.ts';
+import { checkOutput } from '../files/output-file.ts';
 import { beginPartFile } from '../files/part-file.ts';
 import { readableBytes } from '../../base/readable-units.ts';
 
-export function addSnapshotCommand(program: Command, context: CommandContext): void {
+export function addSnapshotCommand(program: Command, context: CommandContext, results: Writable): void {
   const snapshot = program
     .command('snapshot')
     .summary('save and restore backups')
     .description('Saves and restores backups. A backup is a snapshot of all keys in one file.');
-  addSave(snapshot, context);
+  addSave(snapshot, context, results);
   addRestore(snapshot, context);
 }
 
-function addSave(snapshot: Command, context: CommandContext): void {
+function addSave(snapshot: Command, context: CommandContext, results: Writable): void {
   snapshot
     .command('save')
     .summary('back up a node into a file')
@@ -31,7 +38,7 @@ function addSave(snapshot: Command, context: CommandContext): void {
         'breaks, the download resumes where it stopped.',
     )
     .argument('<url>', 'URL of the primary or of any replica', parseUrl)
-    .argument('<file>', 'the file to write; it must not exist yet')
+    .argument('<file>', 'a new file, or - for standard output')
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
     .option(...FAIL_IF_BEHIND_OPTION)
@@ -39,17 +46,18 @@ function addSave(snapshot: Command, context: CommandContext): void {
     .addHelpText(
       'after',
       `
+For standard output, the command first downloads and verifies the backup in TMPDIR.
+
 Examples:
+  $ shiplog snapshot save http://127.0.0.1:4466 - | gzip > backup.shiplog.gz
   $ shiplog snapshot save http://127.0.0.1:4466 backup.shiplog
   $ shiplog snapshot save http://127.0.0.1:4466 "backup-$(date +%F).shiplog" --fail-if-behind --json`,
     )
     .action(async (url: string, file: string, options: LagFlags & { json?: boolean }) => {
       const { terminal, environment } = context;
-      if (await environment.disk.exists(file)) {
-        throw new ShiplogError(
-          'bad-request',
-          `${file} exists already: name another file, or remove it first`,
-        );
+      const isPiped = (await checkOutput(file, 'backup', options)) === 'standard-output';
+      if (isPiped && terminal.isInteractive) {
+        throw new ShiplogError('bad-request', 'standard output is a terminal: name a file, or add a pipe');
       }
       // Ask for the status first, so that the command fails at once if the node is unreachable. The download
       // itself would keep retrying.
@@ -64,14 +72,16 @@ Examples:
           ),
         );
       }
-      const partPath = await beginPartFile(context, file);
+      // A pipe can't take back what a broken download has sent, so it gets the backup only after its check.
+      const path = isPiped ? join(tmpdir(), `shiplog-backup-${randomId(environment.random)}`) : file;
+      const partPath = await beginPartFile(context, path);
       const download = new SnapshotDownload({
         ...environment,
         min: positions.visible,
         transport: nodeTransport(context),
         logger: SILENT_LOGGER,
         baseUrl: url,
-        path: file,
+        path,
         partPath,
       });
       const bar = terminal.progress('snapshot');
@@ -83,8 +93,10 @@ Examples:
         const { sizeBytes, sha256, epoch, lsn } = await download.run();
         const position = formatPosition({ epochNumber: epoch.number, epochTag: epochTagOf(epoch.id), lsn });
         bar.stop();
+        if (isPiped) await moveToStream(context, path, results);
+        const target = isPiped ? 'standard output' : file;
         if (options.json === true) terminal.json({ file, sizeBytes, sha256, position });
-        else terminal.success(`${file}: ${readableBytes(sizeBytes)} at ${position}, SHA-256 ${sha256}`);
+        else terminal.success(`${target}: ${readableBytes(sizeBytes)} at ${position}, SHA-256 ${sha256}`);
       } finally {
         clearInterval(progressTimer);
         bar.stop();
@@ -92,8 +104,18 @@ Examples:
     });
 }
 
+/** Fails if the reader closes the stream early, because a part of a backup is of no use. */
+async function moveToStream({ environment }: CommandContext, path: string, results: Writable): Promise<void> {
+  await using file = await open(path);
+  // An open file stays readable without its name. So nothing is left behind, however the process ends.
+  await environment.disk.remove(path);
+  await pipeline(file.createReadStream(), results, { end: false });
+}
+
 const PROGRESS_INTERVAL_MS = 100;
 const GZIP_MAGIC = 0x1f8b;
+const NO_PIPE =
+  'a restore reads a regular file, not standard input or a pipe: save the backup to a file first';
 
 function addRestore(snapshot: Command, context: CommandContext): void {
   snapshot
@@ -119,8 +141,10 @@ Examples:
     .action(async (file: string, dataDirectory: string, options: { json?: boolean }) => {
       const { terminal, environment } = context;
       if (!(await environment.disk.exists(file))) {
-        throw new ShiplogError('bad-request', `there is no file ${file}`);
+        throw new ShiplogError('bad-request', file === '-' ? NO_PIPE : `there is no file ${file}`);
       }
+      const found = await stat(file);
+      if (!found.isFile() && !found.isDirectory()) throw new ShiplogError('bad-request', NO_PIPE);
       // Open and check the file before SQLite does. If the path is a directory or is not readable, SQLite's
       // error would look like a disk failure.
       const snapshotFile = await environment.disk.open(file, { mode: 'read' });

@@ -9,7 +9,12 @@ import { join } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
 import { type AccessToken, type Scope, isScope, labelOf } from '../../protocol/access-token.ts';
 import { formatToken, newToken } from '../../server/config/token-file.ts';
-import { type TokenTerms, formatTerms, parseTerms } from '../../server/config/token-terms.ts';
+import {
+  type TokenTerms,
+  formatTerms,
+  likelyMistakesIn,
+  parseTerms,
+} from '../../server/config/token-terms.ts';
 import type { CommandContext } from '../command-context.ts';
 import { type ClusterDescription, readDescription } from './cluster-description.ts';
 import { FolderEditor, type FolderPlace } from './folder-editor.ts';
@@ -73,6 +78,7 @@ export class ClusterTokens {
       );
     }
     const token = checked(newToken(scope, environment.random, { name, ...terms }));
+    this.#warnOfMistakes(terms);
     await this.#editor.write(namedFile(name), `${token.secret}\n`);
     await this.#nodes.add(token);
     terminal.success(`wrote ${this.#editor.path(namedFile(name))}, which works once the nodes are installed`);
@@ -86,6 +92,7 @@ export class ClusterTokens {
       throw new ShiplogError('bad-flag', 'change-token needs --scope, --prefix or --quota');
     }
     await this.#nodes.replace((token) => (token.name === name ? checked({ ...token, ...rights }) : token));
+    this.#warnOfMistakes(rights);
     this.#context.terminal.success(`${name} has its new rights once the nodes are installed`);
     this.#suggestInstalling([this.#nodes]);
   }
@@ -197,6 +204,12 @@ export class ClusterTokens {
       );
     }
     this.#labelled(name);
+  }
+
+  #warnOfMistakes(rights: TokenRights): void {
+    for (const mistake of likelyMistakesIn(formatTerms(rights))) {
+      this.#context.terminal.warn(`the token's line ${mistake}`);
+    }
   }
 
   #suggestInstalling(sets: readonly TokenSet[]): void {

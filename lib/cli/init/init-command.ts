@@ -5,8 +5,9 @@
  * A machine may be called `add` or `restore`. Directly after `init`, such a word is always the subcommand. After an
  * option, it is a machine if an option is given that the subcommand lacks, as in `init --remove upgrade`.
  */
-import { Command, type Option, type ParseOptionsResult } from 'commander';
+import type { Option, ParseOptionsResult } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
+import { GuardedCommand } from '../arguments/guarded-command.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
 const RIGHTS_ADVICE = 'needs `init add-token` or `init change-token`';
@@ -17,15 +18,13 @@ const ADVICE_BY_OPTION: Readonly<Record<string, string>> = {
   quota: RIGHTS_ADVICE,
 };
 
-export class InitCommand extends Command {
-  readonly #terminal: Terminal;
+export class InitCommand extends GuardedCommand {
   readonly #optionsWithMachines: readonly Option[];
   #withheldMachines: readonly string[] | undefined;
 
   /** @param optionsWithMachines the options that make sense beside a list of machines. */
   constructor(terminal: Terminal, optionsWithMachines: readonly Option[]) {
-    super('init');
-    this.#terminal = terminal;
+    super('init', terminal);
     this.#optionsWithMachines = optionsWithMachines;
     this.hook('preSubcommand', (_, subcommand) => {
       const [foreign] = this.#givenExcept(subcommand.options);
@@ -67,9 +66,7 @@ export class InitCommand extends Command {
     const foreign = this.#givenExcept(subcommand.options);
     const decisive = foreign.find((option) => this.#optionsWithMachines.includes(option));
     if (decisive === undefined) return parsed;
-    this.#terminal.warn(
-      `"${word}" is taken as a machine, because \`init ${word}\` takes no ${decisive.long}`,
-    );
+    this.terminal.warn(`"${word}" is taken as a machine, because \`init ${word}\` takes no ${decisive.long}`);
     // Commander would run the subcommand if it saw the word.
     this.#withheldMachines = parsed.operands;
     return { ...parsed, operands: [] };

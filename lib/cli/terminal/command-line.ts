@@ -14,7 +14,7 @@ export function commandLine(words: readonly string[], flags: Flags): string {
   const all = [
     ...words,
     ...Object.entries(flags).flatMap(([name, value]) =>
-      value === undefined ? [] : [`--${name}`, String(value)],
+      value === undefined ? [] : wordsOfFlag(name, String(value)),
     ),
   ];
   return all.map(quoted).join(' ');
@@ -28,6 +28,11 @@ export function commandLineWithKey(words: readonly string[], key: string, flags:
 
 export function flagsOf({ tokenFile, caFile }: ClientFiles): Readonly<Record<string, string | undefined>> {
   return { 'token-file': tokenFile, 'ca-file': caFile };
+}
+
+/** A command refuses a value that stands alone and looks like one of its flags. */
+function wordsOfFlag(name: string, value: string): readonly string[] {
+  return value.startsWith('--') ? [`--${name}=${value}`] : [`--${name}`, value];
 }
 
 function quoted(word: string): string {

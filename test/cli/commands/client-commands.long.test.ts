@@ -104,7 +104,10 @@ describe('shiplog', () => {
       [['incr', 'a', '--window', 'never'], /Expected a duration from 1ms/],
       [['incr', 'a', '--by', '1.5'], /Expected a whole number from -9223372036854775807/],
       [['keys', '--delete', '--yes'], /^shiplog: --delete needs a prefix, .* add --all/],
-      [['keys', '', '--delete', '--yes'], /^shiplog: --delete needs a prefix, .* add --all/],
+      [
+        ['keys', '', '--delete', '--yes'],
+        /^the argument .* is empty.*\nshiplog: --delete needs a prefix, .* add --all/,
+      ],
       [['keys', 'a', '--delete', '--all', '--yes'], /^shiplog: --all goes without a prefix/],
       [['bench', '--reads', '101'], /Expected an integer from 0 to 100/],
       [['bench', '--seconds', '0'], /Expected seconds, 0\.1 to 86400/],

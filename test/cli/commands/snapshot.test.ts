@@ -6,6 +6,7 @@ import type { ServerResponse } from 'node:http';
 import { chown, mkdir, mkdtemp, readFile, readdir, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { type FakeNode, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
@@ -60,6 +61,35 @@ describe('shiplog snapshot save', () => {
     expect(node!.requests, 'with all that was there when it began').to.include('GET /snapshot?min=1.c04d-1');
     expect((await readFile(file)).equals(CONTENT)).to.equal(true);
     expect((await shiplog(['snapshot', 'save', url, file])).code).to.equal(1);
+  });
+
+  for (const target of ['-', '/dev/stdout']) {
+    it(`writes the backup to standard output for ${target}, and leaves no file`, async () => {
+      const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
+      const variables = { TMPDIR: directory };
+      const { code, stdout, stderr } = await shiplog(['snapshot', 'save', url, target], { variables });
+      expect(code, stderr).to.equal(0);
+      expect(stdout === CONTENT.toString()).to.equal(true);
+      expect(await readdir(directory)).to.deep.equal([]);
+    });
+  }
+
+  it('fails if the reader of standard output leaves early', async () => {
+    const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
+    const child = spawnShiplog(['snapshot', 'save', url, '-'], { TMPDIR: directory });
+    child.stdout.destroy();
+    const [stderr, [code]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
+    expect(stderr).to.include('EPIPE');
+    expect(code).to.equal(1);
+    expect(await readdir(directory)).to.deep.equal([]);
+  });
+
+  it('says that a named pipe is no file to save to or restore from', async () => {
+    const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
+    spawnSync('mkfifo', [file]);
+    expect((await shiplog(['snapshot', 'save', url, file])).stderr).to.include('is no regular file');
+    const restored = await shiplog(['snapshot', 'restore', file, join(directory, 'data')]);
+    expect(restored.stderr).to.include('not standard input or a pipe');
   });
 
   it('warns where the node knows that its table is damaged', async () => {

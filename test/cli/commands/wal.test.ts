@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { readFileSync, truncateSync } from 'node:fs';
 import { cp, mkdir, readdir, stat, writeFile } from 'node:fs/promises';
 import { once } from 'node:events';
@@ -124,6 +125,13 @@ describe('shiplog wal', () => {
         .and.to.include('3.e3e3-12\tput')
         .and.not.to.include('1.e1e1-3');
       expect(stderr).to.include(`${files[0]}, offset 408: `).and.to.include(`${files[1]}: wrong magic`);
+    });
+
+    it('does not take a pipe for a damaged segment', async () => {
+      spawnSync('mkfifo', [`${room.path}/pipe`]);
+      const { code, stderr } = await shiplog(['wal', 'dump', `${room.path}/pipe`]);
+      expect(code).to.equal(1);
+      expect(stderr).to.include('is a pipe: give `-`');
     });
 
     it('prints a stream from standard input, controls and frames', async () => {

@@ -175,6 +175,13 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
     expect(stdout).not.to.include('finish');
   });
 
+  it("says that a star in a token's prefix is no wildcard", async () => {
+    await folder.init('10.0.0.1');
+    for (const command of ['add-token', 'change-token']) {
+      expect((await folder.init(command, 'shop', '--prefix', 'shop/*')).stderr).to.include('no wildcard');
+    }
+  });
+
   it('refuses bad input, and changes nothing', async () => {
     await folder.init('10.0.0.1', '10.0.0.2', '--witness', '10.0.0.9');
     await folder.init('--add-token', 'shop', '--prefix', 'shop/');
