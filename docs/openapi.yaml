@@ -1236,6 +1236,9 @@ components:
       required: [position, values]
       properties:
         position: { $ref: '#/components/schemas/Position' }
+        clusterId:
+          description: With `facts=true`, the id of the node's cluster.
+          type: [string, 'null']
         timeMs:
           description: With `facts=true`, the time with which the cluster compares deadlines, in ms since 1970.
           type: integer

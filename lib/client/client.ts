@@ -246,7 +246,7 @@ export class Client {
       isWrite: true,
       ignoresIdempotencyKey: true,
     } as const;
-    const { lines } = await this.session.lines<{ type: string; deleted: number; position: string }>(
+    const { url, lines } = await this.session.lines<{ type: string; deleted: number; position: string }>(
       request,
       options,
       () => this.session.nodes.timeoutMsOf(options),
@@ -254,7 +254,7 @@ export class Client {
     let cause: unknown;
     try {
       for await (const line of lines) {
-        this.session.note(line.position);
+        this.session.noteFrom(url, line.position);
         if (line.type === 'done') return line.deleted;
         cause = line;
       }

@@ -73,6 +73,12 @@ export function outcomeUnknown(message: string, cause?: unknown): OutcomeUnknown
   return new OutcomeUnknown('outcome-unknown', withoutSecrets(message), { status: 504, cause });
 }
 
+/** Returns the error for a read that asks for a position of another cluster than the nodes'. */
+export function foreignPosition(position: string): PositionLost {
+  const message = `${position} is a position of another cluster: the nodes were set up anew, or the URLs have changed`;
+  return new PositionLost('position-lost', message, { status: 410, extra: { position, isForeign: true } });
+}
+
 /** Returns the error for a call that promises text, and has met a value that is not UTF-8. */
 export function binaryValue(key: string): CodedError {
   const message =

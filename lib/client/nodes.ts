@@ -15,6 +15,7 @@ import { fetchChannel } from './request/fetch-channel.ts';
 import { privateCaChannel, nodeChannel, trustedCas } from './request/node-channel.ts';
 import { socketChannel } from './request/sockets/socket-channel.ts';
 import { ClusterFacts, type StatusFacts } from './routing/cluster-facts.ts';
+import { ClusterIdentity } from './routing/cluster-identity.ts';
 import { NodeSelector } from './routing/node-selector.ts';
 import { parseNodeUrls } from './routing/node-urls.ts';
 import { type ReadResponse, type RequestContext, RetriedRequest } from './routing/retried-request.ts';
@@ -68,6 +69,7 @@ export class Nodes {
   /** The calls of `update` in this program, by key. */
   readonly updateQueue = new KeyQueue();
   readonly facts = new ClusterFacts((call) => this.#askFacts(call));
+  readonly identity: ClusterIdentity = new ClusterIdentity(() => this.#context);
   readonly unsettled = new UnsettledWrites((settlement, deadline) =>
     sendSettlement(settlement, (call) => this.#call(call, deadline)),
   );
@@ -104,6 +106,10 @@ export class Nodes {
   reconfigure(urls: readonly string[], options: AccessOptions): void {
     const context = this.#contextOf(urls, options);
     context.tokens.check();
+    if (context.selector.urls.join() !== this.#context.selector.urls.join()) {
+      this.identity.isInDoubt = true;
+      this.facts.forget();
+    }
     this.#context = context;
     if (this.#writeCount > 0) this.findPrimary();
   }
@@ -111,7 +117,7 @@ export class Nodes {
   #contextOf(urls: readonly string[], { ca, token, tokenFile }: AccessOptions): RequestContext {
     const channel = this.#channelOf(ca);
     const selector = new NodeSelector(parseNodeUrls(urls, this.#hasOwnFetch), channel);
-    return { channel, selector, tokens: new TokenSource(token, tokenFile) };
+    return { channel, selector, tokens: new TokenSource(token, tokenFile), identity: this.identity };
   }
 
   #channelOf(ca: AccessOptions['ca']): Channel {

@@ -10,6 +10,7 @@ import { PositionLost } from './errors.ts';
 import type { Nodes } from './nodes.ts';
 import type { ResponseHeaders } from './request/channel.ts';
 import { jsonLines } from './request/json-lines.ts';
+import { epochOf } from './routing/cluster-identity.ts';
 import { type Deadline, withDeadline } from './time/deadline.ts';
 
 /** With these statuses, a response's position tells which state of the data the call has seen. */
@@ -46,6 +47,11 @@ export class Session {
    * next read checks that, and fails with PositionLost if the position is gone. Writes do not check.
    */
   #former: string | undefined;
+  /**
+   * The last position that came from another epoch than `position`, and seemed earlier. If the nodes prove to be
+   * of a new cluster, the session goes on from here, so that it still reads what it has written there.
+   */
+  #stray: string | undefined;
 
   constructor(nodes: Nodes) {
     this.nodes = nodes;
@@ -65,6 +71,16 @@ export class Session {
       this.#former ??= known;
     }
     this.position = position;
+  }
+
+  /** Works like `note`, for a position that the node at `url` has just sent. */
+  noteFrom(url: string, position: string | null | undefined): void {
+    if (position == null) return;
+    this.note(position);
+    this.nodes.identity.learn(position, url);
+    if (position === this.position || epochOf(position) === epochOf(this.position!)) return;
+    if (!isAtOrAfter(this.#stray, position)) this.#stray = position;
+    this.nodes.identity.isInDoubt = true;
   }
 
   /** Runs `work` within the timeout and the signal of a call. */
@@ -120,7 +136,8 @@ export class Session {
 
   #send<Result>(call: Call<Result>, deadline: Deadline, min: string | undefined): Promise<Result> {
     const sending = this.nodes.send(call, deadline, min, (exchange) => {
-      if (STATUSES_WITH_POSITION.has(exchange.status)) this.note(exchange.headers.get('shiplog-position'));
+      const { status, url, headers } = exchange;
+      if (STATUSES_WITH_POSITION.has(status)) this.noteFrom(url, headers.get('shiplog-position'));
       return resultOf(call, exchange);
     });
     return sending.catch(this.#fail);
@@ -131,15 +148,21 @@ export class Session {
    * first forgets that position. Otherwise every later read would ask for it again, and fail.
    */
   readonly #fail = (error: unknown): never => {
-    const lost = error instanceof PositionLost && error.extra['position'];
-    if (isLostWith(this.position, lost)) this.position = undefined;
-    if (isLostWith(this.#former, lost)) this.#former = undefined;
+    if (!(error instanceof PositionLost)) throw error;
+    const { position: lost, isForeign } = error.extra;
+    if (isAtOrAfter(this.position, lost)) {
+      this.position = isForeign === true ? this.#stray : undefined;
+      this.#stray = undefined;
+      this.nodes.facts.forget();
+      if (isForeign === true) this.nodes.findPrimary();
+    }
+    if (isAtOrAfter(this.#former, lost)) this.#former = undefined;
     throw error;
   };
 }
 
-/** Returns true if `position` is the position `lost`, or follows it in the same epoch. */
-function isLostWith(position: string | undefined, lost: unknown): boolean {
-  if (position === undefined || typeof lost !== 'string') return false;
-  return position.split('-')[0] === lost.split('-')[0] && comparePositions(position, lost) >= 0;
+/** Returns true if `position` is the position `other`, or follows it in the same epoch. */
+function isAtOrAfter(position: string | undefined, other: unknown): boolean {
+  if (position === undefined || typeof other !== 'string') return false;
+  return epochOf(position) === epochOf(other) && comparePositions(position, other) >= 0;
 }

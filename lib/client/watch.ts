@@ -111,7 +111,7 @@ async function* sentChanges(
       if (position === undefined) continue;
       if (position !== after) failures = 0;
       after = position;
-      session.note(position);
+      session.noteFrom(stream.url, position);
       if (changes.length > 0) changes.push({ ...changes.pop()!, position });
       else await options.onPosition?.(position);
       for (const change of changes.splice(0)) {

@@ -109,7 +109,8 @@ describe('the client, while a replica takes over,', () => {
     const frozen: Fetch = async (url, init) => (url.includes('/watch') ? heartbeats(1) : silent(url, init));
     const db = clientOf(frozen, (url, init) => (url.includes('/watch') ? change : successor)(url, init));
     await durationOf(Promise.all([db.watch().next(), db.get('k')]));
-    expect(asked).to.deep.equal(['GET old', 'GET old', 'GET new', 'GET new']);
+    // With the POST, the client asks which cluster the new epoch belongs to.
+    expect(asked).to.deep.equal(['GET old', 'GET old', 'GET new', 'GET new', 'POST new']);
   });
 
   it('keeps a watch at a replica that is behind for as long as a failover takes', async () => {

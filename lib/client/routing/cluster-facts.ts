@@ -10,6 +10,8 @@ import { httpStatusOf } from '../errors.ts';
 import { RUNTIME_TIMERS } from '../time/timers.ts';
 
 export interface StatusFacts {
+  readonly position?: string;
+  readonly clusterId?: string | null;
   readonly timeMs?: number;
   readonly failover?: { readonly isPaused: boolean } | null;
   readonly allowedFormats?: readonly string[];
@@ -25,7 +27,7 @@ const PROMPT_MS = 10;
 const ATTEMPTS_MAX = 3;
 
 const STATUS = document<StatusFacts>('/status');
-const EMPTY_READ: Call<StatusFacts> = {
+export const EMPTY_READ: Call<StatusFacts> = {
   ...document<StatusFacts>('/mget?facts=true'),
   method: 'POST',
   headers: { 'content-type': 'application/json' },
@@ -59,12 +61,22 @@ export class ClusterFacts {
     return (await this.#recent()).allowedFormats?.includes(name) === true;
   }
 
+  /** Drops the facts, also those that are on their way, because they may be another cluster's. */
+  forget(): void {
+    this.#latest = this.#sampling = undefined;
+  }
+
   async #recent(): Promise<Sample> {
-    if (this.#latest === undefined || RUNTIME_TIMERS.monotonicMs() - this.#latest.askedMs > AGE_MS_MAX) {
-      this.#sampling ??= this.#sample().finally(() => (this.#sampling = undefined));
-      this.#latest = await this.#sampling;
+    const latest = this.#latest;
+    if (latest !== undefined && RUNTIME_TIMERS.monotonicMs() - latest.askedMs <= AGE_MS_MAX) return latest;
+    const sampling = (this.#sampling ??= this.#sample());
+    try {
+      const sample = await sampling;
+      if (this.#sampling === sampling) this.#latest = sample;
+      return sample;
+    } finally {
+      if (this.#sampling === sampling) this.#sampling = undefined;
     }
-    return this.#latest;
   }
 
   /** Every sample tries the read first, because the nodes may have been upgraded since the last one. */
@@ -88,7 +100,7 @@ export class ClusterFacts {
 }
 
 /** Returns true if a node or a proxy has refused this kind of call, and may still answer another. */
-function isRefusalOfCall(error: unknown): boolean {
+export function isRefusalOfCall(error: unknown): boolean {
   if (!isShiplogError(error) || error.code === 'bad-config') return false;
   const status = httpStatusOf(error);
   return status >= 400 && status < 500 && status !== 401;

@@ -7,7 +7,7 @@
  */
 import { CodedError, isShiplogError } from '../../base/coded-error.ts';
 import type { CallRequest } from '../calls/calls.ts';
-import { outcomeUnknown } from '../errors.ts';
+import { foreignPosition, outcomeUnknown } from '../errors.ts';
 import type { Channel } from '../request/channel.ts';
 import { connectionFailureOf } from '../request/connection-failure.ts';
 import { Exchange } from '../request/exchange.ts';
@@ -15,6 +15,7 @@ import { WriteOutcome } from '../request/outcome.ts';
 import { withoutSecrets } from '../request/secrets.ts';
 import { Countdown } from '../time/countdown.ts';
 import type { Deadline } from '../time/deadline.ts';
+import type { ClusterIdentity } from './cluster-identity.ts';
 import { expectsTls } from './expects-tls.ts';
 import type { NodeSelector } from './node-selector.ts';
 import { decideRetry, reportedErrorOf } from './retry-policy.ts';
@@ -25,6 +26,7 @@ export interface RequestContext {
   readonly channel: Channel;
   readonly selector: NodeSelector;
   readonly tokens: TokenSource;
+  readonly identity: ClusterIdentity;
 }
 
 interface GracefulRequest extends CallRequest {
@@ -112,8 +114,9 @@ export class RetriedRequest<Result> {
     const result = new Promise<Result>((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
-      if (this.#deadline.isOver) this.#onDeadline();
-      else this.#startAttempt();
+      if (this.#deadline.isOver) return this.#onDeadline();
+      if (this.#context.identity.isInDoubt) this.#failIfForeign();
+      this.#startAttempt();
     });
     result.then(removeListener, removeListener);
     return result;
@@ -138,8 +141,18 @@ export class RetriedRequest<Result> {
       // The wait for a response is over, and the latest attempt is still running. Switch to another node.
       this.#context.selector.leave(this.#latest.url, this.#isWrite);
       this.#silenceMs *= 2;
+      this.#failIfForeign();
     }
     this.#runAttempt().catch((error: unknown) => this.#fail(error));
+  }
+
+  /** Ends a read that waits for a position of another cluster. The attempts go on while the nodes are asked. */
+  #failIfForeign(): void {
+    const min = this.#request.headers?.['shiplog-min-position'];
+    if (min === undefined) return;
+    void this.#context.identity.isForeign(min).then((isForeign) => {
+      if (isForeign) this.#fail(foreignPosition(min));
+    });
   }
 
   async #runAttempt(): Promise<void> {
@@ -276,6 +289,8 @@ export class RetriedRequest<Result> {
 
   #onDeadline(): void {
     const { signal, timeoutMs } = this.#deadline;
+    // A read with a short deadline never gets to its second attempt, so the next read has to ask.
+    if (!this.#isWrite && this.#running.size > 0) this.#context.identity.isInDoubt = true;
     if (signal?.aborted === true) return this.#onAbort(signal);
     const url = withoutSecrets(this.#latest?.url ?? this.#context.selector.urlFor(this.#isWrite));
     this.#fail(this.#lastError ?? this.#deadline.errorOf(`no answer from ${url} within ${timeoutMs} ms`));

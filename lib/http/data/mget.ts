@@ -79,8 +79,9 @@ function answerWith(
 
 /** Returns the JSON members for `facts=true`, each followed by a comma. */
 function factMembers(node: DataNode): string {
-  const { timeMs, failover } = node.report.status();
+  const { clusterId, timeMs, failover } = node.report.status();
   const facts = {
+    clusterId,
     timeMs,
     failover: failover && { isPaused: failover.isPaused },
     allowedFormats: node.report.allowedFormats(),

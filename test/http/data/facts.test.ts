@@ -17,6 +17,7 @@ describe('/mget with facts=true', () => {
 
   it('tells the time without reading a key', async () => {
     expect(await read('?facts=true', [])).to.deep.include({
+      clusterId: server.node.report.status().clusterId,
       timeMs: 1e9,
       failover: null,
       allowedFormats: ['renewals', 'pages'],
