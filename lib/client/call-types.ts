@@ -70,9 +70,9 @@ export interface SetOptions extends WriteOptions {
 
 export interface IncrementOptions extends WriteOptions {
   /** The amount to add. Default: 1. */
-  readonly by?: bigint | number;
+  readonly by?: bigint | number | undefined;
   /** The increment is refused if the result would exceed this number. */
-  readonly max?: bigint | number;
+  readonly max?: bigint | number | undefined;
   /** The key's time to live, such as `1m`. It applies only if this call creates the key. */
   readonly ttl?: string | undefined;
   /**

@@ -1,11 +1,12 @@
 /**
  * The client that programs use. A call passes through these layers before it reaches `fetch`:
  *
- * 1. `KeyCalls` checks the arguments, and combines the calls of one event loop turn into one request.
- * 2. `Session` tracks the latest log position, so that reads never go back in time.
- * 3. `Nodes` settles the writes that were given up, and limits the requests in flight.
- * 4. `RetriedRequest` chooses a node, and retries on the others.
- * 5. `Exchange` sends one attempt. The calls for operators, in `admin/`, use this layer too.
+ * 1. `guard` checks the arguments against `signatures.ts`.
+ * 2. `KeyCalls` combines the calls of one event loop turn into one request.
+ * 3. `Session` tracks the latest log position, so that reads never go back in time.
+ * 4. `Nodes` settles the writes that were given up, and limits the requests in flight.
+ * 5. `RetriedRequest` chooses a node, and retries on the others.
+ * 6. `Exchange` sends one attempt. The calls for operators, in `admin/`, use this layer too.
  */
 import { isShiplogError } from '../base/coded-error.ts';
 import { LOCK_PREFIX } from '../protocol/lock-prefix.ts';
@@ -26,11 +27,12 @@ import type {
   Written,
   BatchCheck,
 } from './call-types.ts';
-import { checkKey, checkKeySelection, checkWriteOptions } from './calls/arguments.ts';
+import { type Signatures, checkOf, guard } from './calls/arguments.ts';
 import { askingForBytes, bytesIn } from './calls/bytes.ts';
 import { KeyCalls } from './calls/key-calls.ts';
+import { CLIENT, CONNECT } from './calls/signatures.ts';
 import { type Update, type UpdateClient, updateInTurn } from './calls/update.ts';
-import { outcomeUnknown } from './errors.ts';
+import { outcomeUnknown, rejected } from './errors.ts';
 import { JsonView } from './json-view.ts';
 import { type Lock, type LockOptions, takeLock } from './lock.ts';
 import { type AccessOptions, Nodes, type NodesOptions } from './nodes.ts';
@@ -47,12 +49,17 @@ const PAGE_KEYS = 1_000;
 
 /** Returns a client for the cluster of these nodes. It opens no connection yet, and needs no closing. */
 export function connect(urls: string | readonly string[], options: ConnectOptions = {}): Client {
+  checkOf('connect', CONNECT)([...arguments]);
   return new Client(new Nodes([urls].flat(), options));
 }
 
 export class Client {
   protected readonly session: Session;
   readonly #keyCalls: KeyCalls;
+
+  static {
+    guard(this.prototype, CLIENT satisfies Signatures<Client>);
+  }
 
   constructor(nodes: Nodes) {
     this.session = new Session(nodes);
@@ -238,8 +245,8 @@ export class Client {
    * @throws OutcomeUnknown if the deletion is interrupted.
    */
   async clear(options: KeysRange & { readonly all?: boolean } & CallOptions): Promise<number> {
-    const { prefix, from, before, all } = options;
-    await this.settle({ prefix: typeof prefix === 'string' ? prefix : '' }, options);
+    const { prefix, from, before, all, signal, timeout } = options;
+    await this.settle({ prefix: typeof prefix === 'string' ? prefix : '' }, { signal, timeout });
     const request = {
       method: 'DELETE',
       target: `/keys${calls.queryOf({ prefix, from, before, all: all === true ? 'yes' : undefined })}`,
@@ -300,14 +307,13 @@ export class Client {
    * does this by itself for the keys that it changes. A failed `clear` and the writes of locks are not covered.
    */
   async settle(keys: KeySelection, options: CallOptions = {}): Promise<void> {
-    checkKeySelection(keys);
     const { unsettled } = this.session.nodes;
     if (unsettled.isEmpty) return;
     await this.session.within(options, (deadline) => unsettled.settle(keys, undefined, deadline));
   }
 
   /**
-   * Replaces the URLs, the CA and the token for later requests to the same cluster, also in clients from `at`.
+   * Replaces the URLs, the CA and the token for later requests, also in clients from `at`.
    * @throws ShiplogError `bad-config`, and then changes nothing.
    */
   reconfigure(urls: string | readonly string[], options: AccessOptions): void {
@@ -320,8 +326,6 @@ export class Client {
     change: Update<Value>['change'],
     options: UpdateOptions,
   ): Promise<Value> {
-    checkKey(key);
-    checkWriteOptions(options);
     const update = { key, change, ttl: options.ttl, ack: options.ack };
     return this.session.within(options, (deadline) =>
       updateInTurn(db, this.session.nodes.updateQueue, update, deadline),
@@ -351,9 +355,4 @@ function withoutBigints<Operation>(operation: Operation): Operation {
   const { by, max } = (operation ?? {}) as IncrementOptions;
   if (typeof by !== 'bigint' && typeof max !== 'bigint') return operation;
   return { ...operation, by: by?.toString(), max: max?.toString() };
-}
-
-/** Returns a rejected promise. `get` and `set` use this, because `async` would cost each call a promise. */
-async function rejected(error: unknown): Promise<never> {
-  throw error;
 }

@@ -106,6 +106,11 @@ export function parseJson(text: string): unknown {
   }
 }
 
+/** Returns a rejected promise. The hot paths use this, because `async` would cost each call a promise. */
+export async function rejected(error: unknown): Promise<never> {
+  throw error;
+}
+
 /** Returns the fields of a JSON object. Any other text has no fields. */
 function fieldsOf(text: string): Readonly<Record<string, unknown>> {
   try {

@@ -7,6 +7,8 @@ import type {
   WriteOptions,
   Written,
 } from './call-types.ts';
+import { type Signatures, guard } from './calls/arguments.ts';
+import { JSON_VIEW } from './calls/signatures.ts';
 import type { WatchOptions } from './watch.ts';
 
 type UpdateOptions = Pick<SetOptions, 'ttl' | 'ack'> & CallOptions;
@@ -32,6 +34,10 @@ interface TextClient {
 export class JsonView<Value> {
   readonly #db: TextClient;
   readonly #prefix: string;
+
+  static {
+    guard(this.prototype, JSON_VIEW satisfies Signatures<JsonView<unknown>>);
+  }
 
   constructor(db: TextClient, prefix: string) {
     this.#db = db;

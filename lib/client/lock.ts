@@ -4,7 +4,7 @@
  */
 import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions, WriteOptions } from './call-types.ts';
-import { checkKey, checkWriteOptions } from './calls/arguments.ts';
+import { KEY } from './calls/arguments.ts';
 import { Acquisition } from './locks/acquisition.ts';
 import { Lease } from './locks/lease.ts';
 import { LockKey } from './locks/lock-key.ts';
@@ -44,8 +44,7 @@ const SAFE_TTL_SHARE = 0.95;
 
 /** Acquires the lock that is stored at `key`, and keeps renewing it. */
 export async function takeLock(session: Session, key: string, options: LockOptions): Promise<Lock> {
-  checkKey(key);
-  checkWriteOptions(options);
+  KEY(key, 'name');
   const { ttl = '30s', ack, signal } = options;
   if (ack === 'memory') throw new CodedError('bad-request', 'no lock at ack=memory');
   const safeMs = SAFE_TTL_SHARE * msOf(ttl);

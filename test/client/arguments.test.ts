@@ -1,5 +1,10 @@
+import { Readable } from 'node:stream';
 import { expect } from 'chai';
-import { type Client, PreconditionFailed, connect } from '../../lib/client/index.ts';
+import { stub } from 'sinon';
+import { createStorage } from 'unstorage';
+import { KeyvShiplog } from '../../lib/client/adapters/keyv.ts';
+import shiplogDriver from '../../lib/client/adapters/unstorage.ts';
+import { type Client, type Entry, PreconditionFailed, connect } from '../../lib/client/index.ts';
 import { ShiplogClient, openAccess } from '../../lib/client/node-index.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
@@ -89,6 +94,39 @@ describe("the client's arguments", () => {
     }
     expect(await node.get('once')).to.equal('1');
     await db.set('once', '3', { ifAbsent: false });
+  });
+
+  it('may be null for no options, or come from map and forEach', async () => {
+    await db.set('loop/1', 'v', untyped(null));
+    const [get, del] = [db.get.bind(db), db.del.bind(db)] as ((key: string) => Promise<unknown>)[];
+    expect(await Promise.all(['loop/1', 'loop/2'].map(get!))).to.deep.equal(['v', undefined]);
+    expect(await Readable.from(db.keys(untyped(null))).toArray()).to.include('loop/1');
+    expect(await Promise.all(['loop/1', 'loop/2'].map(del!))).to.deep.equal([true, false]);
+  });
+
+  it('get one warning for an unknown option that costs nothing', async () => {
+    const emitWarning = stub(process, 'emitWarning');
+    try {
+      await db.set('traced', 'v', untyped({ traceId: 1 }));
+      expect(await db.get('traced', untyped({ traceId: 2 }))).to.equal('v');
+      expect(emitWarning.args).to.deep.equal([['Shiplog: set has no option traceId, and ignores it']]);
+    } finally {
+      emitWarning.restore();
+    }
+  });
+
+  it('may be a duration where an adapter takes a number', async () => {
+    const storage = createStorage({
+      driver: shiplogDriver({ urls: db, prefix: 'life/', ttl: untyped('1h') }),
+    });
+    await storage.setItem('default', 'v');
+    await storage.setItem('digits', 'v', { ttl: '3600' });
+    await storage.setItem('own', 'v', { ttl: '60m' });
+    await new KeyvShiplog(db, { prefix: 'life/' }).set('keyv', 'v', untyped('1h'));
+    const nowMs = await db.now();
+    const entries = (await Readable.from(db.list({ prefix: 'life/' })).toArray()) as Entry[];
+    const hours = entries.map(({ expires }) => Math.round((Date.parse(expires!) - nowMs) / 3_600_000));
+    expect(hours).to.deep.equal([1, 1, 1, 1]);
   });
 
   it('may be a number as the key of a counter, and a bigint in a batch', async () => {

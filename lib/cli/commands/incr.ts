@@ -63,8 +63,8 @@ Examples:
   $ shiplog incr login/ann --window 1m --max 10
   $ shiplog incr seats --max 100 || echo "exit code $?: 75 means that there are 100"`,
     )
-    .action(async (key: string, { url, json, ...options }: IncrFlags) => {
-      const counted = await clientOf(context, url).incr(key, options);
+    .action(async (key: string, { url, json, by, max, ttl, window, ack }: IncrFlags) => {
+      const counted = await clientOf(context, url).incr(key, { by, max, ttl, window, ack });
       if (json === true) context.terminal.json({ key, ...counted, value: String(counted.value) });
       else context.terminal.write(`${counted.value}\n`);
     });

@@ -1,5 +1,7 @@
 /** Holds the options that all adapters share, and converts those options for the client. */
-import { type Client, type ConnectOptions, type ErrorCode, connect } from '../index.ts';
+import { parseDuration } from '../../base/duration.ts';
+import { Client, type ConnectOptions, type ErrorCode, ShiplogError } from '../index.ts';
+import { Nodes } from '../nodes.ts';
 
 /**
  * An adapter takes its cluster as the URLs of the nodes, or as an existing client such as an embedded
@@ -28,8 +30,24 @@ export interface ReportingOptions {
 /** A node refuses a time to live of more than 100 years. */
 const TTL_MS_MAX = 100 * 365 * 86_400_000;
 
+/** The adapter has checked its options, which include more than `connect` takes. */
 export function clientOf(cluster: Cluster, options: ConnectOptions): Client {
-  return isClient(cluster) ? cluster : connect(cluster, options);
+  return isClient(cluster) ? cluster : new Client(new Nodes([cluster].flat(), options));
+}
+
+/**
+ * Converts a library's time to live to milliseconds. The result is 0 if the key should not expire.
+ * @param ttl a number of units, also as a string, or a duration like `1h`.
+ * @throws ShiplogError `bad-request`.
+ */
+export function lifetimeMsOf(ttl: unknown, unitMs: number): number {
+  if (ttl == null || ttl === false) return 0;
+  const ms = typeof ttl === 'string' || typeof ttl === 'number' ? Number(ttl) * unitMs : NaN;
+  if (!Number.isNaN(ms)) return ms;
+  const parsed = typeof ttl === 'string' ? parseDuration(ttl) : '';
+  // A duration of `0s` means that the key is due at once, and not that it stays.
+  if (typeof parsed === 'number') return Math.max(1, parsed);
+  throw new ShiplogError('bad-request', "ttl is no lifetime, expected a number or a duration like '1h'");
 }
 
 /**

@@ -9,6 +9,7 @@
  * namespace before its keys, so several instances can share one store. With that method, Keyv 6 would assign
  * its namespace to the store, and all instances would use the namespace that was assigned last.
  */
+import { type Signatures, checkOf, guard } from '../calls/arguments.ts';
 import type { Client } from '../index.ts';
 import {
   type AdapterOptions,
@@ -16,12 +17,14 @@ import {
   type ErrorListener,
   type ReportingOptions,
   clientOf,
+  lifetimeMsOf,
 } from './adapter-options.ts';
 import { BackgroundWrites } from './background-writes.ts';
 import { BatchedDeletes } from './batched-deletes.ts';
 import { CacheKeys } from './cache-keys.ts';
 import { KeySpace } from './key-space.ts';
 import { readDespiteLoss } from './read-despite-loss.ts';
+import { CONSTRUCTORS, KEYV } from './signatures.ts';
 
 export interface KeyvShiplogOptions extends AdapterOptions, ReportingOptions {
   /**
@@ -53,10 +56,15 @@ export class KeyvShiplog {
   readonly #deletes: BatchedDeletes;
   readonly #onError: ErrorListener | undefined;
 
+  static {
+    guard(this.prototype, KEYV satisfies Signatures<KeyvShiplog>);
+  }
+
   constructor(
     cluster: Cluster,
     { prefix = 'keyv/', writeWait, onError, ...options }: KeyvShiplogOptions = {},
   ) {
+    checkOf('KeyvShiplog', CONSTRUCTORS.KeyvShiplog)([...arguments]);
     this.client = clientOf(cluster, options);
     const writes =
       writeWait === undefined
@@ -89,7 +97,7 @@ export class KeyvShiplog {
    * Returns true if the cluster has confirmed the write, and false if the write continues in the background.
    */
   async set(key: string, value: string, ttlMs?: number): Promise<boolean> {
-    return this.#keys.set(this.#start + key, value, ttlMs);
+    return this.#keys.set(this.#start + key, value, lifetimeMsOf(ttlMs, 1));
   }
 
   async setMany(

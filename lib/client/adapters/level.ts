@@ -9,9 +9,16 @@
  * form with base64 is always UTF-8.
  */
 import { Buffer, isUtf8 } from 'node:buffer';
-import { type AbstractDatabaseOptions, AbstractIterator, AbstractLevel } from 'abstract-level';
+import {
+  type AbstractDatabaseOptions,
+  AbstractIterator,
+  AbstractLevel,
+  AbstractSublevel,
+} from 'abstract-level';
+import { checkOf, guard } from '../calls/arguments.ts';
 import type { Client, Entry, ListOptions } from '../index.ts';
 import { type AdapterOptions, type Cluster, clientOf } from './adapter-options.ts';
+import { CONSTRUCTORS, LEVEL } from './signatures.ts';
 
 export interface ShiplogLevelOptions extends AdapterOptions {
   /**
@@ -44,6 +51,10 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
   readonly #prefix: string;
   readonly #storesRawBytes: boolean;
 
+  static {
+    guard(this.prototype, LEVEL);
+  }
+
   constructor(
     cluster: Cluster,
     {
@@ -57,6 +68,7 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
       ...options
     }: ShiplogLevelOptions & AbstractDatabaseOptions<Key, Value> = {},
   ) {
+    checkOf('ShiplogLevel', CONSTRUCTORS.ShiplogLevel)([...arguments]);
     super(MANIFEST, options);
     this.client = clientOf(cluster, { ...options, token, tokenFile, timeout, ca, fetch });
     this.#prefix = prefix;
@@ -99,12 +111,13 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
   }
 
   protected async _clear(range: Range): Promise<void> {
-    const listing = listingOf(this.#prefix, range);
-    if (listing.limit === Infinity) return void (await this.client.clear(listing));
+    const { limit, ...whole } = listingOf(this.#prefix, range);
+    if (limit === Infinity) return void (await this.client.clear(whole));
     let last: string | undefined;
-    for await (const key of this.client.keys(listing)) last = key;
+    for await (const key of this.client.keys({ ...whole, limit })) last = key;
     if (last !== undefined) {
-      await this.client.clear({ ...listing, ...(range.reverse ? { from: last } : { before: last + ZERO }) });
+      const bound = range.reverse ? { from: last } : { before: last + ZERO };
+      await this.client.clear({ ...whole, ...bound });
     }
   }
 
@@ -112,9 +125,24 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
     return new ShiplogIterator(this, this.#prefix, range);
   }
 
+  protected _sublevel(name: string, options: object): object {
+    return new ShiplogSublevel(this, name, options);
+  }
+
   #encoded(value: Buffer): Buffer | string {
     const isStoredAsItIs = isUtf8(value) ? value[0] !== 0 : this.#storesRawBytes;
     return isStoredAsItIs ? value : ZERO + value.toString('base64');
+  }
+}
+
+/** A plain sublevel takes a string for no options, before its parent can check the call. */
+class ShiplogSublevel extends AbstractSublevel<object, Buffer, unknown, unknown> {
+  static {
+    guard(this.prototype, LEVEL);
+  }
+
+  protected _sublevel(name: string, options: object): object {
+    return new ShiplogSublevel(this, name, options);
   }
 }
 

@@ -3,6 +3,7 @@
  * the session's cookie.
  */
 import session, { type SessionData } from 'express-session';
+import { checkOf, guard } from '../calls/arguments.ts';
 import type { Client, JsonView } from '../index.ts';
 import {
   type AdapterOptions,
@@ -14,6 +15,7 @@ import {
 } from './adapter-options.ts';
 import { BackgroundWrites } from './background-writes.ts';
 import { readDespiteLoss } from './read-despite-loss.ts';
+import { CONSTRUCTORS, SESSION_STORE } from './signatures.ts';
 
 export interface ShiplogStoreOptions extends AdapterOptions, ReportingOptions {
   /** A session lives for this long if its cookie has no expiry. The default is `1d`. */
@@ -42,10 +44,15 @@ export class ShiplogStore extends session.Store {
   readonly #endedIds = new Set<string>();
   readonly #onError: ErrorListener | undefined;
 
+  static {
+    guard(this.prototype, SESSION_STORE);
+  }
+
   constructor(
     cluster: Cluster,
     { prefix = 'session/', ttl = '1d', writeWait = '50ms', onError, ...options }: ShiplogStoreOptions = {},
   ) {
+    checkOf('ShiplogStore', CONSTRUCTORS.ShiplogStore)([...arguments]);
     super();
     this.client = clientOf(cluster, options);
     this.#prefix = prefix;

@@ -1,17 +1,20 @@
 /** This driver connects unstorage to Shiplog. An item is stored under `<prefix><base>:<key>`. */
 import type { Driver } from 'unstorage';
+import { checkOf, guard } from '../calls/arguments.ts';
 import type { Client } from '../index.ts';
 import {
   type AdapterOptions,
   type Cluster,
   type ReportingOptions,
   clientOf,
+  lifetimeMsOf,
   ttlOf,
 } from './adapter-options.ts';
 import { BackgroundWrites } from './background-writes.ts';
 import { CacheKeys } from './cache-keys.ts';
 import { KeySpace } from './key-space.ts';
 import { KeyWatcher } from './key-watcher.ts';
+import { CONSTRUCTORS, DRIVER } from './signatures.ts';
 
 export interface ShiplogDriverOptions extends AdapterOptions, ReportingOptions {
   readonly urls: Cluster;
@@ -27,6 +30,7 @@ export interface ShiplogDriverOptions extends AdapterOptions, ReportingOptions {
 }
 
 export default function shiplogDriver(options: ShiplogDriverOptions): Driver<ShiplogDriverOptions, Client> {
+  checkOf('shiplogDriver', CONSTRUCTORS.shiplogDriver)([...arguments]);
   const {
     urls,
     prefix = 'unstorage/',
@@ -51,7 +55,7 @@ export default function shiplogDriver(options: ShiplogDriverOptions): Driver<Shi
     return run();
   }
 
-  return {
+  const driver: Driver<ShiplogDriverOptions, Client> = {
     name: 'shiplog',
     options,
     flags: { ttl: true },
@@ -60,7 +64,7 @@ export default function shiplogDriver(options: ShiplogDriverOptions): Driver<Shi
     getItem: async (key) => (await items.entry(start + key))?.value ?? null,
 
     async setItem(key, value, itemOptions?: { readonly ttl?: number }) {
-      const ttlMs = (itemOptions?.ttl ?? defaultTtl ?? 0) * 1_000;
+      const ttlMs = lifetimeMsOf(itemOptions?.ttl ?? defaultTtl, 1_000);
       const send = (): Promise<boolean> => keys.set(start + key, value, ttlOf(ttlMs)).then(() => true);
       await withReport(key, () => cache?.set(start + key, value, ttlMs) ?? send());
     },
@@ -111,6 +115,8 @@ export default function shiplogDriver(options: ShiplogDriverOptions): Driver<Shi
       watchers.clear();
     },
   };
+  guard(driver, DRIVER);
+  return driver;
 }
 
 /** Converts a base such as `app/cache` to `app:cache:`, which is how unstorage spells the start of a key. */

@@ -25,8 +25,9 @@ import type {
   WriteOptions,
   Written,
 } from '../call-types.ts';
-import { checkWriteOptions } from '../calls/arguments.ts';
+import { type Signatures, guard } from '../calls/arguments.ts';
 import { askingForBytes, sendable } from '../calls/bytes.ts';
+import { SINGLE_NODE } from '../calls/signatures.ts';
 import { outcomeUnknown, protocolError } from '../errors.ts';
 import type { Channel } from '../request/channel.ts';
 import { Exchange, type ExchangeOptions } from '../request/exchange.ts';
@@ -93,6 +94,10 @@ export class ShiplogClient {
   readonly #channel: Channel;
   readonly #timeoutMs: number;
 
+  static {
+    guard(this.prototype, SINGLE_NODE satisfies Signatures<ShiplogClient>);
+  }
+
   constructor(options: ShiplogClientOptions) {
     this.url = options.url;
     this.#channel = transportChannel(options.transport, options.clock);
@@ -119,7 +124,6 @@ export class ShiplogClient {
    * after the request was sent.
    */
   async set(key: string, value: string | Uint8Array, options: SetOptions = {}): Promise<Written> {
-    checkWriteOptions(options);
     return this.#run(calls.set(key, sendable(value), options));
   }
 
@@ -220,7 +224,6 @@ export class ShiplogClient {
    * - `not-a-number`, `out-of-range` or `limit-reached`. After these three, the key is unchanged.
    */
   async incr(key: string, options: IncrementOptions = {}): Promise<Counted> {
-    checkWriteOptions(options);
     return this.#run(calls.incr(key, options));
   }
 

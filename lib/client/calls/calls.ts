@@ -20,7 +20,6 @@ import type {
 import { binaryValue, isNotFound, parseJson, unexpected } from '../errors.ts';
 import type { HttpRequest, ResponseHeaders } from '../request/channel.ts';
 import type { Exchange } from '../request/exchange.ts';
-import { expectedPositionOf } from './arguments.ts';
 import { type ValueFields, base64Of, bytesIn, bytesOf, isBytes, sendable, textOf } from './bytes.ts';
 
 /**
@@ -113,7 +112,10 @@ export function set(key: string, value: string | Uint8Array, options: SetOptions
   const { ttl, expires, ack } = options;
   // Send a set with `expires` as a batch of one, because only `/batch` accepts an absolute expiry time.
   if (expires !== undefined) {
-    return { ...batch([{ set: key, value, expires, ...batchCondition(options) }], options), read: writtenIn };
+    return {
+      ...batch([{ set: key, value, ttl, expires, ...batchCondition(options) }], options),
+      read: writtenIn,
+    };
   }
   const type = isBytes(value) ? 'application/octet-stream' : 'text/plain; charset=utf-8';
   return {
@@ -237,6 +239,17 @@ export async function resultOf<Result>(call: Call<Result>, exchange: Exchange): 
     throw new CodedError(refusal.code, message, { cause: refusal });
   }
   throw refusal;
+}
+
+/**
+ * Returns the position that a conditional write expects, null if the key must be absent, or undefined for a
+ * write without a condition.
+ * @throws ShiplogError `bad-request` if the options contradict each other.
+ */
+export function expectedPositionOf({ ifPosition, ifAbsent }: WriteOptions): string | null | undefined {
+  if (!ifAbsent) return ifPosition;
+  if (ifPosition == null) return null;
+  throw new CodedError('bad-request', 'ifAbsent and ifPosition are both there, expected one of them');
 }
 
 export function batchCondition(options: WriteOptions): Pick<BatchOperation, 'ifMatch' | 'ifAbsent'> {

@@ -14,15 +14,6 @@ import { type GatherTarget, Gatherer } from '../queues/gatherer.ts';
 import type { Session } from '../session.ts';
 import type { Deadline } from '../time/deadline.ts';
 import { RUNTIME_TIMERS } from '../time/timers.ts';
-import {
-  checkDuration,
-  checkKey,
-  checkOptionNames,
-  checkValue,
-  checkWriteOptions,
-  expectedPositionOf,
-  keyOrNumber,
-} from './arguments.ts';
 import { askingForBytes, sendable } from './bytes.ts';
 import * as calls from './calls.ts';
 
@@ -35,7 +26,7 @@ const UNKNOWN_OPERATION = 'has none of set, del and incr';
 /** After a node has refused touches in a batch, they go singly for this long. The node may be upgraded. */
 const SINGLE_TOUCHES_MS = 60_000;
 
-/** Every method checks its arguments first, and throws synchronously if they are invalid. */
+/** A method throws synchronously if its options contradict each other, or if its signal has aborted. */
 export class KeyCalls {
   readonly #session: Session;
   readonly #reads: Gatherer<string, ReadValue | undefined>;
@@ -73,17 +64,14 @@ export class KeyCalls {
   }
 
   get(key: string, options: CallOptions | undefined): Promise<string | undefined> {
-    checkKey(key);
     return this.#reads.add(key, key.length, options, valueIn);
   }
 
   entry(key: string, options: CallOptions | undefined): Promise<ReadValue | undefined> {
-    checkKey(key);
     return this.#reads.add(key, key.length, options);
   }
 
   entryBytes(key: string, options: CallOptions | undefined): Promise<ReadValue<Uint8Array> | undefined> {
-    checkKey(key);
     return this.#byteReads.add(key, key.length, options);
   }
 
@@ -92,9 +80,6 @@ export class KeyCalls {
     given: string | Uint8Array,
     options: (SetOptions & CallOptions) | undefined,
   ): Promise<Written> {
-    checkKey(key);
-    checkValue(given);
-    checkWriteOptions(options);
     const value = sendable(given);
     const gatherer = typeof value === 'string' ? this.#writes : this.#binaryWrites;
     const operation =
@@ -106,14 +91,11 @@ export class KeyCalls {
 
   /** Resolves to undefined if the key did not exist. */
   del(key: string, options: (WriteOptions & CallOptions) | undefined): Promise<Written | undefined> {
-    checkKey(key);
-    checkOptionNames(options);
     return this.#change(this.#writes, { del: key }, key.length, options);
   }
 
-  incr(givenKey: string, options: IncrementOptions & CallOptions): Promise<bigint> {
-    const key = keyOrNumber(givenKey);
-    checkWriteOptions(options);
+  incr(givenKey: string | number, options: IncrementOptions & CallOptions): Promise<bigint> {
+    const key = String(givenKey);
     const { by, max, ttl, window } = options;
     const increment = { incr: key, by: decimalOf(by), max: decimalOf(max), ttl, window };
     if (isUnconditional(options)) return this.#increments.add(increment, key.length, options);
@@ -123,10 +105,12 @@ export class KeyCalls {
   }
 
   /** Resolves to undefined if the key did not exist. */
-  touch(givenKey: string, ttl: string, options: WriteOptions & CallOptions): Promise<Written | undefined> {
-    const key = keyOrNumber(givenKey);
-    checkDuration('ttl', ttl);
-    checkOptionNames(options);
+  touch(
+    givenKey: string | number,
+    ttl: string,
+    options: WriteOptions & CallOptions,
+  ): Promise<Written | undefined> {
+    const key = String(givenKey);
     const touch = { touch: key, ttl };
     if (!isUnconditional(options)) {
       return this.#session
@@ -236,7 +220,7 @@ export class KeyCalls {
 
 /** A write with a condition shares no request, because a failed condition refuses the whole batch. */
 function isUnconditional(options: WriteOptions | undefined): boolean {
-  return options === undefined || expectedPositionOf(options) === undefined;
+  return options === undefined || calls.expectedPositionOf(options) === undefined;
 }
 
 /** Returns the batch of the operations. If `options` holds a condition, there is only one operation. */

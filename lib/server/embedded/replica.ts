@@ -2,7 +2,9 @@ import { formatPosition, parsePosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import { type Value, isBinary } from '../../protocol/value.ts';
 import type { CallOptions, ReadValue } from '../../client/call-types.ts';
+import { guard } from '../../client/calls/arguments.ts';
 import { bytesOf } from '../../client/calls/bytes.ts';
+import { CLIENT } from '../../client/calls/signatures.ts';
 import { Client } from '../../client/client.ts';
 import { binaryValue } from '../../client/errors.ts';
 import type { Nodes } from '../../client/nodes.ts';
@@ -30,6 +32,10 @@ export class Replica extends Client implements AsyncDisposable {
   /** Stops the replica cleanly and keeps its data. */
   readonly close: () => Promise<void>;
   readonly #own: OwnNode;
+
+  static {
+    guard(this.prototype, { at: CLIENT.at, entry: CLIENT.entry, entryBytes: CLIENT.entryBytes });
+  }
 
   constructor(nodes: Nodes, own: OwnNode) {
     super(nodes);
@@ -69,11 +75,7 @@ export class Replica extends Client implements AsyncDisposable {
     const visible = node.reads.visiblePosition();
     const shown = formatPosition(visible);
     const { position: min = shown } = this;
-    // An invalid key is passed to `overHttp`, which throws the proper error.
-    const isValidKey = typeof key === 'string' && key.isWellFormed();
-    if (!isValidKey || !isShown(node, min === shown ? visible : parsePosition(min)!)) {
-      return overHttp();
-    }
+    if (!isShown(node, min === shown ? visible : parsePosition(min)!)) return overHttp();
     const row = node.reads.read(key);
     const waiting = node.step.untilEverywhere(row?.position.lsn, key);
     if (waiting !== undefined) await waiting;

@@ -1,0 +1,129 @@
+/**
+ * Describes the arguments of the adapters' constructors and public methods, for `calls/arguments.ts`. The tables
+ * include the options that Keyv, Level and unstorage pass by themselves.
+ */
+import {
+  ANY,
+  ARRAY,
+  FUNCTION,
+  type Kind,
+  STRING,
+  type Signature,
+  TEXT,
+  kind,
+  optional,
+  recordOf,
+} from '../calls/arguments.ts';
+import { CONNECT } from '../calls/signatures.ts';
+import { lifetimeMsOf } from './adapter-options.ts';
+
+type Table = Readonly<Record<string, Signature>>;
+
+const LIFETIME: Kind = (ttl) => void lifetimeMsOf(ttl, 1);
+const CALLBACK = optional(FUNCTION);
+const WRITING = ['lifetime', 'condition'] as const;
+const ADAPTER = { prefix: TEXT, ...CONNECT.options };
+const CACHE = { ...ADAPTER, writeWait: ANY, onError: ANY };
+const ENCODINGS = { keyEncoding: ANY, valueEncoding: ANY };
+const OPENING = { createIfMissing: ANY, errorIfExists: ANY, passive: ANY };
+
+export const CONSTRUCTORS = {
+  // Keyv assigns its own namespace to the store, so a program may give both the same options.
+  KeyvShiplog: { ...CONNECT, options: { ...CACHE, namespace: ANY } },
+  ShiplogStore: { ...CONNECT, options: { ...CACHE, ttl: ANY } },
+  ShiplogLevel: { ...CONNECT, options: { ...ADAPTER, ...ENCODINGS, ...OPENING, rawBytes: ANY } },
+  shiplogDriver: {
+    options: { urls: ANY, ...CACHE, base: optional(STRING), ttl: LIFETIME },
+    hazards: CONNECT.hazards,
+  },
+} as const satisfies Table;
+
+const KEYV_ENTRY = recordOf({ options: { key: ANY, value: ANY, ttl: LIFETIME }, hazards: WRITING });
+
+export const KEYV = {
+  get: { takes: { key: ANY } },
+  getMany: { takes: { keys: ARRAY } },
+  has: { takes: { key: ANY } },
+  hasMany: { takes: { keys: ARRAY } },
+  set: { takes: { key: ANY, value: ANY, ttl: LIFETIME }, hazards: WRITING },
+  setMany: { takes: { entries: arrayOf(KEYV_ENTRY) }, hazards: WRITING },
+  delete: { takes: { key: ANY }, hazards: ['condition'] },
+  clear: { hazards: ['selection'] },
+  iterator: { takes: { namespace: optional(STRING) }, hazards: ['selection'], throws: true },
+} as const satisfies Table;
+
+const SESSION_WRITE = {
+  takes: { id: ANY, data: ANY, callback: CALLBACK },
+  hazards: WRITING,
+  throws: true,
+} as const;
+const ALL_SESSIONS = { takes: { callback: CALLBACK }, hazards: ['selection'], throws: true } as const;
+
+export const SESSION_STORE = {
+  get: { takes: { id: ANY, callback: CALLBACK }, throws: true },
+  set: SESSION_WRITE,
+  touch: SESSION_WRITE,
+  destroy: { takes: { id: ANY, callback: CALLBACK }, hazards: ['condition'], throws: true },
+  all: ALL_SESSIONS,
+  length: ALL_SESSIONS,
+  clear: ALL_SESSIONS,
+} as const satisfies Table;
+
+const FOLDER = {
+  takes: { folder: optional(STRING) },
+  options: { maxDepth: ANY },
+  hazards: ['selection'],
+} as const;
+
+export const DRIVER = {
+  hasItem: { takes: { key: STRING } },
+  getItem: { takes: { key: STRING } },
+  getMeta: { takes: { key: STRING } },
+  setItem: { takes: { key: STRING, value: ANY }, options: { ttl: LIFETIME }, hazards: WRITING },
+  // unstorage turns `setItem` of undefined into `removeItem`, with the same options.
+  removeItem: {
+    takes: { key: STRING },
+    options: { removeMeta: ANY, removeMata: ANY, ttl: ANY },
+    hazards: ['condition'],
+  },
+  getKeys: FOLDER,
+  clear: { ...FOLDER, options: {} },
+  watch: { takes: { listener: FUNCTION }, hazards: ['selection'] },
+  getInstance: { throws: true },
+  dispose: { throws: true },
+} as const satisfies Table;
+
+/** Level takes any other limit for none. */
+const LIMIT = optional(kind('an integer', (value) => Number.isInteger(value) || value === Infinity));
+const FLAG = optional(kind('true or false', (value) => typeof value === 'boolean'));
+const LEVEL_WRITE = { options: { ...ENCODINGS, sync: ANY, sublevel: ANY }, hazards: WRITING };
+const LEVEL_RANGE = { gt: ANY, gte: ANY, lt: ANY, lte: ANY, limit: LIMIT, reverse: ANY, snapshot: ANY };
+const LEVEL_ITERATION = {
+  options: { ...LEVEL_RANGE, ...ENCODINGS, keys: FLAG, values: FLAG, signal: ANY, highWaterMarkBytes: ANY },
+  hazards: ['selection'],
+  throws: true,
+} as const;
+const LEVEL_OPERATION = recordOf({
+  ...LEVEL_WRITE,
+  options: { type: ANY, key: ANY, value: ANY, ...LEVEL_WRITE.options },
+});
+
+/** abstract-level checks keys and values, and has further methods, which neither write nor take a range. */
+export const LEVEL = {
+  put: { ...LEVEL_WRITE, takes: { key: ANY, value: ANY } },
+  del: { ...LEVEL_WRITE, takes: { key: ANY }, hazards: ['condition'] },
+  batch: { ...LEVEL_WRITE, takes: { operations: ANY } },
+  // The operations of a chained batch, with their options, pass only this method.
+  _batch: { takes: { operations: arrayOf(LEVEL_OPERATION) } },
+  clear: { options: { ...LEVEL_RANGE, ...ENCODINGS }, hazards: ['selection', 'condition'] },
+  iterator: LEVEL_ITERATION,
+  keys: LEVEL_ITERATION,
+  values: LEVEL_ITERATION,
+} as const satisfies Table;
+
+function arrayOf(item: Kind): Kind {
+  return (value, name) => {
+    ARRAY(value, name);
+    for (const each of value as readonly unknown[]) item(each, `an item of ${name}`);
+  };
+}
