@@ -93,8 +93,7 @@ describe('wrong arguments', () => {
   const SUBJECTS: Readonly<Record<string, Subject>> = {
     Client: {
       described: CLIENT,
-      open: (options) => connect(url, options),
-      probes: ['set', 'keys'],
+      open: () => connect(url),
       samples: {
         ...each('get entry getBytes entryBytes allowsFormat', KEY),
         ...each('entriesBytes versions settle', [[['k']]]),

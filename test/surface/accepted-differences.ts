@@ -14,4 +14,8 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
     difference: 'lost: shiplog redis --collection-size defaults to 1048576',
     reason: 'The default limit rose to 64 MiB. Every write that the lower limit allowed is still allowed.',
   },
+  {
+    difference: String.raw`new: values.evict[] requires pattern ^[^,*\s]+=[0-9.]+ ?(B|KiB|MiB|GiB)(,all|,spare=[0-9.]+ ?[a-z]+)*$`,
+    reason: 'The pattern gained a suffix, and still matches every value that it matched.',
+  },
 ];

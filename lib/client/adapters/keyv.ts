@@ -32,6 +32,8 @@ export interface KeyvShiplogOptions extends AdapterOptions, ReportingOptions {
    * background. By default, `set` does so after 200 ms only if no primary answers, and waits otherwise.
    */
   readonly writeWait?: string | undefined;
+  /** The lifetime in milliseconds of an entry for which Keyv names none. */
+  readonly ttl?: number | undefined;
 }
 
 /** Keyv's default format ends with the entry's expiry time, in milliseconds since 1970. */
@@ -54,6 +56,7 @@ export class KeyvShiplog {
   readonly client: Client;
   readonly #keys: CacheKeys;
   readonly #deletes: BatchedDeletes;
+  readonly #ttlMs: number | undefined;
   readonly #onError: ErrorListener | undefined;
 
   static {
@@ -62,7 +65,7 @@ export class KeyvShiplog {
 
   constructor(
     cluster: Cluster,
-    { prefix = 'keyv/', writeWait, onError, ...options }: KeyvShiplogOptions = {},
+    { prefix = 'keyv/', writeWait, ttl, onError, ...options }: KeyvShiplogOptions = {},
   ) {
     checkOf('KeyvShiplog', CONSTRUCTORS.KeyvShiplog)([...arguments]);
     this.client = clientOf(cluster, options);
@@ -72,6 +75,7 @@ export class KeyvShiplog {
         : new BackgroundWrites(writeWait, onError);
     this.#keys = new CacheKeys(new KeySpace(this.client, prefix), writes);
     this.#deletes = new BatchedDeletes((fullKey) => this.#keys.del(fullKey), onError);
+    this.#ttlMs = lifetimeMsOf(ttl, 1);
     this.#onError = onError;
   }
 
@@ -97,7 +101,7 @@ export class KeyvShiplog {
    * Returns true if the cluster has confirmed the write, and false if the write continues in the background.
    */
   async set(key: string, value: string, ttlMs?: number): Promise<boolean> {
-    return this.#keys.set(this.#start + key, value, lifetimeMsOf(ttlMs, 1));
+    return this.#keys.set(this.#start + key, value, lifetimeMsOf(ttlMs ?? this.#ttlMs, 1));
   }
 
   async setMany(

@@ -22,6 +22,7 @@ type Table = Readonly<Record<string, Signature>>;
 const LIFETIME: Kind = (ttl) => void lifetimeMsOf(ttl, 1);
 const CALLBACK = optional(FUNCTION);
 const WRITING = ['lifetime', 'condition'] as const;
+const CONSTRUCTOR = { takes: CONNECT.takes, hazards: ['lifetime', 'scope'] } as const;
 const ADAPTER = { prefix: TEXT, ...CONNECT.options };
 const CACHE = { ...ADAPTER, writeWait: ANY, onError: ANY };
 const ENCODINGS = { keyEncoding: ANY, valueEncoding: ANY };
@@ -29,12 +30,12 @@ const OPENING = { createIfMissing: ANY, errorIfExists: ANY, passive: ANY };
 
 export const CONSTRUCTORS = {
   // Keyv assigns its own namespace to the store, so a program may give both the same options.
-  KeyvShiplog: { ...CONNECT, options: { ...CACHE, namespace: ANY } },
-  ShiplogStore: { ...CONNECT, options: { ...CACHE, ttl: ANY } },
-  ShiplogLevel: { ...CONNECT, options: { ...ADAPTER, ...ENCODINGS, ...OPENING, rawBytes: ANY } },
+  KeyvShiplog: { ...CONSTRUCTOR, options: { ...CACHE, namespace: ANY, ttl: LIFETIME } },
+  ShiplogStore: { ...CONSTRUCTOR, options: { ...CACHE, ttl: ANY } },
+  ShiplogLevel: { ...CONSTRUCTOR, options: { ...ADAPTER, ...ENCODINGS, ...OPENING, rawBytes: ANY } },
   shiplogDriver: {
     options: { urls: ANY, ...CACHE, base: optional(STRING), ttl: LIFETIME },
-    hazards: CONNECT.hazards,
+    hazards: CONSTRUCTOR.hazards,
   },
 } as const satisfies Table;
 

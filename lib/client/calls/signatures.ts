@@ -42,10 +42,10 @@ const WATCH = { after: ANY, initial: ANY, values: ANY, onPosition: optional(FUNC
 const ACCESS = { token: ANY, tokenFile: ANY, ca: ANY };
 const TRANSPORT = { fetch: ANY, nodeHttp: ANY, nodeSockets: ANY, abortGrace: ANY };
 
+/** A program may pass all its settings, also a `prefix` or `ttl` that it applies itself. So those only cause a warning. */
 export const CONNECT = {
   takes: { urls: ANY },
   options: { ...ACCESS, ...TRANSPORT, timeout: ANY, fresh: ANY, ordered: ANY },
-  hazards: ['lifetime', 'scope'],
 } as const satisfies Signature;
 
 const READ = { takes: { key: KEY }, options: CALL };
