@@ -1788,6 +1788,7 @@ components:
         | 406 | `binary-value` | The value of `key` is binary, and the request admits only text. |
         | 408 | `head-timeout`, `body-timeout` | The request came too slowly. Retry. |
         | 409 | `not-a-number`, `out-of-range` | The node can not add to this value. |
+        | 409 | `damages-collection` | The write of `key` would leave a large collection without one of its pages. |
         | 409 | `quota-exceeded` | The write adds data, and the token has used up its quota. Do not repeat it. |
         | 410 | `position-lost` | A failover lost this position. |
         | 410 | `position-compacted` | The log no longer reaches back so far. Watch with `initial=true`. |

@@ -33,7 +33,7 @@ export function createDataServices(host: DataHost, exports: TableExportsOptions)
     writes,
     routing,
     watches: new Watches(host, reads),
-    imports: new Imports({ reads, writes }, host.clock, (run) => void host.withoutSweeping(() => run.ended)),
+    imports: new Imports({ reads, writes }, host.clock),
     past: new PastService(host, writes),
   };
 }

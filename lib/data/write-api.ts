@@ -10,6 +10,7 @@ import type { Position } from '../protocol/position.ts';
 import type { RequestedOperation } from '../protocol/requested-operation.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
+import type { PageHold } from '../write/pages/page-keeper.ts';
 import type { RecallWait } from '../write/loans/recall-gate.ts';
 
 /** Executes writes on this node, which has to be the primary. */
@@ -22,7 +23,7 @@ export interface Writes {
    *
    * This method does not throw. It passes a ShiplogError to `onFailed`:
    * - `not-primary`, `overloaded`, `disk-full`, `stopping`, `too-few-members`, `too-few-replicas`,
-   *   `outdated-member`, `batch-too-large`, `quota-exceeded`: nothing was written.
+   *   `outdated-member`, `batch-too-large`, `quota-exceeded`, `damages-collection`: nothing was written.
    * - `not-a-number`, `out-of-range`, `limit-reached`: an increment was refused, and nothing was written.
    * - `idempotency-key-reused`: a different request has used this idempotency key, and nothing was written.
    * - `ack-timeout`: the write is stored here, but too few replicas have confirmed it.
@@ -44,6 +45,9 @@ export interface Writes {
    * is false while a member runs a release that could not find those ids after its promotion.
    */
   mayOrderRequestIds(): boolean;
+
+  /** Keeps pages from being deleted until their head follows. @throws ShiplogError `not-primary`. */
+  holdPages(): PageHold;
 
   /**
    * Waits until SQLite has applied the writes so far, if it is far behind. The call never rejects: it stops

@@ -36,6 +36,7 @@ import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from
 import type { CommitOutcome, PlainSetCommit, SyncListener } from '../write/commit-request.ts';
 import { type GuardedCommit, type GuardedOutcome, commitGuarded } from '../write/guarded-commit.ts';
 import type { RecallGate, RecallWait } from '../write/loans/recall-gate.ts';
+import type { PageHold, PageKeeper } from '../write/pages/page-keeper.ts';
 import type { QuotaKeeper } from '../write/quota-keeper.ts';
 import type { EngineSource } from './engine-source.ts';
 import { listedOf } from './keys/key-listing.ts';
@@ -86,7 +87,8 @@ export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'> {
 
 export interface WriteTarget {
   readonly engine: Engine;
-  readonly gate: Pick<RecallGate, 'execute' | 'holdsWrites' | 'waitOf'>;
+  readonly gate: Pick<RecallGate, 'execute' | 'holdsWrites' | 'waitOf' | 'whenFlushed'>;
+  readonly pageKeeper: Pick<PageKeeper, 'hold'>;
   readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;
   readonly quotas: Pick<QuotaKeeper, 'reached'>;
 }
@@ -144,6 +146,21 @@ export class WriteService implements Writes {
       // The writes are in the log, so they are safe whether or not SQLite has them.
       .catch(() => {});
     deadline.cancel();
+  }
+
+  holdPages(): PageHold {
+    return this.#target().pageKeeper.hold();
+  }
+
+  /** Resolves when all writes that have arrived so far are visible, or have failed. */
+  untilFlushed(): Promise<void> {
+    return new Promise((resolve) => this.#target().gate.whenFlushed(resolve));
+  }
+
+  #target(): WriteTarget {
+    const target = this.#host.target();
+    if (target === undefined) throw new ShiplogError('not-primary', 'this node is not the primary');
+    return target;
   }
 
   mayOrderRequestIds(): boolean {

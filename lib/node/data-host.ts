@@ -57,7 +57,6 @@ export function dataHostOf(parts: DataHostParts): DataHost {
     engine: () => generation.engine,
     readableEngine: () => readGate.readableEngine(),
     target: () => generation.current,
-    withoutSweeping: (work) => generation.current?.sweeper.pauseDuring(work) ?? work(),
     ackPolicy: acknowledgements,
     requireSupport: (kind) => generation.downstream?.knownWrites.admit(kind),
     isSupported: (kind) => generation.downstream?.knownWrites.isKnownToAll(kind) === true,

@@ -30,7 +30,8 @@ import { GroupCommit } from '../write/group-commit.ts';
 import { Lender, type LendingTerms } from '../write/loans/lender.ts';
 import type { RecallGate } from '../write/loans/recall-gate.ts';
 import { MeteredPrefixes } from '../write/metered-prefixes.ts';
-import { PageSweeper } from '../write/page-sweeper.ts';
+import { PageKeeper } from '../write/pages/page-keeper.ts';
+import { PageSweeper } from '../write/pages/page-sweeper.ts';
 import { QuotaKeeper } from '../write/quota-keeper.ts';
 import { missingArchiveCheck } from './archive-standby.ts';
 import { Archiving } from './archiving.ts';
@@ -106,12 +107,13 @@ export class OpenGeneration {
   readonly gate: RecallGate;
   readonly ackBoundKeeper: AckBoundKeeper;
   readonly quotas: QuotaKeeper;
-  readonly sweeper: PageSweeper;
+  readonly pageKeeper = new PageKeeper();
   readonly evictor: Evictor;
   /** This is undefined if the node has no archive. */
   readonly archiving: Archiving | undefined;
   readonly #options: OpenGenerationOptions;
   readonly #expirer: Expirer;
+  readonly #sweeper: PageSweeper;
   readonly #meters: MeteredPrefixes;
   #downstream: Downstream | undefined;
 
@@ -125,6 +127,7 @@ export class OpenGeneration {
     this.groupCommit = new GroupCommit({
       committer: engine.committer,
       table: engine.table,
+      pageKeeper: this.pageKeeper,
       clock: environment.clock,
       metrics,
       logger,
@@ -163,7 +166,7 @@ export class OpenGeneration {
       isWritable,
       onSecond: options.onSecond,
     });
-    this.sweeper = new PageSweeper({
+    this.#sweeper = new PageSweeper({
       store: engine.store,
       table: engine.table,
       committer: engine.committer,
@@ -213,7 +216,7 @@ export class OpenGeneration {
     const opened = new OpenGeneration(options, engine);
     noteApplied = () => {
       opened.#expirer.noteApplied();
-      opened.sweeper.noteApplied();
+      opened.#sweeper.noteApplied();
       opened.evictor.noteApplied();
     };
     logNeeds = () => opened.#logNeeds;
@@ -437,7 +440,7 @@ export class OpenGeneration {
     this.dropFollowers(reason);
     this.#downstream = undefined;
     this.#expirer.stop();
-    this.sweeper.stop();
+    this.#sweeper.stop();
     this.evictor.stop();
     this.#meters.stop();
     if (this.lender.hasLoans) await this.lender.endLeases();

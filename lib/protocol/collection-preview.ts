@@ -1,6 +1,6 @@
 import { counted } from '../base/counted.ts';
 import { collectionTypeOf, headOf } from './collection-mark.ts';
-import { beginsLikeHead, indexOf } from './page-walk.ts';
+import { beginsLikeHead, validIndexIn } from './pages.ts';
 
 /**
  * Puts a stored collection, or its beginning, on one line without the mark: `(set) "red", "blue"`.
@@ -22,6 +22,6 @@ export function collectionPreview(stored: string): string | undefined {
 
 /** The third field of an entry counts the members under its page. A head that is cut off tells no number. */
 function describeHead(stored: string): string {
-  const members = indexOf(stored)?.entries.reduce((sum, [, , count]) => sum + Number(count), 0);
+  const members = validIndexIn(stored)?.entries.reduce((sum, [, , count]) => sum + Number(count), 0);
   return members ? `a large collection of ${counted(members, 'member')}` : 'a large collection';
 }

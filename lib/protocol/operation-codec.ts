@@ -20,7 +20,7 @@ import type {
   RenewOperation,
 } from './operation.ts';
 import { type Value, copyValue } from './value.ts';
-import { isPageKeyAt } from './pages.ts';
+import { beginsLikeHeadAt, isPageKeyAt } from './pages.ts';
 import { FIRST_WRITE_LEVEL, WRITE_KINDS } from './write-level.ts';
 
 export const OPERATION_HEADER_BYTES = 8;
@@ -690,5 +690,15 @@ function controlBody(
 export function hasPagePut(payload: Buffer): boolean {
   const operation = new OperationCursor(payload);
   while (operation.next()) if (operation.isPagePut) return true;
+  return false;
+}
+
+/** Returns true if an operation writes or deletes a page, or writes a head. */
+export function concernsPages(payload: Buffer): boolean {
+  const operation = new OperationCursor(payload);
+  while (operation.next()) {
+    const { keyStart, valueStart, end } = operation;
+    if (isPageKeyAt(payload, keyStart, valueStart) || beginsLikeHeadAt(payload, valueStart, end)) return true;
+  }
   return false;
 }

@@ -1,46 +1,145 @@
-/** Tells heads from other values, and follows a head to its pages, for the code that copies heads. */
-import { type PageIndex, pageIndexIn, pageKeyOf } from './pages.ts';
+/** Follows a head to its pages. Outside the gateway, which also reads their content, no other code does. */
+import { hash } from 'node:crypto';
+import {
+  PAGE_ID_LENGTH,
+  type PageIndex,
+  beginsLikeHead,
+  beginsLikeHeadAt,
+  validIndexIn,
+  pageKeyOf,
+} from './pages.ts';
+import type { Value } from './value.ts';
 
-/** A head's index follows its mark. A user's text that merely quotes an index is no head. */
-const HEAD_START = /^(\{"~shiplog-c7f3e19a\/\w+":\n)?\{"~shiplog-c7f3e19a\/pages":/;
+/** Returns the value of a page. A walk asks only for index pages. */
+export type ReadPage = (pageKey: string) => Value | undefined;
 
-/** Returns true if the text is a head, or the beginning of one. */
-export function beginsLikeHead(text: string): boolean {
-  return HEAD_START.test(text);
+export interface NamedPages {
+  readonly keys: ReadonlySet<string>;
+  /** False if an index is missing, altered or malformed. The head may then name any further page. */
+  readonly isComplete: boolean;
 }
 
-/** Returns the index of a head or of an index page, or undefined for any other value. */
-export function indexOf(value: string | Uint8Array): PageIndex | undefined {
-  if (typeof value !== 'string' || !beginsLikeHead(value)) return undefined;
-  try {
-    return pageIndexIn(value);
-  } catch (error) {
-    // Such a value names no pages, so it is copied like any other.
-    if (error instanceof SyntaxError) return undefined;
-    throw error;
-  }
+export function pageIdOf(value: Value): string {
+  return hash('sha256', value).slice(0, PAGE_ID_LENGTH);
 }
 
-/** Returns the keys of the pages that an index names. */
-export function pageKeysOf(headKey: string, index: PageIndex | undefined): string[] {
-  return index?.entries.map(([id]) => pageKeyOf(headKey, id)) ?? [];
+/** Returns true if the value is the one that the page's key names. */
+export function isIntact(pageKey: string, value: Value | undefined): value is Value {
+  return value !== undefined && pageKey.endsWith(pageIdOf(value));
+}
+
+/** Returns true for a head or an index page, even a malformed one. */
+export function hasIndex(value: Value | undefined): value is Value {
+  if (value === undefined) return false;
+  return typeof value === 'string' ? beginsLikeHead(value) : beginsLikeHeadAt(value, 0, value.length);
+}
+
+/** Returns the pages that a value names. There are none unless it is a head. */
+export function pagesOf(headKey: string, head: Value | undefined, read: ReadPage): NamedPages {
+  return compareHeads(headKey, undefined, head, read).added;
 }
 
 /**
- * Returns the keys of all pages of a head, or undefined if one is missing.
- * @param find returns undefined for a missing page. Otherwise it returns the page's index, if that has one.
+ * Works like `pagesOf` for many heads, whose pages take time to get. Returns the pages by the keys of the heads.
+ * @param fetch gets each named page once, a level at a time, and passes those that exist to `take`.
  */
-export async function findPages(
-  headKey: string,
-  index: PageIndex,
-  find: (pageKey: string) => Promise<{ readonly index: PageIndex | undefined } | undefined>,
-): Promise<ReadonlySet<string> | undefined> {
-  const keys = new Set(pageKeysOf(headKey, index));
-  // The loop also visits the keys that it adds.
-  for (const key of keys) {
-    const page = await find(key);
-    if (page === undefined) return undefined;
-    for (const below of pageKeysOf(headKey, page.index)) keys.add(below);
+export async function fetchPagesOf(
+  heads: ReadonlyMap<string, Value>,
+  fetch: (pageKeys: readonly string[], take: (pageKey: string, value: Value) => void) => Promise<void>,
+): Promise<ReadonlyMap<string, NamedPages>> {
+  const asked = new Set<string>();
+  const found = new Set<string>();
+  const indexes = new Map<string, Value>();
+  for (;;) {
+    const trees = [...heads].map(
+      ([key, head]) => [key, pagesOf(key, head, (page) => indexes.get(page))] as const,
+    );
+    const level = trees.flatMap(([, { keys }]) => [...keys.difference(asked)]);
+    if (level.length === 0) {
+      return new Map(
+        trees.map(([key, { keys, isComplete }]) => [
+          key,
+          { keys, isComplete: isComplete && keys.isSubsetOf(found) },
+        ]),
+      );
+    }
+    for (const key of level) asked.add(key);
+    await fetch(level, (key, value) => {
+      found.add(key);
+      if (hasIndex(value)) indexes.set(key, value);
+    });
   }
-  return keys;
+}
+
+/**
+ * Returns the pages that only the later value of a key names, and those that only the earlier one names. The walk
+ * skips the subtrees that both have, so it costs as much as the change, whatever the size of the tree.
+ */
+export function compareHeads(
+  headKey: string,
+  before: Value | undefined,
+  after: Value | undefined,
+  read: ReadPage,
+): { readonly added: NamedPages; readonly removed: NamedPages } {
+  const removed = new Descent(headKey, before, read);
+  const added = new Descent(headKey, after, read);
+  for (let height = Math.max(removed.height, added.height); height > 0; height -= 1) {
+    const earlierIds = removed.idsAt(height);
+    const laterIds = added.idsAt(height);
+    removed.descend(height, laterIds);
+    added.descend(height, earlierIds);
+  }
+  return { added, removed };
+}
+
+const NO_IDS: ReadonlySet<string> = new Set();
+
+/** Goes down one tree, a level at a time, and collects the pages on its way. */
+class Descent implements NamedPages {
+  readonly keys = new Set<string>();
+  isComplete = true;
+  /** The height of the indexes that have named `#ids`. */
+  height = 0;
+  #ids = new Set<string>();
+  readonly #headKey: string;
+  readonly #read: ReadPage;
+
+  constructor(headKey: string, head: Value | undefined, read: ReadPage) {
+    this.#headKey = headKey;
+    this.#read = read;
+    if (!hasIndex(head)) return;
+    const index = validIndexIn(textOf(head));
+    this.height = index?.height ?? 0;
+    this.#follow(index);
+  }
+
+  idsAt(height: number): ReadonlySet<string> {
+    return height === this.height ? this.#ids : NO_IDS;
+  }
+
+  /** Passes the level at this height, if the tree has one. It leaves out the subtrees of `sharedIds`. */
+  descend(height: number, sharedIds: ReadonlySet<string>): void {
+    if (height !== this.height) return;
+    const ids = this.#ids;
+    this.#ids = new Set();
+    this.height -= 1;
+    for (const id of ids) {
+      if (sharedIds.has(id)) continue;
+      const key = pageKeyOf(this.#headKey, id);
+      this.keys.add(key);
+      if (this.height === 0) continue;
+      const page = this.#read(key);
+      this.#follow(isIntact(key, page) ? validIndexIn(textOf(page)) : undefined);
+    }
+  }
+
+  #follow(index: PageIndex | undefined): void {
+    if (index?.height === this.height) for (const [id] of index.entries) this.#ids.add(id);
+    else this.isComplete = false;
+  }
+}
+
+/** A head that damage has turned into a binary value still protects its pages. */
+function textOf(value: Value): string {
+  return typeof value === 'string' ? value : value.toString('latin1');
 }

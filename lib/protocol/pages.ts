@@ -18,6 +18,11 @@ export const PAGE_SUFFIX_BYTES = PAGE_MARK.length + PAGE_ID_LENGTH;
 const INDEX_FIELD = '~shiplog-c7f3e19a/pages';
 const INDEX_START = `{"${INDEX_FIELD}":`;
 const PAGE_ID = /^[0-9a-f]{32}$/;
+/** A head's index follows its mark. A user's text that merely quotes an index is no head. */
+const HEAD_START = /^(\{"~shiplog-c7f3e19a\/\w+":\n)?\{"~shiplog-c7f3e19a\/pages":/;
+const HEAD_START_BYTES_MAX = 64;
+/** Each level at least doubles the pages, so no real tree is this high. */
+const HEIGHT_MAX = 32;
 
 export interface PageIndex {
   readonly height: number;
@@ -47,9 +52,25 @@ export function isPageKeyAt(bytes: Buffer, start: number, end: number): boolean 
   );
 }
 
+/** Returns true if the text is a head, or the beginning of one. */
+export function beginsLikeHead(text: string): boolean {
+  return HEAD_START.test(text);
+}
+
+/** Works like `beginsLikeHead` on bytes. For an ordinary value, it reads one byte and allocates nothing. */
+export function beginsLikeHeadAt(bytes: Buffer, start: number, end: number): boolean {
+  if (bytes[start + 2] !== INDEX_START.charCodeAt(2)) return false;
+  return beginsLikeHead(bytes.toString('latin1', start, Math.min(end, start + HEAD_START_BYTES_MAX)));
+}
+
 /** The key has to be that of a page. */
 export function splitPageKey(key: string): { readonly headKey: string; readonly id: string } {
   return { headKey: key.slice(0, -PAGE_SUFFIX_BYTES), id: key.slice(-PAGE_ID_LENGTH) };
+}
+
+/** Returns true for a page of this head, and for the rare key that sorts between a head and its pages. */
+export function isAmongPages(key: string, headKey: string): boolean {
+  return key.startsWith(headKey) && key.charCodeAt(headKey.length) <= PAGE_MARK.charCodeAt(0);
 }
 
 export function formatPageIndex({ entries, height }: PageIndex): string {
@@ -69,12 +90,23 @@ export function pageIndexIn(value: string): PageIndex | undefined {
   if (
     !Number.isInteger(height) ||
     (height as number) < 1 ||
+    (height as number) > HEIGHT_MAX ||
     !Array.isArray(entries) ||
     !entries.every(isEntry)
   ) {
     throw new SyntaxError('the value does not have the form of an index of pages');
   }
   return { height: height as number, entries };
+}
+
+/** Works like `pageIndexIn`, but returns undefined for a malformed index. */
+export function validIndexIn(value: string): PageIndex | undefined {
+  try {
+    return pageIndexIn(value);
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
 }
 
 function isEntry(entry: unknown): entry is PageIndex['entries'][number] {

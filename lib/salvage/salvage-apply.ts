@@ -4,7 +4,7 @@
  * `planApply` reads each key's current value. `executeApply` then writes a key only if the key has not changed
  * since that read, so it never overwrites a concurrent write.
  *
- * The pages of a head go first. The head's write checks that all are there.
+ * The pages of a head go first. The primary refuses the head unless all are there.
  *
  * An interrupted run can be repeated, and skips the keys that it has already written.
  */
@@ -256,20 +256,8 @@ async function writeBack(
   ack: SyncedAck | undefined,
 ): Promise<WriteOutcome> {
   const expectedPosition = plan.chosen.get(write.key)!;
-  const pages = plan.pages.get(write.key);
   const options = { ifPosition: expectedPosition, ...(ack !== undefined && { ack }) };
   try {
-    if (write.kind === 'put' && pages !== undefined) {
-      const head = {
-        set: write.key,
-        value: valueInDocument(write),
-        expires: write.expires,
-        ...(expectedPosition === null ? { ifAbsent: true as const } : { ifMatch: expectedPosition }),
-      };
-      const checks = Array.from(pages, (check) => ({ check, ifMatch: '*' }));
-      await client.batch([head, ...checks], ack === undefined ? {} : { ack });
-      return { kind: 'applied' };
-    }
     if (write.kind === 'put') {
       await client.set(write.key, valueInDocument(write), {
         ...options,
@@ -281,10 +269,8 @@ async function writeBack(
     // the cluster needed no change.
     return { kind: (await client.del(write.key, options)) === undefined ? 'in-place' : 'applied' };
   } catch (error) {
-    if (isShiplogError(error, 'precondition-failed')) {
-      // In the batch of a head, every operation but the first checks a page.
-      return { kind: Number(error.extra['operation']) > 0 ? 'lacking-pages' : 'superseded' };
-    }
+    if (isShiplogError(error, 'precondition-failed')) return { kind: 'superseded' };
+    if (isShiplogError(error, 'damages-collection')) return { kind: 'lacking-pages' };
     // The error `not-shown-yet` counts as success. The primary has stored the write; only the replica that
     // forwarded the request can't serve the new value yet.
     if (isShiplogError(error, 'not-shown-yet')) return { kind: 'applied' };

@@ -50,8 +50,15 @@ export interface ResultCallbacks<Result> {
 
 /** A quota that is used up. */
 export interface ReachedQuota {
-  /** Counts a refusal, and returns its error. */
-  refuse(): Error;
+  /** @throws ShiplogError `quota-exceeded` unless the quota allows this growth. */
+  admit(growth: Growth): void;
+}
+
+export interface Growth {
+  /** True if the keys and values take more bytes after the request than before. */
+  readonly addsData: boolean;
+  /** The size of the pages that come ahead of a collection's next head. They count when that head follows. */
+  readonly aheadBytes: number;
 }
 
 /** A request whose operations are written atomically, with consecutive LSNs. */

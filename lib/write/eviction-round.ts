@@ -14,7 +14,7 @@ import { whileOverloaded } from '../env/time/while-overloaded.ts';
 import { type EvictionBound, SPARED_TTL_MS } from '../protocol/eviction-bound.ts';
 import { boundsOf } from '../protocol/key-range.ts';
 import { NO_REQUEST } from '../protocol/operation.ts';
-import { isPageKey, splitPageKey } from '../protocol/pages.ts';
+import { isPageKey } from '../protocol/pages.ts';
 import type {
   AgeSample,
   EvictionSlice,
@@ -140,22 +140,13 @@ export class EvictionRound {
     }
   }
 
-  /** Deletes the keys in one frame, except those that were written after `foundAtLsn`, and their pages. */
+  /** Deletes the keys in one frame, except those that were written after `foundAtLsn`. A head that stays keeps its pages. */
   async #delete(keys: readonly string[], foundAtLsn: number): Promise<void> {
     const { table, groupCommit, clock } = this.#parts;
     const { signal, onEvicted } = this.#options;
     const operations = keys.map((key) => ({ kind: 'delete', key, requestId: NO_REQUEST }) as const);
-    const attempt = (): Promise<GuardedOutcome> => {
-      // The queue asks in order, and a head precedes its pages. So a page goes only in the frame of its head.
-      let goingHeadKey: string | undefined;
-      const shouldWrite = (key: string): boolean => {
-        if (isPageKey(key) && splitPageKey(key).headKey !== goingHeadKey) return false;
-        if (signal.aborted || table.hasChanged(key, foundAtLsn)) return false;
-        if (!isPageKey(key)) goingHeadKey = key;
-        return true;
-      };
-      return commitGuarded(groupCommit, { operations, shouldWrite });
-    };
+    const shouldWrite = (key: string): boolean => !signal.aborted && !table.hasChanged(key, foundAtLsn);
+    const attempt = (): Promise<GuardedOutcome> => commitGuarded(groupCommit, { operations, shouldWrite });
     const { written } = await whileOverloaded(clock, attempt, signal);
     onEvicted(written.filter(({ key }) => !isPageKey(key)).length);
   }

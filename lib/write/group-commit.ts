@@ -100,7 +100,7 @@ export class GroupCommit {
    * Queues a write. The result is reported once the write is synced, or earlier if there is nothing to write.
    * This method does not throw. It passes a ShiplogError to `onFailed` instead:
    * - `overloaded`, `stopping`, `not-primary`, `disk-full`, `batch-too-large`, `quota-exceeded`,
-   *   `outdated-member`: nothing was written.
+   *   `outdated-member`, `damages-collection`: nothing was written.
    * - `outcome-unknown`: the write may or may not survive.
    */
   execute(write: CommitRequest): void {
@@ -119,7 +119,7 @@ export class GroupCommit {
     this.#admit(bytes, 1);
     const last = this.#queue.at(-1)?.commit;
     if (last instanceof PlainSets && last.takes(set, bytes)) return last.add(set, expiresAtMs, bytes);
-    const sets = new PlainSets(set.request, bytes, committer, this.#spare);
+    const sets = new PlainSets(set, bytes, committer, this.#spare);
     sets.add(set, expiresAtMs, bytes);
     this.#enqueue(new QueuedPuts(sets, sets));
   }
@@ -131,7 +131,10 @@ export class GroupCommit {
     this.#enqueue(entry);
     // If only the disk can still fail a put, a client that awaits no sync need not wait for a group either.
     if (commit.awaitsSync || commit.isBatch || !(entry instanceof QueuedPuts)) return;
-    if ((commit.request ?? commit.reachedQuota ?? this.#refusalOfPuts) === undefined) {
+    if (
+      (commit.request ?? commit.reachedQuota ?? this.#refusalOfPuts) === undefined &&
+      !entry.concernsPages
+    ) {
       commit.onResult({ outcome: 'accepted', isWritten: [true] });
     }
   }

@@ -2,6 +2,7 @@ import { assert } from '../base/errors.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import type { SpareMemory } from '../base/spare-memory.ts';
 import { type EncodedPuts, encodePut } from '../protocol/operation-codec.ts';
+import { beginsLikeHeadAt, isPageKeyAt } from '../protocol/pages.ts';
 import type { AliasedRequest } from '../protocol/requested-operation.ts';
 import type { Committer } from '../storage/committer.ts';
 import type { Commit, CommitOutcome, PlainSetCommit, SyncListener } from './commit-request.ts';
@@ -12,7 +13,8 @@ const SHARED_BYTES_INITIAL = 4 * KIB;
  * Encodes the plain sets of many clients into one buffer, so that the queue handles them as one request. An entry
  * for each set would be too costly at a hundred thousand writes a second.
  *
- * A set with an idempotency key stays alone, because it may turn out to be a retry, which must be left out.
+ * A set with an idempotency key stays alone, because it may turn out to be a retry, which must be left out. So does
+ * the set of a head or a page, which may be refused.
  */
 export class PlainSets implements Commit, EncodedPuts {
   readonly isBatch = false;
@@ -25,10 +27,10 @@ export class PlainSets implements Commit, EncodedPuts {
   #bytes: Buffer;
   #length = 0;
 
-  constructor(request: AliasedRequest | undefined, bytes: number, committer: Committer, spare: SpareMemory) {
-    this.request = request;
+  constructor(first: PlainSetCommit, bytes: number, committer: Committer, spare: SpareMemory) {
+    this.request = first.request;
     this.#committer = committer;
-    this.#spare = request === undefined ? spare : undefined;
+    this.#spare = staysAlone(first) ? undefined : spare;
     this.#bytes = this.#spare?.take(Math.max(bytes, SHARED_BYTES_INITIAL)) ?? Buffer.allocUnsafe(bytes);
   }
 
@@ -40,9 +42,10 @@ export class PlainSets implements Commit, EncodedPuts {
     return this.#listeners.length;
   }
 
-  takes({ request }: PlainSetCommit, bytes: number): boolean {
+  takes(set: PlainSetCommit, bytes: number): boolean {
     return (
-      (request ?? this.request) === undefined &&
+      this.#spare !== undefined &&
+      !staysAlone(set) &&
       this.#listeners.length < LIMITS.sharedFrameOperationsMax &&
       this.#length + bytes <= LIMITS.groupBytesMax
     );
@@ -77,4 +80,12 @@ export class PlainSets implements Commit, EncodedPuts {
     spare.give(this.#bytes);
     this.#bytes = larger;
   }
+}
+
+function staysAlone({ request, key, value }: PlainSetCommit): boolean {
+  return (
+    request !== undefined ||
+    isPageKeyAt(key.bytes, key.start, key.end) ||
+    beginsLikeHeadAt(value.bytes, value.start, value.end)
+  );
 }

@@ -1,4 +1,4 @@
-import type { EncodedPuts } from '../protocol/operation-codec.ts';
+import { type EncodedPuts, concernsPages } from '../protocol/operation-codec.ts';
 import type { Commit } from './commit-request.ts';
 import type { Decision, QueueEntry, WriteGroup } from './write-group.ts';
 
@@ -22,6 +22,10 @@ export class QueuedPuts implements QueueEntry {
 
   get operationCount(): number {
     return this.#puts.operationCount;
+  }
+
+  get concernsPages(): boolean {
+    return concernsPages(this.#puts.payload);
   }
 
   decide({ endLsn: afterLsn }: WriteGroup): Decision {

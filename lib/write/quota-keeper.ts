@@ -3,11 +3,12 @@
  * transaction, and so do refusals. Replicas keep the sizes too, so a new primary knows them at once.
  */
 import { ShiplogError } from '../base/errors.ts';
+import { MIB } from '../base/limits.ts';
 import { readableBytes } from '../base/readable-units.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import type { Clock } from '../env/time/clock.ts';
 import type { Quota, QuotaStatus } from '../protocol/quota.ts';
-import type { ReachedQuota } from './commit-request.ts';
+import type { Growth, ReachedQuota } from './commit-request.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
 export interface QuotaKeeperOptions {
@@ -20,9 +21,14 @@ export interface QuotaKeeperOptions {
 interface Account extends Quota {
   refusals: number;
   nextWarningMs: number;
+  /** The pages that have come ahead of their heads in the period that ends at `untilMs`. */
+  ahead: { readonly untilMs: number; bytes: number };
 }
 
 const WARNING_INTERVAL_MS = 60_000;
+/** A removal may rewrite a whole collection. The sweeper deletes unused pages within one period. */
+const AHEAD_BYTES_PER_PERIOD = 128 * MIB;
+const AHEAD_PERIOD_MS = 20_000;
 
 export class QuotaKeeper {
   readonly #options: QuotaKeeperOptions;
@@ -37,6 +43,7 @@ export class QuotaKeeper {
     const accountOf = (quota: Quota): Account => ({
       refusals: 0,
       nextWarningMs: -Infinity,
+      ahead: { untilMs: -Infinity, bytes: 0 },
       ...this.#accounts.get(quota.name),
       ...quota,
     });
@@ -50,7 +57,9 @@ export class QuotaKeeper {
     const account = name === undefined ? undefined : this.#accounts.get(name);
     if (account === undefined) return undefined;
     const usedBytes = this.#usedBytes(account);
-    return usedBytes < account.quotaBytes ? undefined : { refuse: () => this.#refuse(account, usedBytes) };
+    return usedBytes < account.quotaBytes
+      ? undefined
+      : { admit: (growth) => this.#admit(account, usedBytes, growth) };
   }
 
   status(): readonly QuotaStatus[] {
@@ -71,6 +80,15 @@ export class QuotaKeeper {
     let bytes = 0;
     for (const prefix of prefixes) bytes += this.#options.meters.sizeOf(prefix).bytes;
     return bytes;
+  }
+
+  #admit(account: Account, usedBytes: number, { addsData, aheadBytes }: Growth): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs >= account.ahead.untilMs) account.ahead = { untilMs: nowMs + AHEAD_PERIOD_MS, bytes: 0 };
+    if (addsData || account.ahead.bytes + aheadBytes > AHEAD_BYTES_PER_PERIOD) {
+      throw this.#refuse(account, usedBytes);
+    }
+    account.ahead.bytes += Math.max(0, aheadBytes);
   }
 
   #refuse(account: Account, usedBytes: number): ShiplogError {

@@ -8,13 +8,14 @@
 import { LIMITS } from '../base/limits.ts';
 import type { IdempotencyRecord } from '../protocol/idempotency-record.ts';
 import type { DataOperation } from '../protocol/operation.ts';
-import { decodeOperations, encodeOperations } from '../protocol/operation-codec.ts';
+import { concernsPages, decodeOperations, encodeOperations } from '../protocol/operation-codec.ts';
 import type { AliasedRequest } from '../protocol/requested-operation.ts';
 import { type KeyedRow, rowOf } from '../protocol/row.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
 import { isLargeFrame } from '../storage/wal/frame.ts';
 import type { Commit, CommitOutcome, FinalOutcome } from './commit-request.ts';
-import { growthOf } from './growth.ts';
+import type { PageKeeper } from './pages/page-keeper.ts';
+import { PagedChange } from './pages/paged-change.ts';
 import type { Renewer } from './renewer.ts';
 import { recordOf, replayedOutcome } from './stored-outcome.ts';
 
@@ -40,6 +41,7 @@ export interface Decision {
 
 export interface WriteGroupOptions {
   readonly table: VisibleTable;
+  readonly pageKeeper: PageKeeper;
   /** @throws ShiplogError `outdated-member` unless every reader of the log knows large frames. */
   readonly admitLargeFrame: () => void;
   /** Without a renewer, every touch is logged with its value. */
@@ -124,14 +126,12 @@ export class WriteGroup {
     }
     if (this.#refusalOfPuts !== undefined && !entry.onlyDeletes) throw this.#refusalOfPuts;
 
-    const decision = entry.decide(this);
+    const decision = this.#keepPages(commit, entry.decide(this));
     const record = recordOf(commit, decision.outcome);
     const recordPayload = record && encodeOperations([record]);
     const bytes = decision.payload.length + (recordPayload?.length ?? 0);
     if (!this.#hasRoom(bytes)) return false;
-    if (commit.reachedQuota && growthOf(operationsOf(decision), (key) => this.get(key)) > 0) {
-      throw commit.reachedQuota.refuse();
-    }
+    commit.reachedQuota?.admit(this.#changeOf(decision).growth());
     if (isLargeFrame(bytes)) this.#options.admitLargeFrame();
 
     let { outcome } = decision;
@@ -159,6 +159,37 @@ export class WriteGroup {
   /** An empty group takes a write of any size. */
   #hasRoom(bytes: number): boolean {
     return this.#bytes === 0 || this.#bytes + bytes <= LIMITS.groupBytesMax;
+  }
+
+  /** Returns the decision without the writes that the keeper of pages leaves out. */
+  #keepPages(commit: Commit, decision: Decision): Decision {
+    const { outcome, payload } = decision;
+    if (outcome.outcome !== 'written' || !concernsPages(payload)) return decision;
+    const all = operationsOf(decision);
+    const skipped = this.#options.pageKeeper.review(
+      this.#changeOf({ ...decision, operations: all }),
+      'guard' in commit,
+    );
+    if (skipped.size === 0) return { ...decision, operations: all };
+    const operations = all.filter(({ key }) => !skipped.has(key));
+    let endLsn = this.#endLsn;
+    const isKept = (lsn: number | null): boolean =>
+      lsn !== null && !skipped.has(all[lsn - this.#endLsn - 1]!.key);
+    const lsns = outcome.lsns.map((lsn) => (isKept(lsn) ? (endLsn += 1) : null));
+    return {
+      outcome: { ...outcome, lsns, endLsn },
+      payload: encodeOperations(operations),
+      operationCount: operations.length,
+      operations,
+    };
+  }
+
+  #changeOf(decision: Decision): PagedChange {
+    return new PagedChange(operationsOf(decision), (key) => {
+      const last = this.unsyncedWriteOf(key);
+      if (last === undefined) return this.#options.table.storedRow(key);
+      return last.kind === 'put' ? last : undefined;
+    });
   }
 
   #firstAttemptOf({ requestId, aliasIds = [] }: AliasedRequest): IdempotencyRecord | undefined {

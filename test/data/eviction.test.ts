@@ -4,6 +4,7 @@ import { remarksOnChecks } from '../../lib/cli/status/check-remarks.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import type { LiveNodeOptions } from '../../lib/node/node-options.ts';
 import type { Check } from '../../lib/protocol/check-document.ts';
+import { pageIdOf } from '../../lib/protocol/page-walk.ts';
 import { formatPageIndex, pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
 import { boundsIn } from '../../lib/server/config/eviction-option.ts';
@@ -19,13 +20,13 @@ const LIVE = {
   ackMinimum: 'local',
 } as const;
 const HEAD = 'k/set';
-const [INDEX, LEAF, ORPHAN] = ['1', '2', '3'].map((digit) => pageKeyOf(HEAD, digit.repeat(32))) as [
-  string,
-  string,
-  string,
-];
-const indexOf = (digit: string, height: number): string =>
-  formatPageIndex({ entries: [[digit.repeat(32)]], height });
+const LEAF_VALUE = 'v'.repeat(1_000);
+const ORPHAN_VALUE = 'v'.repeat(3_000);
+const indexOf = (page: string, height: number): string =>
+  formatPageIndex({ entries: [[pageIdOf(page)]], height });
+const INDEX_VALUE = indexOf(LEAF_VALUE, 1);
+const LEAF = pageKeyOf(HEAD, pageIdOf(LEAF_VALUE));
+const INDEX = pageKeyOf(HEAD, pageIdOf(INDEX_VALUE));
 
 describe('eviction', () => {
   let pair: UndoPair;
@@ -197,10 +198,10 @@ describe('eviction', () => {
 
   describe('of a large collection', () => {
     const writeHead = (): Promise<unknown> =>
-      executeSingle(pair.primary.node.writes, put(HEAD, indexOf('1', 2)), {});
+      executeSingle(pair.primary.node.writes, put(HEAD, indexOf(INDEX_VALUE, 2)), {});
 
     beforeEach(async () => {
-      await pair.write(put(LEAF, 'v'.repeat(1_000)), put(INDEX, indexOf('2', 1)));
+      await pair.write(put(LEAF, LEAF_VALUE), put(INDEX, INDEX_VALUE));
     });
 
     it('weighs the pages with the head, and removes them with it', async () => {
@@ -233,8 +234,7 @@ describe('eviction', () => {
     it('lets no live key go for orphans, with or without a head', async () => {
       await pair.clock.until(writeHead());
       await pair.write(
-        put(ORPHAN, 'v'.repeat(3_000)),
-        put(pageKeyOf('k/gone', '4'.repeat(32)), 'v'.repeat(3_000)),
+        ...[HEAD, 'k/gone'].map((head) => put(pageKeyOf(head, pageIdOf(ORPHAN_VALUE)), ORPHAN_VALUE)),
       );
       await fill(5);
       await bind('k/=2000B,all');

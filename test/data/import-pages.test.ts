@@ -2,8 +2,10 @@ import { expect } from 'chai';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import type { ShiplogError } from '../../lib/base/errors.ts';
 import { MIB } from '../../lib/base/limits.ts';
+import { executeBatch } from '../../lib/data/write-api.ts';
+import { sleep } from '../../lib/env/time/clock.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
-import { collectionOf } from '../support/paged-collection.ts';
+import { changeOf, collectionOf } from '../support/paged-collection.ts';
 
 describe('an import of a large collection', () => {
   const { head, pages } = collectionOf('k', ['a', 'b']);
@@ -21,13 +23,14 @@ describe('an import of a large collection', () => {
 
   async function load(
     rows: readonly { key: string; value: string }[],
+    beforeEnd = (): Promise<unknown> => Promise.resolve(),
   ): Promise<{ lines: number; error: ShiplogError | undefined }> {
     const chunks = rows.map(({ key, value }) => Buffer.from(`${JSON.stringify({ key, value })}\n`));
     const run = primary.node.imports.begin({
       id: undefined,
       durability: {},
       skip: 0,
-      body: { next: () => Promise.resolve(chunks.shift()), stop: () => {} },
+      body: { next: async () => chunks.shift() ?? void (await beforeEnd()), stop: () => {} },
       budget: new BodyBudget(MIB),
       checkKey: () => {},
       onProgress: () => {},
@@ -51,10 +54,32 @@ describe('an import of a large collection', () => {
     expect(primary.get('k')).to.equal(head.value);
   });
 
-  it('stops before a head that lacks a page, and counts none of its pages', async () => {
-    const { lines, error } = await load([first, head, ...pages.slice(0, -1), last]);
-    expect(error?.message).to.include('line 2: "k" is a large collection, and lacks pages');
-    expect(lines).to.equal(1);
-    expect(['a', 'k', 'z'].map((key) => primary.get(key))).to.deep.equal(['1', undefined, undefined]);
+  it('keeps its pages until their head follows, however the collection changes meanwhile', async () => {
+    await load([head, ...pages]);
+    const changeAndWait = async (): Promise<void> => {
+      await sleep(cluster.clock, 1_000);
+      const writes = changeOf({ head, pages }, collectionOf('k', ['c'])).map((operation) => ({
+        operation,
+        condition: {},
+      }));
+      await executeBatch(primary.node.writes, writes, {});
+      await sleep(cluster.clock, 40_000);
+    };
+    expect(await load([head, ...pages], changeAndWait)).to.deep.equal({ lines: 4, error: undefined });
+    for (const { key, value } of [head, ...pages]) expect(primary.get(key)).to.equal(value);
   });
+
+  for (const [what, damaged] of Object.entries({
+    missing: pages.slice(0, -1),
+    altered: [...pages.slice(0, -1), { ...pages.at(-1)!, value: 'altered' }],
+  })) {
+    it(`skips a head whose page is ${what}, goes on, and names it`, async () => {
+      const rows = [first, head, ...damaged, last];
+      const { lines, error } = await load(rows);
+      expect(error?.message).to.include('line 2: skipped 1 damaged collection ("k")');
+      expect(error?.extra).to.deep.include({ damaged: ['k'], lines: rows.length });
+      expect(lines).to.equal(rows.length);
+      expect(['a', 'k', 'z'].map((key) => primary.get(key))).to.deep.equal(['1', undefined, '2']);
+    });
+  }
 });

@@ -1,4 +1,5 @@
 /** A node that is a map: it honours NodeApi as far as http/ can tell, and remembers what it was asked. */
+import { type PageHold, PageKeeper } from '../../lib/write/pages/page-keeper.ts';
 import type { LoanAnswer } from '../../lib/protocol/loan-document.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
@@ -133,6 +134,10 @@ export class FakeNode implements NodeApi {
   }
 
   async untilBacklogApplied(): Promise<void> {}
+
+  holdPages(): PageHold {
+    return new PageKeeper().hold();
+  }
 
   syncTimesOf(): undefined {}
 

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { expect } from 'chai';
 import { spy, stub } from 'sinon';
-import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { DiskFullError } from '../../lib/base/errors.ts';
 import { KeySelection } from '../../lib/data/watch/key-selection.ts';
+import { headOf } from '../../lib/protocol/collection-mark.ts';
 import { formatPageIndex, isPageKey, pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
 import type { CommitRequest } from '../../lib/write/commit-request.ts';
@@ -12,6 +12,7 @@ import { UndoPair, del, engineOf, put } from '../data/past/undo-pair.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { commitSingle } from '../support/execute.ts';
 import { MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
+import { withoutPageKeeper } from '../support/paged-collection.ts';
 
 const SWEPT_MS = 18_000;
 
@@ -21,8 +22,8 @@ const page = (value: string, head = 'k'): RequestedOperation => put(keyOf(value,
 const indexOf = (height: number, ...values: readonly string[]): string =>
   formatPageIndex({ height, entries: values.map((value) => [idOf(value)]) });
 const INDEX = indexOf(1, 'one', 'two');
-const HEAD = `{"mark":\n${indexOf(2, INDEX)}\n}`;
-const TREE = [put('k', HEAD), page(INDEX), page('one'), page('two')];
+const HEAD = `${headOf('set')}\n${indexOf(2, INDEX)}\n}`;
+const TREE = [page(INDEX), page('one'), page('two'), put('k', HEAD)];
 
 describe('pages on a node', () => {
   let cluster: UndoPair;
@@ -49,18 +50,6 @@ describe('pages on a node', () => {
       if (racing === undefined) this.execute(request);
       else void racing.then(() => this.execute(request));
     });
-  }
-
-  function beginImport(end: Promise<undefined>): Promise<unknown> {
-    return cluster.primary.node.imports.begin({
-      id: undefined,
-      durability: {},
-      skip: 0,
-      body: { next: () => end, stop: () => {} },
-      budget: new BodyBudget(1_000_000),
-      checkKey: () => {},
-      onProgress: () => {},
-    }).ended;
   }
 
   it('are hidden from counts, watches and range deletes, and count as bytes', async () => {
@@ -96,7 +85,12 @@ describe('pages on a node', () => {
   }
 
   it('may come some seconds before their head, and stay until their deadline', async () => {
-    await cluster.write({ kind: 'timed-put', key: keyOf('lock'), value: '', expiry: { ttlMs: 99_000 } });
+    await cluster.write({
+      kind: 'timed-put',
+      key: pageKeyOf('k', '0'.repeat(32)),
+      value: '',
+      expiry: { ttlMs: 99_000 },
+    });
     await cluster.clock.advance(7_000);
     await cluster.write(page('one'));
     expect(await pageCountAfter(7_500)).to.equal(2);
@@ -104,13 +98,15 @@ describe('pages on a node', () => {
   });
 
   it('all stay if an index is missing, altered or malformed', async () => {
-    await cluster.write(put('missing', HEAD), page('one', 'missing'));
-    await cluster.write(
-      put('altered', HEAD),
-      put(keyOf(INDEX, 'altered'), indexOf(1)),
-      page('one', 'altered'),
-    );
-    await cluster.write(put('malformed', HEAD.slice(0, 50)), page('one', 'malformed'));
+    await withoutPageKeeper(async () => {
+      await cluster.write(put('missing', HEAD), page('one', 'missing'));
+      await cluster.write(
+        put('altered', HEAD),
+        put(keyOf(INDEX, 'altered'), indexOf(1)),
+        page('one', 'altered'),
+      );
+      await cluster.write(put('malformed', HEAD.slice(0, 70)), page('one', 'malformed'));
+    });
     expect(await pageCountAfter(SWEPT_MS)).to.equal(4);
   });
 
@@ -118,7 +114,7 @@ describe('pages on a node', () => {
     it(`stay if their head is ${isSynced ? 'committed' : 'queued'} between plan and delete`, async () => {
       await cluster.write(page('one'));
       beforeFirstSweep((queue) => {
-        const committing = commitSingle(queue, put('k', INDEX));
+        const committing = commitSingle(queue, put('k', indexOf(1, 'one')));
         return isSynced ? committing : undefined;
       });
       expect(await pageCountAfter(SWEPT_MS)).to.equal(1);
@@ -129,25 +125,6 @@ describe('pages on a node', () => {
     await cluster.write(page('one'));
     beforeFirstSweep((queue) => commitSingle(queue, page('one')));
     expect(await pageCountAfter(12_000)).to.equal(1);
-  });
-
-  it('stay if an import begins between plan and delete, and until it ends', async () => {
-    const end = Promise.withResolvers<undefined>();
-    await cluster.write(page('one'));
-    beforeFirstSweep(() => Promise.resolve(void beginImport(end.promise)));
-    expect(await pageCountAfter(2 * SWEPT_MS)).to.equal(1);
-    end.resolve(undefined);
-    expect(await pageCountAfter(SWEPT_MS)).to.equal(0);
-  });
-
-  it('stay during an undo', async () => {
-    await cluster.write(page('one'));
-    const end = Promise.withResolvers<void>();
-    const undoing = cluster.undoing({ to: cluster.now }, () => end.promise);
-    expect(await pageCountAfter(SWEPT_MS)).to.equal(1);
-    end.resolve();
-    await cluster.clock.until(undoing);
-    expect(await pageCountAfter(SWEPT_MS)).to.equal(0);
   });
 
   it('are found by a new primary, which then leaves unchanged heads alone', async () => {

@@ -1,7 +1,9 @@
 /** Builds the rows of a large set by hand: a head, one index page, and one leaf for each member. */
 import { createHash } from 'node:crypto';
+import { stub } from 'sinon';
 import { headOf } from '../../lib/protocol/collection-mark.ts';
 import { PAGE_ID_LENGTH, formatPageIndex, pageKeyOf } from '../../lib/protocol/pages.ts';
+import { PageKeeper } from '../../lib/write/pages/page-keeper.ts';
 
 interface Put {
   readonly kind: 'put';
@@ -33,7 +35,17 @@ export function changeOf(
   const onlyIn = (one: PagedCollection, other: PagedCollection): readonly Put[] =>
     one.pages.filter(({ key }) => other.pages.every((page) => page.key !== key));
   const deletes = onlyIn(before, after).map(({ key }) => ({ kind: 'delete', key }) as const);
-  return [after.head, ...onlyIn(after, before), ...deletes];
+  return [...onlyIn(after, before), after.head, ...deletes];
+}
+
+/** Lets the nodes of this process take any write of heads and pages during `work`, as release 0.31 does. */
+export async function withoutPageKeeper(work: () => Promise<unknown>): Promise<void> {
+  const review = stub(PageKeeper.prototype, 'review').returns(new Set());
+  try {
+    await work();
+  } finally {
+    review.restore();
+  }
 }
 
 function idOf(value: string): string {

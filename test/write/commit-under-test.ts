@@ -8,6 +8,7 @@ import { WriteThrottle } from '../../lib/storage/write-throttle.ts';
 import { Committer } from '../../lib/storage/committer.ts';
 import { GroupCommit, type GroupCommitOptions } from '../../lib/write/group-commit.ts';
 import type { CommitCondition, CommitOutcome } from '../../lib/write/commit-request.ts';
+import { PageKeeper } from '../../lib/write/pages/page-keeper.ts';
 import { ClusterTime } from '../../lib/storage/table/cluster-time.ts';
 import { VisibleTable } from '../../lib/storage/table/visible-table.ts';
 import { type Logger, SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
@@ -159,6 +160,7 @@ export class CommitUnderTest {
       onDiskFull: () => {},
     });
     this.groupCommit = new GroupCommit({
+      pageKeeper: new PageKeeper(),
       committer: this.committer,
       table: this.table,
       clock,

@@ -189,21 +189,20 @@ async function importFile(context: CommandContext, file: string, options: Import
     showRemarks();
     return;
   }
-  // Detect an import that was resumed with the wrong file. `--skip N` claims that the file's first N
-  // lines are already stored. A failure before line N means that this file is too short to be the
-  // original file. The number of imported lines is then meaningless, so it is not printed.
-  const isOtherFile = account.line !== undefined && account.line < account.lines;
+  // A failure that lies before the last stored line leaves nothing to resume. Either the node has skipped a damaged
+  // collection and gone on, or `--skip N` was given for a file that has fewer lines, and so is another file.
+  const isPast = account.line !== undefined && account.line < account.lines;
   const { unit } = source;
   const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
   if (options.json === true) {
     terminal.json({
-      ...(isOtherFile ? {} : account),
+      ...(isPast ? {} : account),
       code: isShiplogError(error) ? error.code : 'unreachable',
       message,
     });
   }
   const step = nextStep({ error, isOfSource: error === upload.sourceError, account, unit }, file, options);
-  terminal.fail(isOtherFile ? message : `${message}\n${describeAccount(account, unit)}\n${step}`);
+  terminal.fail(isPast ? message : `${message}\n${describeAccount(account, unit)}\n${step}`);
   context.exitWith(exitOf(error, account));
 }
 

@@ -6,7 +6,7 @@
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { CollectionType } from '../../protocol/collection-mark.ts';
-import { PAGE_MARK, isPageKey, splitPageKey } from '../../protocol/pages.ts';
+import { isAmongPages, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { RowDocument } from '../../protocol/row.ts';
 import { isHead, pageIdOf } from '../../redis/collections/page-refs.ts';
 import { PageTree } from '../../redis/collections/page-tree.ts';
@@ -43,7 +43,7 @@ export async function* gatewayEntries(
   // A rare key sorts between a head and its pages, and may be a head itself.
   const heads: StoredEntry[] = [];
   for await (const row of rows) {
-    while (heads.length > 0 && isPastPages(row.key, heads.at(-1)!.storedKey)) yield entryOf(heads.pop()!);
+    while (heads.length > 0 && !isAmongPages(row.key, heads.at(-1)!.storedKey)) yield entryOf(heads.pop()!);
     if (isPageKey(row.key)) {
       const { headKey, id } = splitPageKey(row.key);
       heads.find(({ storedKey }) => storedKey === headKey)?.pages.set(id, latin1Of(bytesIn(row)));
@@ -54,10 +54,6 @@ export async function* gatewayEntries(
     else yield entryOf(stored);
   }
   yield* heads.map(entryOf);
-}
-
-function isPastPages(key: string, headKey: string): boolean {
-  return !key.startsWith(headKey) || key.charCodeAt(headKey.length) > PAGE_MARK.charCodeAt(0);
 }
 
 function bytesIn({ value, base64 }: RowDocument): Buffer {
@@ -106,6 +102,6 @@ function* leavesOf(type: CollectionType, { storedKey, key, value, pages }: Store
 }
 
 function damaged(storedKey: string, reason: string, cause?: unknown): ShiplogError {
-  const message = `${JSON.stringify(storedKey)} is damaged: ${reason}; undo its last write, or delete it`;
+  const message = `${JSON.stringify(storedKey)} is damaged: ${reason}; delete it, or undo to before the damage`;
   return new ShiplogError('export-incomplete', message, { cause });
 }

@@ -1,6 +1,6 @@
 import { collectionTypeOf, headOf } from '../../protocol/collection-mark.ts';
 import { collectionPreview } from '../../protocol/collection-preview.ts';
-import { beginsLikeHead } from '../../protocol/page-walk.ts';
+import { beginsLikeHead } from '../../protocol/pages.ts';
 import { hexDump } from './hex-dump.ts';
 import { JSON_TOKEN, compactJson, indentJson, isJsonDocument } from './json-text.ts';
 import { byId, element } from './page.ts';

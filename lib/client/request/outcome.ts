@@ -24,6 +24,7 @@ const REFUSALS_AFTER_LOOKUP: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'not-a-number',
   'out-of-range',
   'quota-exceeded',
+  'damages-collection',
 ]);
 
 /** One attempt to send a write. */

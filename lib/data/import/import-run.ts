@@ -5,35 +5,41 @@
  *
  *   body ─▶ LineSplitter ─▶ ImportLines ─▶ pending batch ─▶ batch in flight ─▶ Writes.execute
  *
- * An export has a head before its pages. The import holds the head back until they are stored, so that no
- * reader sees half a collection. Until then their lines don't count, and a resumed import sends them again.
+ * An export has a head before its pages, and the primary takes a head only after them. So the import moves each
+ * head behind its pages. Until then their lines don't count, and a resumed import sends them again. A head that
+ * still lacks pages is skipped, and the import ends with a failure that names it.
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import type { BodyReservation } from '../../base/body-budget.ts';
+import { counted } from '../../base/counted.ts';
 import { ShiplogError, isShiplogError, publicErrorOf } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
-import { findPages, indexOf } from '../../protocol/page-walk.ts';
-import { PAGE_MARK, type PageIndex, isPageKey } from '../../protocol/pages.ts';
+import { hasIndex } from '../../protocol/page-walk.ts';
+import { isAmongPages, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
-import { type Clock, nextTurn } from '../../env/time/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
 import type { Reads } from '../read-api.ts';
+import type { PageHold } from '../../write/pages/page-keeper.ts';
 import { type BatchWrite, type Writes, executeBatch } from '../write-api.ts';
 import type { ImportOptions, RunningImport } from './import-api.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import { ImportLines } from './import-lines.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
 
+interface LineWrite extends BatchWrite {
+  readonly line: number;
+}
+
 interface PendingBatch {
-  writes: BatchWrite[];
+  writes: LineWrite[];
   /** The total size of the batch's input lines. It is also an upper bound for the batch's size in the log. */
   bytes: number;
   throughLine: number;
 }
 
-interface HeldHead {
+interface WaitingHead {
   readonly operation: RequestedOperation;
-  readonly index: PageIndex;
   readonly bytes: number;
   readonly line: number;
 }
@@ -53,12 +59,13 @@ interface ImportFailure {
  */
 const DELETE_BYTES = 8 * KIB;
 
-/** The node does other work after it has looked up this many pages. */
-const TURN_PAGES = 64;
+/** An export has few collections under way at a time. A file of pages without heads must not fill the memory. */
+const HELD_HEADS_MAX = 4_096;
+const NAMED_KEYS_MAX = 10;
 
 export interface ImportingNode {
-  readonly reads: Pick<Reads, 'visiblePosition' | 'read'>;
-  readonly writes: Pick<Writes, 'execute' | 'untilBacklogApplied'>;
+  readonly reads: Pick<Reads, 'visiblePosition'>;
+  readonly writes: Pick<Writes, 'execute' | 'untilBacklogApplied' | 'holdPages'>;
 }
 
 export class ImportRun implements RunningImport {
@@ -73,7 +80,11 @@ export class ImportRun implements RunningImport {
   #lineBytes = 0;
   #pending: PendingBatch = { writes: [], bytes: 0, throughLine: 0 };
   /** The heads whose pages may still come. The key of each begins with the key of the one before it. */
-  readonly #heads: HeldHead[] = [];
+  readonly #heads: WaitingHead[] = [];
+  /** This begins with the first page. */
+  #hold: PageHold | undefined;
+  /** The first few lines that were skipped because they would damage a collection, and the number of all. */
+  readonly #skipped = { count: 0, first: [] as { readonly key: string; readonly line: number }[] };
   #inFlightBytes = 0;
   #isRead = false;
   #failure: ImportFailure | undefined;
@@ -118,30 +129,46 @@ export class ImportRun implements RunningImport {
       await Promise.all([this.#read(), this.#commitAll()]);
     } finally {
       this.#memory.release();
+      this.#hold?.[Symbol.dispose]();
     }
     if (this.#failure !== undefined) return this.#errorOf(this.#failure);
     // An import fills SQLite's backlog, and makes its transactions as large as they can be. Writes of
     // another kind that joined such a transaction could cost far more, and would stall. So the import ends
     // only when SQLite has caught up.
     await this.#node.writes.untilBacklogApplied(this.#stopped.signal);
-    return undefined;
+    const [first] = this.#skipped.first;
+    return (
+      first &&
+      this.#errorOf({
+        error: new ShiplogError('bad-request', 'all other lines are stored'),
+        line: first.line,
+      })
+    );
   }
 
   /** Builds the error for the client. The error says how many lines are stored, so the client can resume. */
   #errorOf({ error, line, uncertainThroughLine }: ImportFailure): ShiplogError {
     const known = publicErrorOf(error);
+    const { count, first } = this.#skipped;
+    const damaged = first.map(({ key }) => key);
+    const message =
+      count === 0
+        ? known.message
+        : `skipped ${counted(count, 'damaged collection')} (${damaged.map((key) => JSON.stringify(key)).join(', ')}), ` +
+          `for which the input lacks pages; ${known.message}`;
     const extra = {
       ...known.extra,
       lines: this.#durableLines,
       position: formatPosition(this.#position),
       ...(line !== undefined && { line }),
+      ...(count > 0 && { damaged }),
       ...(uncertainThroughLine !== undefined && { uncertainThroughLine }),
     };
-    return new ShiplogError(
-      known.code,
-      line === undefined ? known.message : `line ${line}: ${known.message}`,
-      { cause: error, extra, ...(known.retryAfterS !== undefined && { retryAfterS: known.retryAfterS }) },
-    );
+    return new ShiplogError(known.code, line === undefined ? message : `line ${line}: ${message}`, {
+      cause: error,
+      extra,
+      ...(known.retryAfterS !== undefined && { retryAfterS: known.retryAfterS }),
+    });
   }
 
   async #read(): Promise<void> {
@@ -188,45 +215,38 @@ export class ImportRun implements RunningImport {
 
   #takeOperation(operation: RequestedOperation, bytes: number): Promise<void> | undefined {
     const { line } = this.#lines;
-    const index = operation.kind === 'put' ? indexOf(operation.value) : undefined;
-    if (index !== undefined && !isPageKey(operation.key)) {
-      this.#heads.push({ operation, index, bytes, line });
+    if (isPageKey(operation.key)) this.#holdPagesOf(splitPageKey(operation.key).headKey);
+    else if ('value' in operation && hasIndex(operation.value)) {
+      this.#heads.push({ operation, bytes, line });
       this.#reserve(this.#lineBytes);
       return undefined;
     }
-    if (!this.#fits(bytes)) return this.#untilSpace(bytes).then(() => this.#gather(operation, bytes, line));
-    this.#gather(operation, bytes, line);
+    const write = { operation, condition: {}, line };
+    if (!this.#fits(bytes)) return this.#untilSpace(bytes).then(() => this.#gather(write, bytes, line));
+    this.#gather(write, bytes, line);
     return undefined;
+  }
+
+  #holdPagesOf(headKey: string): void {
+    const { heads } = (this.#hold ??= this.#node.writes.holdPages());
+    heads.add(headKey);
+    if (heads.size > HELD_HEADS_MAX) heads.delete(heads.values().next().value!);
   }
 
   /** Passes on the heads whose pages can't follow `nextKey`, or all of them at the end of the input. */
   async #releaseHeads(nextKey: string | undefined): Promise<void> {
     for (let head = this.#heads.at(-1); head !== undefined; head = this.#heads.at(-1)) {
-      if (nextKey !== undefined && isAmongPages(nextKey, head.operation.key)) return;
-      while (this.#pending.writes.length > 0 || this.#inFlightBytes > 0) {
-        await this.#hasSpace.next();
-        this.#throwIfFailed();
-      }
-      await this.#checkPages(head);
+      const { operation, bytes, line } = head;
+      if (nextKey !== undefined && isAmongPages(nextKey, operation.key)) return;
+      await this.#untilSpace(bytes);
       this.#throwIfFailed();
       this.#heads.pop();
-      this.#gather(head.operation, head.bytes, this.#lines.line - (nextKey === undefined ? 0 : 1));
+      this.#gather(
+        { operation, condition: {}, line },
+        bytes,
+        this.#lines.line - (nextKey === undefined ? 0 : 1),
+      );
     }
-  }
-
-  async #checkPages({ operation: { key }, index, line }: HeldHead): Promise<void> {
-    let count = 0;
-    const pages = await findPages(key, index, async (pageKey) => {
-      count += 1;
-      if (count % TURN_PAGES === 0) await nextTurn(this.#clock);
-      const row = this.#node.reads.read(pageKey);
-      return row && { index: indexOf(row.value) };
-    });
-    if (pages !== undefined) return;
-    const message =
-      `${JSON.stringify(key)} is a large collection, and lacks pages: ` +
-      'expected them in the next lines, as `shiplog export` writes them';
-    this.#fail({ error: new ShiplogError('bad-request', message), line });
   }
 
   /** Returns how many lines count as stored once `line` is. */
@@ -242,11 +262,11 @@ export class ImportRun implements RunningImport {
     }
   }
 
-  #gather(operation: RequestedOperation, bytes: number, line: number): void {
+  #gather(write: LineWrite, bytes: number, throughLine: number): void {
     const pending = this.#pending;
-    pending.writes.push({ operation, condition: {} });
-    pending.bytes += operation.kind === 'delete' ? Math.max(bytes, DELETE_BYTES) : bytes;
-    pending.throughLine = this.#countedLine(line);
+    pending.writes.push(write);
+    pending.bytes += write.operation.kind === 'delete' ? Math.max(bytes, DELETE_BYTES) : bytes;
+    pending.throughLine = this.#countedLine(throughLine);
     this.#reserve(this.#lineBytes);
     this.#hasWork.fire();
   }
@@ -275,7 +295,10 @@ export class ImportRun implements RunningImport {
       this.#inFlightBytes = batch.bytes;
       this.#hasSpace.fire();
       try {
-        const position = await this.#commit(batch.writes);
+        const position = await this.#commitUndamaged(batch.writes);
+        if (this.#hold !== undefined) {
+          for (const { operation } of batch.writes) this.#hold.heads.delete(operation.key);
+        }
         if (position !== null) this.#position = position;
         this.#noteDurable(batch.throughLine);
       } catch (error) {
@@ -301,6 +324,29 @@ export class ImportRun implements RunningImport {
     if (throughLine <= this.#durableLines) return;
     this.#durableLines = throughLine;
     this.#options.onProgress(this);
+  }
+
+  /** Commits the writes, except those that the primary refuses because they would damage a collection. */
+  async #commitUndamaged(given: readonly LineWrite[]): Promise<Position | null> {
+    for (let writes = given; writes.length > 0;) {
+      try {
+        return await this.#commit(writes);
+      } catch (error) {
+        if (!isShiplogError(error, 'damages-collection')) throw error;
+        const refused = writes.findLast(({ operation }) => operation.key === error.extra['key'])!;
+        this.#noteSkipped(refused);
+        writes = writes.filter((write) => write !== refused);
+      }
+    }
+    return null;
+  }
+
+  /** An altered page does no harm by itself. If a head needs it, that head is refused too. */
+  #noteSkipped({ operation: { kind, key }, line }: LineWrite): void {
+    if (isPageKey(key) && kind !== 'delete') return;
+    this.#skipped.count += 1;
+    if (this.#skipped.count > NAMED_KEYS_MAX) return;
+    this.#skipped.first.push({ key: isPageKey(key) ? splitPageKey(key).headKey : key, line });
   }
 
   async #commit(writes: readonly BatchWrite[]): Promise<Position | null> {
@@ -345,11 +391,6 @@ export class ImportRun implements RunningImport {
     }
     this.#lineBytes = lineBytes;
   }
-}
-
-/** Returns true for a page of this head, and for the rare key that sorts between a head and its pages. */
-function isAmongPages(key: string, headKey: string): boolean {
-  return key.startsWith(headKey) && key.charCodeAt(headKey.length) <= PAGE_MARK.charCodeAt(0);
 }
 
 /**

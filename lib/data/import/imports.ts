@@ -23,17 +23,13 @@ export class Imports implements NodeImports {
    */
   readonly #latest = new Map<string, Error>();
 
-  readonly #onBegun: ((run: RunningImport) => void) | undefined;
-
-  constructor(node: ImportingNode, clock: Clock, onBegun?: (run: RunningImport) => void) {
-    this.#onBegun = onBegun;
+  constructor(node: ImportingNode, clock: Clock) {
     this.#node = node;
     this.#clock = clock;
   }
 
   begin(options: ImportOptions): RunningImport {
     const run = new ImportRun(this.#node, this.#clock, options);
-    this.#onBegun?.(run);
     if (options.id !== undefined) this.#keep(options.id, new NamedImport(run));
     return run;
   }

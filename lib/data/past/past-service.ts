@@ -8,8 +8,7 @@ import type { Engine } from '../../storage/engine.ts';
 import type { ObjectStore } from '../../archive/object-store.ts';
 import type { EngineSource } from '../engine-source.ts';
 import { KeyHistory } from '../history/key-history.ts';
-import { UndoRun } from '../undo/undo-run.ts';
-import type { WriteService } from '../write-service.ts';
+import { type UndoParts, UndoRun } from '../undo/undo-run.ts';
 import { ArchivedPast } from './archived-past.ts';
 import type { HistoryListener, HistoryRequest, NodePast, RunningUndo, UndoRequest } from './past-api.ts';
 import { Past } from './past.ts';
@@ -20,19 +19,17 @@ export interface PastHost extends EngineSource {
   /** Undefined if the node has no archive. */
   readonly archiveStore: ObjectStore | undefined;
   readonly pastBytesMax: number | undefined;
-  /** Runs work during which no orphaned page may be deleted, because its head may still come. */
-  readonly withoutSweeping: <Result>(work: () => Promise<Result>) => Promise<Result>;
 }
 
 const RUNNING_MAX = { undos: LIMITS.undosMax, histories: LIMITS.historiesMax } as const;
 
 export class PastService implements NodePast {
   readonly #host: PastHost;
-  readonly #writes: Pick<WriteService, 'executeGuarded' | 'acknowledgeUnchanged'>;
+  readonly #writes: UndoParts['writes'];
   readonly #bytesMax: number;
   readonly #running = { undos: 0, histories: 0 };
 
-  constructor(host: PastHost, writes: Pick<WriteService, 'executeGuarded' | 'acknowledgeUnchanged'>) {
+  constructor(host: PastHost, writes: UndoParts['writes']) {
     this.#host = host;
     this.#writes = writes;
     this.#bytesMax = host.pastBytesMax ?? LIMITS.pastBytesMax;
@@ -41,14 +38,12 @@ export class PastService implements NodePast {
   async undo(request: UndoRequest, onBegun: (undo: RunningUndo) => Promise<void>): Promise<void> {
     const { clock, state } = this.#host;
     if (state() !== 'primary') throw new ShiplogError('not-primary', 'this node is not the primary');
-    await this.#host.withoutSweeping(() =>
-      this.#withPast('undos', request.signal, async (past, engine) => {
-        const parts = { past, engine, clock, writes: this.#writes, bytesMax: this.#bytesMax };
-        const undo = await UndoRun.prepare(parts, request);
-        await onBegun(undo);
-        await undo.run();
-      }),
-    );
+    await this.#withPast('undos', request.signal, async (past, engine) => {
+      const parts = { past, engine, clock, writes: this.#writes, bytesMax: this.#bytesMax };
+      const undo = await UndoRun.prepare(parts, request);
+      await onBegun(undo);
+      await undo.run();
+    });
   }
 
   history(request: HistoryRequest, listener: HistoryListener): Promise<Omit<HistoryDone, 'type'>> {

@@ -1,5 +1,5 @@
 /**
- * Brings back the pages of heads that an undo is about to write. It follows the heads' indexes one level at a
+ * Brings back the pages of heads that an undo writes or keeps. It follows the heads' indexes one level at a
  * time, so pages that came and went since the target cost nothing.
  *
  * A page's key names its content, so any copy will do: that in the table, in the snapshot, or in the log. The
@@ -8,7 +8,7 @@
 import { LIMITS } from '../../base/limits.ts';
 import { type KeyBounds, boundsOfKey } from '../../protocol/key-range.ts';
 import type { PutOperation } from '../../protocol/operation.ts';
-import { indexOf, pageKeysOf } from '../../protocol/page-walk.ts';
+import { fetchPagesOf, isIntact } from '../../protocol/page-walk.ts';
 import { splitPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
 import { type Clock, nextTurn } from '../../env/time/clock.ts';
@@ -29,13 +29,19 @@ export interface PageRestorerParts {
 /** The node does other work after it has looked up this many pages. */
 const TURN_PAGES = 64;
 
+export interface RestoredPages {
+  /** The keys of the heads of which a page is nowhere. */
+  readonly damaged: ReadonlySet<string>;
+  /** The keys of the heads of which the table lacked a page that was found elsewhere. */
+  readonly mended: ReadonlySet<string>;
+}
+
 export class PageRestorer {
   readonly #parts: PageRestorerParts;
-  /** The keys of the pages that each head is known to name. */
-  readonly #named = new Map<string, Set<string>>();
+  readonly #mended = new Set<string>();
   /** The pages of the current level that are not found yet. */
   #missing = new Set<string>();
-  #nextLevel: string[] = [];
+  #take: (key: string, value: Value) => void = () => {};
   #unwritten: PutOperation[] = [];
   #unwrittenLength = 0;
 
@@ -43,38 +49,20 @@ export class PageRestorer {
     this.#parts = parts;
   }
 
-  needs(pageKey: string): boolean {
-    return this.#named.get(splitPageKey(pageKey).headKey)?.has(pageKey) === true;
-  }
-
-  pagesOf(headKey: string): readonly string[] {
-    return [...this.#named.get(headKey)!];
-  }
-
-  /** Writes the pages that the table lacks. Returns the keys of the heads of which a page is nowhere. */
-  async restore(heads: readonly PutOperation[]): Promise<ReadonlySet<string>> {
-    const damaged = new Set<string>();
-    for (const { key, value } of heads) this.#follow(key, value);
-    while (this.#nextLevel.length > 0) {
-      const level = this.#nextLevel;
-      this.#nextLevel = [];
+  /** Writes the pages that these heads name and that the table lacks. The caller has to hold them. */
+  async restore(heads: ReadonlyMap<string, Value>): Promise<RestoredPages> {
+    const trees = await fetchPagesOf(heads, async (level, take) => {
       this.#missing = new Set(level);
+      this.#take = take;
       await this.#searchTable(level);
       if (this.#missing.size > 0) await this.#searchSnapshot();
       if (this.#missing.size > 0) await this.#searchLog();
-      for (const key of this.#missing) damaged.add(splitPageKey(key).headKey);
-    }
+    });
     await this.#flush();
-    return damaged;
-  }
-
-  #follow(headKey: string, value: Value): void {
-    const named = this.#named.get(headKey) ?? new Set();
-    this.#named.set(headKey, named);
-    for (const key of pageKeysOf(headKey, indexOf(value))) {
-      if (!named.has(key)) this.#nextLevel.push(key);
-      named.add(key);
-    }
+    return {
+      damaged: new Set(heads.keys().filter((key) => !trees.get(key)!.isComplete)),
+      mended: this.#mended,
+    };
   }
 
   async #searchTable(level: readonly string[]): Promise<void> {
@@ -82,10 +70,7 @@ export class PageRestorer {
     for (let start = 0; start < level.length; start += TURN_PAGES) {
       const keys = level.slice(start, start + TURN_PAGES);
       await engine.prefetchFromDisk(keys);
-      for (const key of keys) {
-        const row = engine.table.storedRow(key);
-        if (row !== undefined) this.#noteFound(key, row.value);
-      }
+      for (const key of keys) this.#accept(key, engine.table.storedRow(key)?.value);
       await nextTurn(clock);
     }
   }
@@ -116,14 +101,17 @@ export class PageRestorer {
     }
   }
 
-  #noteFound(key: string, value: Value): void {
+  /** Returns true if this is a sound copy of a page that was still missing. */
+  #accept(key: string, value: Value | undefined): boolean {
+    if (!this.#missing.has(key) || !isIntact(key, value)) return false;
     this.#missing.delete(key);
-    this.#follow(splitPageKey(key).headKey, value);
+    this.#take(key, value);
+    return true;
   }
 
   async #writeBack(page: PutOperation): Promise<void> {
-    if (!this.#missing.has(page.key)) return;
-    this.#noteFound(page.key, page.value);
+    if (!this.#accept(page.key, page.value)) return;
+    this.#mended.add(splitPageKey(page.key).headKey);
     const length = page.key.length + page.value.length;
     const isFull = this.#unwritten.length === LIMITS.importBatchOperations;
     if (isFull || this.#unwrittenLength + length > LIMITS.importBatchBytes) await this.#flush();

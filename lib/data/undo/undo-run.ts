@@ -12,12 +12,13 @@
  *
  * If the keys don't fit into memory, the steps are repeated for one slice of the range after another.
  *
- * Pages are no changed keys. They follow their head, wherever the range ends: see page-restorer.ts.
+ * Pages are no changed keys. They follow their head, wherever the range ends: see page-restorer.ts. A head that
+ * stays as it is also gets back the pages that it has lost.
  */
 import { counted } from '../../base/counted.ts';
 import { ShiplogError } from '../../base/errors.ts';
-import { type KeyBounds, boundsOf } from '../../protocol/key-range.ts';
-import { isPageKey } from '../../protocol/pages.ts';
+import { type KeyBounds, boundsOf, upperBoundOf } from '../../protocol/key-range.ts';
+import { PAGE_MARK, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import {
   type RangeChange,
@@ -57,6 +58,8 @@ export class UndoRun implements RunningUndo {
   readonly #writer: UndoWriter;
   #slice: ChangedKeys | undefined;
   #earlierKeyCount = 0;
+  /** The heads of the range of which a page was written or deleted between `to` and `until`. */
+  readonly #pagedHeads = new Set<string>();
 
   private constructor(parts: UndoParts, request: UndoRequest, { base, toLsn, untilLsn }: UndoPlan) {
     this.#parts = parts;
@@ -126,6 +129,7 @@ export class UndoRun implements RunningUndo {
   async run(): Promise<void> {
     const { low: lowest, high } = boundsOf(this.#request.range);
     for (let low = lowest; Buffer.compare(low, high) < 0;) low = await this.#undoSlice({ low, high });
+    await this.#writer.mend(this.#pagedHeads);
     if (this.#writer.damagedHeads.length > 0) throw lackingPages(this.#writer.damagedHeads);
     const { isDryRun, durability } = this.#request;
     if (!isDryRun && this.#writer.written === undefined) {
@@ -144,7 +148,10 @@ export class UndoRun implements RunningUndo {
     this.#slice = keys;
     this.phase = 'reading';
     await this.#read(keys, { afterLsn: this.to.lsn, throughLsn: this.until.lsn }, (write) => {
-      if (!isPageKey(write.key)) keys.add(write);
+      const key = isPageKey(write.key) ? splitPageKey(write.key).headKey : write.key;
+      if (!isWithin(Buffer.from(key), keys.bounds)) return;
+      if (key === write.key) keys.add(write);
+      else this.#pagedHeads.add(key);
     });
     if (keys.size === 0) return keys.bounds.high;
 
@@ -177,7 +184,7 @@ export class UndoRun implements RunningUndo {
 
   async #read(keys: ChangedKeys, span: LogSpan, visit: (write: LoggedWrite) => void): Promise<void> {
     for await (const batch of this.#parts.past.batches(span)) {
-      visitWrites(batch, { span, bounds: keys.bounds }, visit);
+      visitWrites(batch, { span, bounds: withPages(keys.bounds) }, visit);
       this.operationsRead += batch.lastLsn - batch.firstLsn + 1;
       if (keys.isTooLarge) await keys.shrink();
     }
@@ -231,6 +238,16 @@ async function unambiguousLsnOf(past: Past, name: string, moment: RequestedMomen
       `${formatPosition(past.positionOf(lsn))} may be older than their times say; ` +
       'give a position instead, which `shiplog history KEY` shows',
   );
+}
+
+/** Returns bounds that also cover the pages of their last key, which sort just behind that key. */
+function withPages({ low, high }: KeyBounds): KeyBounds {
+  if (high.at(-1) !== 0) return { low, high };
+  return { low, high: upperBoundOf(Buffer.from(high.subarray(0, -1)).toString() + PAGE_MARK) };
+}
+
+function isWithin(key: Buffer, { low, high }: KeyBounds): boolean {
+  return key.compare(low) >= 0 && key.compare(high) < 0;
 }
 
 function lackingPages(headKeys: readonly string[]): ShiplogError {

@@ -37,7 +37,7 @@ export class UndoTally {
     return UNDO_OUTCOMES.flatMap((outcome) => this.#samples.filter((sample) => sample.outcome === outcome));
   }
 
-  count(decided: KeyOutcome, { key, current, old }: KeyFacts): void {
+  count(decided: KeyOutcome, { key, current, old }: Pick<KeyFacts, 'key' | 'current' | 'old'>): void {
     if (decided === 'lock') this.#locksKept += 1;
     const outcome = decided === 'lock' ? 'kept' : decided;
     this.#counts[outcome] += 1;

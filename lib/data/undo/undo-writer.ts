@@ -4,27 +4,28 @@
  *
  * A head waits until its pages are back. The writer deletes no page: that is left to the primary's sweeper.
  */
-import { LIMITS, MIB } from '../../base/limits.ts';
-import { boundsOf } from '../../protocol/key-range.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { DataOperation, PutOperation } from '../../protocol/operation.ts';
-import { indexOf } from '../../protocol/page-walk.ts';
-import { splitPageKey } from '../../protocol/pages.ts';
+import { hasIndex } from '../../protocol/page-walk.ts';
+import type { Value } from '../../protocol/value.ts';
 import { nextTurn } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
 import type { GuardedCommit } from '../../write/guarded-commit.ts';
-import { visitWrites } from '../past/logged-writes.ts';
 import type { UndoRequest } from '../past/past-api.ts';
 import type { WriteService } from '../write-service.ts';
 import type { ChangedKey } from './changed-keys.ts';
-import { PageRestorer, type PageRestorerParts } from './page-restorer.ts';
+import { PageRestorer, type PageRestorerParts, type RestoredPages } from './page-restorer.ts';
 import { sparesLocks } from './spared-locks.ts';
 import { type KeyFacts, type UndoDecision, decideUndo, unlessExpired } from './undo-decision.ts';
 import { UndoTally } from './undo-tally.ts';
 
 export interface UndoWriterParts extends Omit<PageRestorerParts, 'commit'> {
-  /** The memory for the keys and old values of one slice. Heads that wait may take as much again. */
+  /** The memory for the keys and old values of one slice. */
   readonly bytesMax: number;
-  readonly writes: Pick<WriteService, 'executeGuarded' | 'acknowledgeUnchanged'>;
+  readonly writes: Pick<
+    WriteService,
+    'executeGuarded' | 'acknowledgeUnchanged' | 'holdPages' | 'untilFlushed'
+  >;
 }
 
 /** A changed key with its old row. */
@@ -35,18 +36,14 @@ export interface UndoneKey extends Pick<KeyFacts, 'old'> {
 interface PendingWrite extends Required<UndoDecision> {
   readonly changed: ChangedKey;
   readonly facts: KeyFacts;
-  /** The keys of a head's pages. */
-  readonly pages?: readonly string[];
 }
 
 interface PendingHead extends PendingWrite {
   readonly operation: PutOperation;
 }
 
-/** The keys of all pages of a head take about this much memory, if the head names index pages. */
-const TALL_HEAD_BYTES = 2 * MIB;
-/** Otherwise, a head and the keys of its pages take about this many bytes for each character of the head. */
-const FLAT_HEAD_BYTES_PER_CHARACTER = 8;
+/** The pages of this many heads are looked for together. The keys of one head's pages may take 2 MiB. */
+const HEADS_MAX = 64;
 
 /** A batch has at most this many keys, because the node does nothing else while it looks them up. */
 export const BATCH_KEYS = 1_024;
@@ -60,7 +57,8 @@ export class UndoWriter {
   readonly #sparesLocks: boolean;
   #pending = new Map<string, PendingWrite>();
   #heads = new Map<string, PendingHead>();
-  #headBytes = 0;
+  /** The heads that this undo has dealt with, pages and all. */
+  readonly #doneHeads = new Set<string>();
   /** The keys that were looked up since the last commit, and the length of their old and current values. */
   #batch = { keyCount: 0, length: 0 };
   #written: { readonly firstLsn: number; readonly lastLsn: number } | undefined;
@@ -84,7 +82,7 @@ export class UndoWriter {
     for (const key of keys) {
       this.#decide(key);
       await this.#flushIfFull();
-      if (this.#headBytes > this.#parts.bytesMax) await this.finish();
+      if (this.#heads.size === HEADS_MAX) await this.finish();
     }
   }
 
@@ -92,6 +90,25 @@ export class UndoWriter {
   async finish(): Promise<void> {
     await this.#flush();
     if (this.#heads.size > 0) await this.#writeHeads();
+  }
+
+  /** Restores the missing pages of those heads that stay as they are. Call it after the last `finish`. */
+  async mend(headKeys: ReadonlySet<string>): Promise<void> {
+    const { engine, writes } = this.#parts;
+    const keys = [...headKeys.difference(this.#doneHeads)];
+    while (keys.length > 0) {
+      using hold = writes.holdPages();
+      const part = keys.splice(0, HEADS_MAX);
+      for (const key of part) hold.heads.add(key);
+      await writes.untilFlushed();
+      const rows = new Map(part.map((key) => [key, engine.table.get(key)]));
+      const heads = new Map<string, Value>();
+      for (const [key, row] of rows) if (hasIndex(row?.value)) heads.set(key, row.value);
+      const { damaged, mended } = await this.#restorePages(heads);
+      for (const key of mended.difference(damaged)) {
+        this.tally.count('restored', { key, current: null, old: rows.get(key)! });
+      }
+    }
   }
 
   #decide({ changed, old }: UndoneKey): void {
@@ -104,52 +121,46 @@ export class UndoWriter {
     const { outcome, operation } = decideUndo(facts, nowMs);
     this.#batch.keyCount += 1;
     this.#batch.length += (old?.value.length ?? 0) + (current?.value.length ?? 0);
+    if (operation !== undefined && (hasIndex(old?.value) || hasIndex(current?.value))) {
+      this.#doneHeads.add(key);
+    }
     if (operation === undefined || this.#request.isDryRun) this.tally.count(outcome, facts);
     else this.#enqueue({ outcome, operation, changed, facts });
   }
 
   #enqueue(write: PendingWrite): void {
     const { operation } = write;
-    const index = operation.kind === 'put' ? indexOf(operation.value) : undefined;
-    if (operation.kind !== 'put' || index === undefined) {
-      this.#pending.set(operation.key, write);
-      return;
-    }
-    this.#heads.set(operation.key, { ...write, operation });
-    this.#headBytes +=
-      index.height > 1 ? TALL_HEAD_BYTES : FLAT_HEAD_BYTES_PER_CHARACTER * operation.value.length;
+    if (operation.kind === 'put' && hasIndex(operation.value)) {
+      this.#heads.set(operation.key, { ...write, operation });
+    } else this.#pending.set(operation.key, write);
   }
 
   async #writeHeads(): Promise<void> {
+    const { writes } = this.#parts;
     const heads = this.#heads;
     this.#heads = new Map();
-    this.#headBytes = 0;
-    const pages = new PageRestorer({ ...this.#parts, commit: (puts) => this.#commit(puts, () => true) });
-    // A head is spared if it loses a page meanwhile, for example to a delete that the sweeper had queued.
-    const everything = { span: { afterLsn: 0, throughLsn: Infinity }, bounds: boundsOf({}) };
-    const stopListening = this.#parts.engine.committer.onCommitted((batches) => {
-      for (const batch of batches) {
-        visitWrites(batch, everything, ({ key, isDelete }) => {
-          if (isDelete && pages.needs(key)) {
-            heads.get(splitPageKey(key).headKey)!.changed.isWrittenLater = true;
-          }
-        });
-      }
-    });
-    try {
-      const damaged = await pages.restore(Array.from(heads.values(), ({ operation }) => operation));
-      this.damagedHeads.push(...damaged);
-      for (const [key, head] of heads) {
-        if (damaged.has(key)) continue;
-        this.#pending.set(key, { ...head, pages: pages.pagesOf(key) });
-        this.#batch.keyCount += 1;
-        this.#batch.length += head.operation.value.length;
-        await this.#flushIfFull();
-      }
-      await this.#flush();
-    } finally {
-      stopListening();
+    using hold = writes.holdPages();
+    for (const key of heads.keys()) hold.heads.add(key);
+    // The delete of a page may have passed the keeper just before the hold.
+    await writes.untilFlushed();
+    const values = new Map(heads.entries().map(([key, { operation }]) => [key, operation.value]));
+    const { damaged } = await this.#restorePages(values);
+    for (const [key, head] of heads) {
+      if (damaged.has(key)) continue;
+      this.#pending.set(key, head);
+      this.#batch.keyCount += 1;
+      this.#batch.length += head.operation.value.length;
+      await this.#flushIfFull();
     }
+    await this.#flush();
+  }
+
+  async #restorePages(heads: ReadonlyMap<string, Value>): Promise<RestoredPages> {
+    const commit = async (pages: readonly PutOperation[]): Promise<unknown> =>
+      this.#request.isDryRun || (await this.#commit(pages, () => true));
+    const restored = await new PageRestorer({ ...this.#parts, commit }).restore(heads);
+    this.damagedHeads.push(...restored.damaged);
+    return restored;
   }
 
   #flushIfFull(): Promise<void> | undefined {
@@ -175,12 +186,11 @@ export class UndoWriter {
     }
   }
 
-  #shouldWrite({ changed, pages = [] }: PendingWrite, hasUnsyncedWrite: (key: string) => boolean): boolean {
+  #shouldWrite({ changed }: PendingWrite, hasUnsyncedWrite: (key: string) => boolean): boolean {
     const { key, isWrittenLater, isEvicted } = changed;
     if (isWrittenLater || isEvicted) return false;
     // The queue lets a put pass an unsynced expiry. If the key is still alive, that expiry is an eviction.
-    if (hasUnsyncedWrite(key) && this.#parts.engine.table.get(key) !== undefined) return false;
-    return !pages.some((page) => hasUnsyncedWrite(page));
+    return !hasUnsyncedWrite(key) || this.#parts.engine.table.get(key) === undefined;
   }
 
   /** Returns the operations that were written. The others have given way to a client's write. */

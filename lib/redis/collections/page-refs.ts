@@ -1,8 +1,8 @@
 /** Converts between the indexes of a large collection and their stored form, as FORMAT.md describes. */
-import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { type CollectionType, headOf } from '../../protocol/collection-mark.ts';
-import { PAGE_ID_LENGTH, type PageIndex, formatPageIndex, pageIndexIn } from '../../protocol/pages.ts';
+import { pageIdOf as idOfValue } from '../../protocol/page-walk.ts';
+import { type PageIndex, formatPageIndex, pageIndexIn } from '../../protocol/pages.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { decodeScore, expectForm, scoreInJson, typeOf } from './stored-value.ts';
 
@@ -32,7 +32,7 @@ export function checksumOf(name: Bytes): number {
 }
 
 export function pageIdOf(value: Bytes): string {
-  return hash('sha256', Buffer.from(value, 'latin1')).slice(0, PAGE_ID_LENGTH);
+  return idOfValue(Buffer.from(value, 'latin1'));
 }
 
 /** Returns true if a stored value is the head of a collection in pages. */

@@ -80,7 +80,7 @@ export function decodeMembers(type: CollectionType, stored: Bytes): Members {
 }
 
 export function damageMessage(key: Bytes, type: string): string {
-  return `ERR the ${type} ${quotedKey(key)} is damaged: undo its last write, or delete it`;
+  return `ERR the ${type} ${quotedKey(key)} is damaged: delete it, or undo to before the damage`;
 }
 
 /** JSON leaves the bytes above 127 as they are, so UTF-8 stays UTF-8. */

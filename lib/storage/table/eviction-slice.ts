@@ -7,7 +7,7 @@
 import { MIB } from '../../base/limits.ts';
 import type { KeyBounds } from '../../protocol/key-range.ts';
 import { LOCK_PREFIX } from '../../protocol/lock-prefix.ts';
-import { indexOf, pageKeysOf } from '../../protocol/page-walk.ts';
+import { pagesOf } from '../../protocol/page-walk.ts';
 import { isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
 
@@ -86,7 +86,7 @@ export function evictionSliceOf(
       return { ...judge(entries.values(), request), next: lastKey };
     }
     if (!isPage) entries.set(key, { key, lsn, expiresAtMs, bytes, pageKeys: [] });
-    if (head !== undefined && (head.named ??= namedPages(head.key, valueOf)).has(key)) {
+    if (head !== undefined && (head.named ??= pagesOf(head.key, valueOf(head.key), valueOf).keys).has(key)) {
       head.pageKeys.push(key);
       head.bytes += bytes;
     }
@@ -122,19 +122,4 @@ function judge(
     if (lsn <= victimsThroughLsn) victims.push({ key, lsn, bytes, pageKeys });
   }
   return { evictableBytes, sparedBytes, shortLivedBytes, samples, victims };
-}
-
-/** A damaged index names no pages, and does not stop the eviction of other keys. */
-function namedPages(headKey: string, valueOf: (key: string) => Value | undefined): ReadonlySet<string> {
-  const named = new Set<string>();
-  const indexKeys = new Set([headKey]);
-  // The loop also visits the keys that it adds.
-  for (const indexKey of indexKeys) {
-    const index = indexOf(valueOf(indexKey) ?? '');
-    for (const pageKey of pageKeysOf(headKey, index)) {
-      named.add(pageKey);
-      if (index!.height > 1) indexKeys.add(pageKey);
-    }
-  }
-  return named;
 }

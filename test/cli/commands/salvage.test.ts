@@ -103,15 +103,12 @@ describe('shiplog salvage', () => {
       await writeSample(directory.path, { operations });
     });
 
-    it('writes the new pages, then the head with a check of each page, and deletes none', async () => {
+    it('writes the new pages, then the head, and deletes none', async () => {
       await salvage('apply', '--yes', '--json');
       expect(JSON.parse(context.said.stdout)).to.include({ keys: 1, applied: 1 });
       expect(live.rows.has(replaced!.key)).to.equal(true);
       expect(after.pages.every(({ key }) => live.rows.has(key))).to.equal(true);
-      expect(live.writes.at(-1)).to.include('/batch').and.to.include('"set":"big"');
-      for (const { key } of after.pages) {
-        expect(live.writes.at(-1)).to.include(`"check":${JSON.stringify(key)}`);
-      }
+      expect(live.writes.at(-1)).to.include('POST /set/big');
     });
 
     it('names a head of which the cluster has lost a page, and writes nothing', async () => {

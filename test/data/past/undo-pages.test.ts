@@ -2,7 +2,12 @@ import { expect } from 'chai';
 import { rangeOfKey } from '../../../lib/protocol/key-range.ts';
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
 import { executeSingle } from '../../support/execute.ts';
-import { type PagedCollection, changeOf, collectionOf } from '../../support/paged-collection.ts';
+import {
+  type PagedCollection,
+  changeOf,
+  collectionOf,
+  withoutPageKeeper,
+} from '../../support/paged-collection.ts';
 import { NO_KEYS, UndoPair, at, del, engineOf, failureOf, put } from './undo-pair.ts';
 
 describe('an undo of a large collection', () => {
@@ -16,7 +21,7 @@ describe('an undo of a large collection', () => {
     options: Parameters<typeof UndoPair.start>[0] = { archive: null },
   ): Promise<UndoPair['now']> {
     cluster = await UndoPair.start(options);
-    await cluster.write(old.head, ...old.pages);
+    await cluster.write(...old.pages, old.head);
     return cluster.now;
   }
 
@@ -63,7 +68,8 @@ describe('an undo of a large collection', () => {
   });
 
   it('finds the pages that follow a head whose own position is the target', async () => {
-    await start();
+    cluster = await UndoPair.start({ archive: null });
+    await withoutPageKeeper(() => cluster.write(old.head, ...old.pages));
     const to = at(cluster.primary.node.reads.read('k')!.position);
     await cluster.write(...changeOf(old, newer));
     await cluster.undo({ to });
@@ -80,21 +86,21 @@ describe('an undo of a large collection', () => {
   });
 
   for (const moment of ['just before', 'in the same group as'] as const) {
-    it(`spares a head that loses a page ${moment} its commit`, async () => {
+    it(`keeps a page whose delete comes ${moment} the commit of its head`, async () => {
       const to = await start();
       await cluster.write(del('k'));
       beforeCommit(() => {
         const deleting = writeAll([del(old.pages[1]!.key)]);
         return moment === 'just before' ? deleting : Promise.resolve();
       });
-      expect((await cluster.undo({ to })).counts).to.deep.equal({ ...NO_KEYS, kept: 1 });
-      expect(cluster.primary.get('k')).to.equal(undefined);
+      expect((await cluster.undo({ to })).counts).to.deep.equal({ ...NO_KEYS, restored: 1 });
+      expectWhole(old);
     });
   }
 
   it('does the other keys, and then names a head whose pages never existed', async () => {
     await start();
-    await cluster.write(newer.head, put('k2', 'text'));
+    await withoutPageKeeper(() => cluster.write(newer.head, put('k2', 'text')));
     const to = cluster.now;
     await cluster.write(del('k'), del('k2'));
     expect((await failureOf(cluster.undo({ to }))).message).to.include(
@@ -102,6 +108,26 @@ describe('an undo of a large collection', () => {
     );
     expect(['k', 'k2'].map((key) => cluster.primary.get(key))).to.deep.equal([undefined, 'text']);
   });
+
+  for (const [what, damage] of Object.entries({
+    'lost a leaf': del(old.pages[1]!.key),
+    'lost an index page': del(old.pages[0]!.key),
+    'an altered leaf': put(old.pages[2]!.key, 'altered'),
+  })) {
+    it(`mends an unchanged head that has ${what}, as its dry run says`, async () => {
+      const to = await start();
+      await withoutPageKeeper(() => cluster.write(damage));
+      const { lsn } = cluster.primary.node.reads.visiblePosition();
+      expect((await cluster.undo({ to, isDryRun: true })).counts).to.deep.equal({ ...NO_KEYS, restored: 1 });
+      expect(cluster.primary.node.reads.visiblePosition().lsn).to.equal(lsn);
+      expect((await cluster.undo({ to, range: rangeOfKey('k') })).counts).to.deep.equal({
+        ...NO_KEYS,
+        restored: 1,
+      });
+      expectWhole(old);
+      expect((await cluster.undo({ to })).counts).to.deep.equal(NO_KEYS);
+    });
+  }
 
   it('leaves pages out of the last changes', async () => {
     const to = await start();

@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { type Client, connect } from '../../../lib/client/index.ts';
 import { PAGE_MARK, isPageKey } from '../../../lib/protocol/pages.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
+import { damageRow } from '../../support/damage-row.ts';
 import { GatewayRig, WRITES } from '../gateway-rig.ts';
 import { itemsOf } from '../wire.ts';
 
@@ -78,12 +79,12 @@ describe('large collections in the gateway', () => {
     expect(await other.clock.stepUntil(members, 1)).to.have.members(NAMES.slice(0, 50));
   });
 
-  for (const [damage, cause] of [
-    ['missing', (key: string) => db.del(key)],
-    ['altered', (key: string) => db.set(key, '{"~shiplog-c7f3e19a/set":[\n"forged"\n]}')],
+  for (const [damage, value] of [
+    ['missing', undefined],
+    ['altered', '{"~shiplog-c7f3e19a/set":[\n"forged"\n]}'],
   ] as const) {
-    it(`reports a page that is ${damage}, and writes nothing on top of it`, async () => {
-      await cause(await leafWith('member7'));
+    it(`reports a page that is ${damage}, and writes nothing on top of it (slow)`, async () => {
+      await damageRow(node, await leafWith('member7'), value);
       const before = await storedRows();
       for (const words of ['smembers k', 'sismember k member7', 'sadd k member7', 'rename k new']) {
         expect(await other.wire.call(...words.split(' '))).to.match(/^-ERR the set 'k' is damaged/);

@@ -1,6 +1,6 @@
 /** Compares the pages that a node stores with those that its heads reach. */
 import { collectionTypeOf } from '../../../../lib/protocol/collection-mark.ts';
-import { findPages, indexOf } from '../../../../lib/protocol/page-walk.ts';
+import { hasIndex, pagesOf } from '../../../../lib/protocol/page-walk.ts';
 import { isPageKey, splitPageKey } from '../../../../lib/protocol/pages.ts';
 
 export interface PageCensus {
@@ -14,25 +14,20 @@ export interface PageCensus {
   readonly orphans: readonly string[];
 }
 
-export async function censusOf(
-  rows: readonly { readonly key: string; readonly value?: string }[],
-): Promise<PageCensus> {
+export function censusOf(rows: readonly { readonly key: string; readonly value?: string }[]): PageCensus {
   const pages = new Map(rows.filter(({ key }) => isPageKey(key)).map(({ key, value }) => [key, value!]));
   const collections = rows.filter(
     ({ key, value }) => !isPageKey(key) && collectionTypeOf(value!) !== undefined,
   );
-  const find = (key: string) =>
-    Promise.resolve(pages.has(key) ? { index: indexOf(pages.get(key)!) } : undefined);
   const unreached = new Set(pages.keys());
   const damagedHeads: string[] = [];
   let pagedCount = 0;
   for (const { key, value } of collections) {
-    const index = indexOf(value!);
-    if (index === undefined) continue;
+    if (!hasIndex(value)) continue;
     pagedCount += 1;
-    const reached = await findPages(key, index, find);
-    if (reached === undefined) damagedHeads.push(key);
-    for (const page of reached ?? []) unreached.delete(page);
+    const { keys, isComplete } = pagesOf(key, value, (page) => pages.get(page));
+    if (!isComplete || !keys.isSubsetOf(pages)) damagedHeads.push(key);
+    for (const page of keys) unreached.delete(page);
   }
   const orphans = [...unreached].filter((key) => !damagedHeads.includes(splitPageKey(key).headKey));
   return { collectionCount: collections.length, pagedCount, pageCount: pages.size, damagedHeads, orphans };

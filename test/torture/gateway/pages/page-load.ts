@@ -148,7 +148,7 @@ function auditPages({ repeat, random, nodeUrls, tally }: Lane): Promise<void> {
     const url = random.pick(nodeUrls);
     const rows = await storedRows(url, prefixOf(random.pick(LEDGER_DATABASES)));
     if (rows === undefined) return;
-    const census = await censusOf(rows);
+    const census = censusOf(rows);
     reportDamage(census, url, tally);
     if (census.pagedCount > 0 && census.damagedHeads.length === 0) tally.count('audits');
   });

@@ -2,9 +2,9 @@
  * Follows the log to learn which heads may have orphans, so that the sweeper can skip all others. A page becomes
  * an orphan only when it is written, or when its head is written or deleted.
  */
-import type { Batch } from '../protocol/operation.ts';
-import { OperationCursor } from '../protocol/operation-codec.ts';
-import { splitPageKey } from '../protocol/pages.ts';
+import type { Batch } from '../../protocol/operation.ts';
+import { OperationCursor } from '../../protocol/operation-codec.ts';
+import { splitPageKey } from '../../protocol/pages.ts';
 
 /** Beyond this many heads with pages, each pass of the sweeper looks at all heads. */
 const HEADS_MAX = 250_000;

@@ -1,0 +1,88 @@
+/** What one request does to rows and to the trees of their pages. It walks each tree once, and only on demand. */
+import type { DataOperation } from '../../protocol/operation.ts';
+import { type NamedPages, compareHeads, hasIndex, pagesOf } from '../../protocol/page-walk.ts';
+import { isPageKey, splitPageKey } from '../../protocol/pages.ts';
+import type { Value } from '../../protocol/value.ts';
+import type { Growth } from '../commit-request.ts';
+
+interface Row {
+  readonly value: Value;
+  readonly expiresAtMs?: number | null | undefined;
+}
+
+export class PagedChange {
+  /** Returns a key's row as it is before the request, even if it has expired. */
+  readonly rowBefore: (key: string) => Row | undefined;
+  readonly #lastWrites: ReadonlyMap<string, DataOperation>;
+  readonly #trees = new Map<string, ReturnType<typeof compareHeads>>();
+  readonly #pagesAfter = new Map<string, NamedPages>();
+
+  constructor(operations: readonly DataOperation[], rowBefore: (key: string) => Row | undefined) {
+    this.#lastWrites = new Map(operations.map((operation) => [operation.key, operation]));
+    this.rowBefore = rowBefore;
+  }
+
+  /** The request is atomic, so only its last write of each key counts. */
+  get lastWrites(): Iterable<DataOperation> {
+    return this.#lastWrites.values();
+  }
+
+  rowAfter(key: string): Row | undefined {
+    const last = this.#lastWrites.get(key);
+    if (last === undefined) return this.rowBefore(key);
+    return last.kind === 'put' ? last : undefined;
+  }
+
+  /** Returns the pages that the request adds to a key's tree, and those that it takes out. */
+  treeOf(headKey: string): ReturnType<typeof compareHeads> {
+    let tree = this.#trees.get(headKey);
+    if (tree === undefined) {
+      const [before, after] = [this.rowBefore(headKey), this.rowAfter(headKey)];
+      const read = (key: string): Value | undefined => (this.rowAfter(key) ?? this.rowBefore(key))?.value;
+      tree = compareHeads(headKey, before?.value, after?.value, read);
+      this.#trees.set(headKey, tree);
+    }
+    return tree;
+  }
+
+  /** Returns all pages that a key names after the request. This reads each of its index pages. */
+  pagesAfter(headKey: string): NamedPages {
+    let pages = this.#pagesAfter.get(headKey);
+    if (pages === undefined) {
+      pages = pagesOf(headKey, this.rowAfter(headKey)?.value, (key) => this.rowAfter(key)?.value);
+      this.#pagesAfter.set(headKey, pages);
+    }
+    return pages;
+  }
+
+  /** A page counts with the write of the head that names or frees it, whenever the page itself comes or goes. */
+  growth(): Growth {
+    const freedKeys: ReadonlySet<string>[] = [];
+    let bytes = 0;
+    let aheadBytes = 0;
+    for (const { key, kind } of this.lastWrites) {
+      const ownBytes = bytesOf(key, this.rowAfter(key)) - bytesOf(key, this.rowBefore(key));
+      if (!isPageKey(key)) {
+        const { added, removed } = this.treeOf(key);
+        bytes += ownBytes;
+        for (const pageKey of added.keys) bytes += bytesOf(pageKey, this.rowAfter(pageKey));
+        freedKeys.push(removed.keys);
+        continue;
+      }
+      const { headKey } = splitPageKey(key);
+      if (kind === 'delete' || this.treeOf(headKey).added.keys.has(key)) continue;
+      if (hasIndex(this.rowBefore(headKey)?.value)) aheadBytes += ownBytes;
+      else bytes += ownBytes;
+    }
+    // Weighing a page means reading it, so this ends as soon as the answer is clear.
+    for (const key of freedKeys.values().flatMap((keys) => keys)) {
+      if (bytes <= 0) break;
+      bytes -= bytesOf(key, this.rowBefore(key));
+    }
+    return { addsData: bytes > 0, aheadBytes };
+  }
+}
+
+function bytesOf(key: string, row: Row | undefined): number {
+  return row === undefined ? 0 : Buffer.byteLength(key) + Buffer.byteLength(row.value);
+}
