@@ -1368,6 +1368,13 @@ components:
         type: { type: string, enum: [footer] }
         count: { type: integer, format: int64, description: The number of rows that were sent. }
         pages: { type: integer, format: int64, description: So many of these rows are pages of large collections. Absent if there are none. }
+        damaged:
+          type: object
+          description: The large collections that lack a page. Absent if there are none.
+          required: [count, keys]
+          properties:
+            count: { type: integer, format: int64 }
+            keys: { type: array, items: { type: string }, description: The keys of the first ones. }
         position: { $ref: '#/components/schemas/Position' }
     ImportLine:
       oneOf:

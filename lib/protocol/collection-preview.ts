@@ -1,4 +1,5 @@
 import { counted } from '../base/counted.ts';
+import { readableBytes } from '../base/readable-units.ts';
 import { collectionTypeOf, headOf } from './collection-mark.ts';
 import { beginsLikeHead, validIndexIn } from './pages.ts';
 
@@ -20,8 +21,23 @@ export function collectionPreview(stored: string): string | undefined {
   return `(${type}) ${lines.join(' ')}`;
 }
 
-/** The third field of an entry counts the members under its page. A head that is cut off tells no number. */
+/** Returns the number of members in a large collection, and their size. Returns undefined for any other text. */
+export function measureHead(
+  stored: string,
+): { readonly members: number; readonly bytes: number } | undefined {
+  const index = beginsLikeHead(stored) ? validIndexIn(stored) : undefined;
+  if (index === undefined) return undefined;
+  const total = { members: 0, bytes: 0 };
+  for (const [_id, _checksum, members = 0, bytes = 0] of index.entries) {
+    total.members += Number(members);
+    total.bytes += Number(bytes);
+  }
+  return total;
+}
+
+/** A head that is cut off tells no size. */
 function describeHead(stored: string): string {
-  const members = validIndexIn(stored)?.entries.reduce((sum, [, , count]) => sum + Number(count), 0);
-  return members ? `a large collection of ${counted(members, 'member')}` : 'a large collection';
+  const size = measureHead(stored);
+  if (size === undefined) return 'a large collection';
+  return `a large collection of ${counted(size.members, 'member')}, ${readableBytes(size.bytes)}`;
 }

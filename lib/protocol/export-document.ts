@@ -12,6 +12,7 @@
  * `{"type":"failed", …}`, or is cut off.
  */
 import { KIB } from '../base/limits.ts';
+import { DamageSearch, type DamagedCollections } from './damage-search.ts';
 import { isPageKey } from './pages.ts';
 import { type RowContent, type RowDocument, documentOf } from './row.ts';
 
@@ -37,6 +38,8 @@ export interface ExportFooter {
   readonly count: number;
   /** So many of these rows are pages of large collections. Absent if there are none. */
   readonly pages?: number;
+  /** The collections that lack a page, and that an import will skip. Absent if there are none. */
+  readonly damaged?: DamagedCollections;
   readonly position: string;
 }
 
@@ -60,11 +63,13 @@ export async function* exportChunks(
   let gathered = exportLine({ type: 'header', format: EXPORT_FORMAT, ...header });
   let count = 0;
   let pages = 0;
+  const search = new DamageSearch();
   try {
     for await (const row of rows) {
       gathered += exportLine(documentOf(row));
       count += 1;
       if (isPageKey(row.key)) pages += 1;
+      search.add(row.key, row.value);
       if (gathered.length < CHUNK_LENGTH) continue;
       yield gathered;
       gathered = '';
@@ -73,9 +78,14 @@ export async function* exportChunks(
     yield gathered;
     throw error;
   }
-  yield (
-    gathered + exportLine({ type: 'footer', count, ...(pages > 0 && { pages }), position: header.position })
-  );
+  const damaged = search.finish();
+  const footer = {
+    count,
+    ...(pages > 0 && { pages }),
+    ...(damaged && { damaged }),
+    position: header.position,
+  };
+  yield gathered + exportLine({ type: 'footer', ...footer });
 }
 
 export function exportLine(line: ExportHeader | ExportFooter | ExportFailure | RowDocument): string {

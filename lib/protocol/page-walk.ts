@@ -41,11 +41,11 @@ export function pagesOf(headKey: string, head: Value | undefined, read: ReadPage
 
 /**
  * Works like `pagesOf` for many heads, whose pages take time to get. Returns the pages by the keys of the heads.
- * @param fetch gets each named page once, a level at a time, and passes those that exist to `take`.
+ * @param load gets each named page once, a level at a time, and passes those that exist to `take`.
  */
 export async function fetchPagesOf(
   heads: ReadonlyMap<string, Value>,
-  fetch: (pageKeys: readonly string[], take: (pageKey: string, value: Value) => void) => Promise<void>,
+  load: (pageKeys: readonly string[], take: (pageKey: string, value: Value) => void) => Promise<void>,
 ): Promise<ReadonlyMap<string, NamedPages>> {
   const asked = new Set<string>();
   const found = new Set<string>();
@@ -64,7 +64,7 @@ export async function fetchPagesOf(
       );
     }
     for (const key of level) asked.add(key);
-    await fetch(level, (key, value) => {
+    await load(level, (key, value) => {
       found.add(key);
       if (hasIndex(value)) indexes.set(key, value);
     });

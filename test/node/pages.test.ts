@@ -60,9 +60,10 @@ describe('pages on a node', () => {
       { prefix: '', delimiter: '-', limit: 9 },
       new AbortController().signal,
     );
-    const { total, folders } = await cluster.clock.until(measuring);
+    const { total, folders, largestKeys } = await cluster.clock.until(measuring);
     expect([total.keys, folders]).to.deep.equal([1, []]);
     expect(total.bytes).to.be.above(HEAD.length + INDEX.length);
+    expect(largestKeys).to.deep.equal([{ key: 'k', bytes: total.bytes }]);
     expect(new KeySelection({ prefixes: ['k'], keys: [] }).has(keyOf('one'))).to.equal(false);
     const { value: removal } = await cluster.clock.until(
       writes.deleteKeys({})[Symbol.asyncIterator]().next(),

@@ -6,7 +6,7 @@ import { collectionOf } from '../support/paged-collection.ts';
 describe('the preview of a collection', () => {
   it('counts the members of a large collection in place of showing its index', () => {
     const { value } = collectionOf('big', ['a', 'b']).head;
-    expect(collectionPreview(value)).to.equal('(set) a large collection of 2 members');
+    expect(collectionPreview(value)).to.equal('(set) a large collection of 2 members, 66 B');
     expect(collectionPreview(value.slice(0, 70))).to.equal('(set) a large collection');
   });
 

@@ -19,8 +19,14 @@ export interface PagedCollection {
 
 export function collectionOf(key: string, members: readonly string[]): PagedCollection {
   const leaves = members.map((member) => `${headOf('set')}[\n${JSON.stringify(member)}\n]}`);
-  const index = formatPageIndex({ height: 1, entries: leaves.map((leaf) => [idOf(leaf), 0, 1]) });
-  const root = formatPageIndex({ height: 2, entries: [[idOf(index), 0, members.length]] });
+  const index = formatPageIndex({
+    height: 1,
+    entries: leaves.map((leaf) => [idOf(leaf), 0, 1, leaf.length]),
+  });
+  const root = formatPageIndex({
+    height: 2,
+    entries: [[idOf(index), 0, members.length, leaves.join('').length]],
+  });
   return {
     head: { kind: 'put', key, value: `${headOf('set')}\n${root}\n}` },
     pages: [index, ...leaves].map((value) => ({ kind: 'put', key: pageKeyOf(key, idOf(value)), value })),

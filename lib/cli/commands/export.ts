@@ -2,6 +2,7 @@ import { dirname } from 'node:path';
 import type { Writable } from 'node:stream';
 import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
+import { describeDamage } from '../../protocol/damage-search.ts';
 import type { ExportFooter } from '../../protocol/export-document.ts';
 import { ExportDownload } from '../../client/admin/export-download.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
@@ -103,13 +104,17 @@ Examples:
       });
       const output = await checkOutput(file, 'export', options);
       await checkLag(context, new ShiplogClient(connection), options);
-      if (output === 'standard-output') return writeResults(results, download.chunks());
+      if (output === 'standard-output') {
+        await writeResults(results, download.chunks());
+        return warnOfDamage(context, download);
+      }
       const partPath = await beginPartFile(context, file);
       const bar = terminal.progress('export', (keys) => counted(keys, 'key'));
       try {
         const {
           count,
           pages = 0,
+          damaged,
           position,
         } = await writeToFile(disk, { file, partPath }, download, () => {
           const { keys, totalKeys } = download.progress;
@@ -119,17 +124,31 @@ Examples:
         const { sizeBytes } = download.progress;
         const keys = count - pages;
         if (json === true) {
-          terminal.json({ file, keys, ...(pages > 0 && { pages }), sizeBytes, position });
+          terminal.json({
+            file,
+            keys,
+            ...(pages > 0 && { pages }),
+            ...(damaged && { damaged }),
+            sizeBytes,
+            position,
+          });
         } else {
           const withPages = pages === 0 ? '' : ` and ${counted(pages, 'page')} of large collections`;
-          terminal.success(
+          terminal[damaged === undefined ? 'success' : 'note'](
             `${file}: ${counted(keys, 'key')}${withPages} at ${position}, ${readableBytes(sizeBytes)}`,
           );
         }
+        warnOfDamage(context, download);
       } finally {
         bar.stop();
       }
     });
+}
+
+/** The export still succeeds, because a script would otherwise discard the backup of all other keys. */
+function warnOfDamage({ terminal }: CommandContext, { footer }: ExportDownload): void {
+  if (footer?.damaged === undefined) return;
+  terminal.warn(`an import will skip damaged collections; ${describeDamage(footer.damaged)}`);
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { printable } from '../../env/observe/printable.ts';
+import { measureHead } from '../../protocol/collection-preview.ts';
 import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import {
@@ -14,7 +15,7 @@ import {
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { readValue } from '../../client/admin/read-value.ts';
-import { describeValue } from '../terminal/describe-value.ts';
+import { describeValue, previewValue } from '../terminal/describe-value.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
 interface GetFlags extends LagFlags {
@@ -75,11 +76,23 @@ write.`,
         throw new ShiplogError('not-found', `there is no key ${JSON.stringify(key)}`);
       }
       const { value, ...about } = found;
-      if (json === true) terminal.json({ key, ...(meta !== true && valueDocumentOf(value)), ...about });
-      else if (meta === true) {
+      const collection = isBinary(value) ? undefined : measureHead(value);
+      if (json === true) {
+        terminal.json({
+          key,
+          ...(meta !== true && valueDocumentOf(value)),
+          ...about,
+          ...(collection && { collection }),
+        });
+        return;
+      }
+      if (meta === true) {
         terminal.write(`position  ${about.position}\nexpires   ${about.expires ?? 'never'}\n`);
-      } else if (terminal.isInteractive) showValue(terminal, value);
-      else terminal.write(value);
+      } else if (!terminal.isInteractive) terminal.write(value);
+      else if (collection === undefined) showValue(terminal, value);
+      if (collection !== undefined) {
+        terminal.note(`${previewValue(value)}. To get its members, use a Redis client.`);
+      }
     });
 }
 

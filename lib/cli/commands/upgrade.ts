@@ -16,8 +16,8 @@ interface FinishOptions {
 }
 
 const WHAT_IT_ENDS =
-  "After finishing, you can't downgrade: a release without the new formats can't follow the cluster, " +
-  'open its data, or restore its later backups.';
+  "After finishing, you can't downgrade: a release without the new formats can't follow the cluster or " +
+  'open its data. Restore later archives only with a new release: 0.30 reports no error, but leaves large collections unreadable.';
 
 export function addUpgradeCommand(program: Command, context: CommandContext): void {
   program

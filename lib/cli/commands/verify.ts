@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { isShiplogError, messageOf } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { type TableComparison, compareTables } from '../../client/admin/table-comparison.ts';
+import { describeDamage } from '../../protocol/damage-search.ts';
 import type { CommandContext } from '../command-context.ts';
 import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl, urlsIn } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
@@ -106,7 +107,9 @@ function conclude({ terminal, exitWith }: CommandContext, { isEqual, digests }: 
         'and look at each with `shiplog verify DIRECTORY` while it is stopped',
     );
   }
-  if (!isEqual || damaged.length > 0) return exitWith('notEqual');
+  const collections = digests.find((digest) => digest.damagedCollections)?.damagedCollections;
+  if (collections !== undefined) terminal.fail(describeDamage(collections));
+  if (!isEqual || damaged.length > 0 || collections !== undefined) return exitWith('notEqual');
   const equal = `equal at ${digests[0]!.position}`;
   const unchecked = digests.filter(({ isSound }) => isSound !== true);
   if (unchecked.length === 0) return terminal.success(equal);

@@ -1,6 +1,7 @@
 /** `shiplog verify DIRECTORY` checks the data of a stopped node. */
 import { DAMAGE_REMEDY } from '../../storage/damage-remedy.ts';
 import { ShiplogError, unreachable } from '../../base/errors.ts';
+import { describeDamage } from '../../protocol/damage-search.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { VoteBook } from '../../cluster/failover/vote-book.ts';
 import { readCurrent, readDataDirectory } from '../../storage/directory/data-directory.ts';
@@ -131,8 +132,12 @@ function describeEnd(end: LogEndState): string {
 function conclude(
   { terminal, exitWith }: CommandContext,
   path: string,
-  { isSound, log, table, findings, findingCount }: DirectoryVerification,
+  { isSound, log, table, findings, findingCount, damagedCollections }: DirectoryVerification,
 ): void {
+  if (damagedCollections !== undefined) {
+    terminal.fail(describeDamage(damagedCollections));
+    if (isSound) return exitWith('notEqual');
+  }
   if (isSound) {
     const olderCount = table?.olderCount ?? 0;
     // No damage was found, but the check may be incomplete. The check compares the SQLite table with the log,
@@ -168,13 +173,13 @@ function describeFinding(finding: Finding): string {
 
 function documentOf(
   path: string,
-  { isSound, log, applied, table, findings, findingCount }: DirectoryVerification,
+  { isSound, log, applied, table, findings, findingCount, damagedCollections }: DirectoryVerification,
 ): unknown {
   const { clusterId, segments, leftOverCount, sizeBytes, frameCount, operationCount, start, end, endState } =
     log;
   return {
     path,
-    isSound,
+    isSound: isSound && damagedCollections === undefined,
     clusterId: clusterId ?? null,
     position: applied === undefined ? null : formatPosition(applied.history.positionOf(applied.lsn)),
     log: {
@@ -190,5 +195,6 @@ function documentOf(
     table: table ?? null,
     findings,
     findingCount,
+    ...(damagedCollections && { damagedCollections }),
   };
 }

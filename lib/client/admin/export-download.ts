@@ -35,6 +35,8 @@ export class ExportDownload {
   #lines = 0;
   #sizeBytes = 0;
   #header: ExportHeader | undefined;
+  /** This is set once the export is complete. */
+  footer: ExportFooter | undefined;
 
   constructor(options: ExportDownloadOptions) {
     this.#options = options;
@@ -71,7 +73,8 @@ export class ExportDownload {
       this.#note(chunk);
       yield chunk;
     }
-    return this.#footer();
+    this.footer = this.#readFooter();
+    return this.footer;
   }
 
   #target(): string {
@@ -111,7 +114,7 @@ export class ExportDownload {
     this.#beginning = Buffer.alloc(0);
   }
 
-  #footer(): ExportFooter {
+  #readFooter(): ExportFooter {
     const isWhole = this.#ending.at(-1) === NEWLINE;
     const last = this.#ending.subarray(this.#ending.lastIndexOf(NEWLINE, -2) + 1, -1);
     const frame = (isWhole ? parse(last) : undefined) as

@@ -61,6 +61,8 @@ export interface DigestDocument {
    * Nodes of version 0.2 omit this field.
    */
   readonly isSound?: boolean | null;
+  /** The number of large collections that lack a page, with the keys of the first ones. Absent if there are none. */
+  readonly damagedCollections?: { readonly count: number; readonly keys: readonly string[] };
 }
 
 /**

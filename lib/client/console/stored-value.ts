@@ -1,3 +1,4 @@
+import { measureHead } from '../../protocol/collection-preview.ts';
 import { bytesOf } from '../calls/bytes.ts';
 
 /** A value is a string if its bytes are UTF-8. */
@@ -7,6 +8,7 @@ export type StoredValue = string | Uint8Array;
 export const SHOWN_LENGTH_MAX = 50_000;
 export const SHOWN_BYTES_MAX = 4_096;
 
+/** The size of a large collection is that of its members, not of its head. */
 export function sizeOf(value: StoredValue): number {
-  return (typeof value === 'string' ? bytesOf(value) : value).length;
+  return typeof value === 'string' ? (measureHead(value)?.bytes ?? bytesOf(value).length) : value.length;
 }

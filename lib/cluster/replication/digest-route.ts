@@ -41,8 +41,9 @@ export async function serveDigest(
   );
   const digest = await engine.table.digestAt(Number(at), deadline.signal).finally(deadline.cancel);
   const isSound = await engine.tableHealth.check().catch(() => null);
-  const { lsn, chain, rowCount, sha256 } = digest;
+  const { lsn, chain, rowCount, sha256, damagedCollections } = digest;
   const position = formatPosition(engine.history.positionOf(lsn));
-  const body = Buffer.from(`${JSON.stringify({ position, lsn, chain, rowCount, sha256, isSound })}\n`);
+  const document = { position, lsn, chain, rowCount, sha256, isSound, damagedCollections };
+  const body = Buffer.from(`${JSON.stringify(document)}\n`);
   return { status: 200, headers: { 'content-type': 'application/json' }, body: bodyOf(body) };
 }

@@ -10,6 +10,8 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { ShiplogError, assert, messageOf } from '../../base/errors.ts';
 import { bytesLacking, freeBytesBeside } from '../../env/disk/free-bytes.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
+import { DamageSearch } from '../../protocol/damage-search.ts';
+import type { TableDigest } from '../table/store.ts';
 import { TableDigester } from '../table/table-digest.ts';
 import { adoptDatabaseFile, verifyDatabaseFile } from './database-file.ts';
 import { readEvictionSlice } from './eviction-scan.ts';
@@ -220,10 +222,11 @@ class SqliteWorker {
     return { lsn, chain };
   }
 
-  #digest({ currentRound, round }: DigestRequest): { readonly rowCount: number; readonly sha256: string } {
+  #digest({ currentRound, round }: DigestRequest): Omit<TableDigest, 'lsn' | 'chain'> {
     const database = this.#databaseOrThrow();
     assert(database.inTransaction, 'a digest is of a pinned state');
     const digester = new TableDigester();
+    const search = new DamageSearch();
     const rows = database
       .prepare<[], [Buffer, Buffer, number, number | null]>(
         'SELECT CAST(key AS BLOB), CAST(value AS BLOB), lsn, expires_at_ms FROM kv ORDER BY key',
@@ -238,9 +241,11 @@ class SqliteWorker {
         );
       }
       digester.add(key, value, { lsn, expiresAtMs });
+      search.add(key, value);
     }
     database.exec('ROLLBACK');
-    return digester.finish();
+    const damagedCollections = search.finish();
+    return { ...digester.finish(), ...(damagedCollections && { damagedCollections }) };
   }
 
   #rowsAfter({ afterLsn, afterRowId }: RowsRequest): RowsPage {

@@ -7,6 +7,7 @@
  * There are two implementations: `SqliteStore`, and an in-memory store for the simulation. Both pass the same
  * tests (test/storage/sqlite).
  */
+import type { DamagedCollections } from '../../protocol/damage-search.ts';
 import type { DigestPoint } from '../../protocol/digest-point.ts';
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
@@ -39,6 +40,7 @@ export interface TableDigest extends LogPoint {
   readonly rowCount: number;
   /** The SHA-256 of all rows, in hex. The rows are hashed in the order of their keys' bytes. */
   readonly sha256: string;
+  readonly damagedCollections?: DamagedCollections;
 }
 
 /** The result of a full scan of the table. */

@@ -29,36 +29,42 @@ const SLICE_ROWS_MAX = 1_024;
 /** SQLite stores a deadline behind its value, so a large value takes longer to pass. */
 const SLICE_BYTES_MAX = 4 * MIB;
 
-/** Takes one slice from the start of `rows`, which must be in key order. */
+/** Takes one slice from the start of `rows`, which must be in key order. A slice does not end within a collection. */
 export function usageSliceOf(
   rows: Iterable<SizedRow>,
   { prefix, delimiter, nowMs }: UsageSliceRequest,
 ): UsageSlice {
   const usages = new Map<string, Usage>();
-  const largestKeys: KeySize[] = [];
+  /** The size of each key, with its pages. */
+  const sizes = new Map<string, number>();
   let direct = NO_USAGE;
+  let lastKey: string | undefined;
   let next: string | undefined;
   let rowsRead = 0;
   let bytesRead = 0;
   for (const [key, bytes, expiresAtMs] of rows) {
+    // A page is no key of its own. Its bytes count with its head, and in the folder of its head.
+    const isPage = isPageKey(key);
+    const ownerKey = isPage ? splitPageKey(key).headKey : key;
+    if ((rowsRead >= SLICE_ROWS_MAX || bytesRead >= SLICE_BYTES_MAX) && !sizes.has(ownerKey)) {
+      next = lastKey;
+      break;
+    }
     if (expiresAtMs === null || expiresAtMs > nowMs) {
-      // A page is no key of its own. Its bytes count in the folder of its head.
-      const isPage = isPageKey(key);
       const keys = isPage ? 0 : 1;
       const permanent = expiresAtMs === null ? 1 : 0;
       const usage = { keys, bytes, permanentKeys: permanent * keys, permanentBytes: permanent * bytes };
-      const folder = foldedKey(isPage ? splitPageKey(key).headKey : key, prefix, delimiter);
+      const folder = foldedKey(ownerKey, prefix, delimiter);
       if (folder === undefined) direct = addUsage(direct, usage);
       else usages.set(folder, addUsage(usages.get(folder) ?? NO_USAGE, usage));
-      if (!isPage) keepLargest(largestKeys, { key, bytes }, LIMITS.usageKeys);
+      if (!isPage || sizes.has(ownerKey)) sizes.set(ownerKey, (sizes.get(ownerKey) ?? 0) + bytes);
     }
     rowsRead += 1;
     bytesRead += bytes;
-    if (rowsRead === SLICE_ROWS_MAX || bytesRead >= SLICE_BYTES_MAX) {
-      next = key;
-      break;
-    }
+    lastKey = key;
   }
+  const largestKeys: KeySize[] = [];
+  for (const [key, bytes] of sizes) keepLargest(largestKeys, { key, bytes }, LIMITS.usageKeys);
   const folders = [...usages].map(([folder, usage]) => ({ prefix: folder, ...usage }));
   return { folders, direct, largestKeys, next };
 }

@@ -13,6 +13,8 @@
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { COLLECTION_MARK } from '../../protocol/collection-mark.ts';
+import { DamageSearch, type DamagedCollections } from '../../protocol/damage-search.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { readAppliedState } from '../sqlite/schema.ts';
 import { openReader } from '../sqlite/sqlite-connection.ts';
@@ -66,6 +68,8 @@ export interface DirectoryVerification {
   /** The first findings, up to a limit. `findingCount` counts all of them. */
   readonly findings: readonly Finding[];
   readonly findingCount: number;
+  /** The log has this damage too, so it is no finding, and does not keep a node from starting. */
+  readonly damagedCollections: DamagedCollections | undefined;
 }
 
 /**
@@ -128,6 +132,8 @@ export async function verifyGeneration(
       table,
       findings: findings.kept,
       findingCount: findings.count,
+      damagedCollections:
+        table && options.comparesValues !== false ? findDamagedCollections(database!) : undefined,
     };
   } finally {
     database?.close();
@@ -305,4 +311,15 @@ async function compareTable(
     findings.add(unreadableDatabase(error, databasePath));
     return undefined;
   }
+}
+
+function findDamagedCollections(database: Database): DamagedCollections | undefined {
+  const search = new DamageSearch();
+  const rows = database.prepare<[number, Buffer], [string, Buffer]>(
+    'SELECT key, CAST(value AS BLOB) FROM kv WHERE substr(CAST(value AS BLOB), 1, ?) = ? ORDER BY key',
+  );
+  for (const [key, value] of rows.raw().iterate(COLLECTION_MARK.length, Buffer.from(COLLECTION_MARK))) {
+    search.add(key, value);
+  }
+  return search.finish();
 }
