@@ -3,8 +3,8 @@
  * because each program that exits with a lease would stall writers.
  */
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
-import type { CallOptions, Written } from './call-types.ts';
-import { type Call, document, set } from './calls/calls.ts';
+import type { CallOptions, ReadValue, Written } from './call-types.ts';
+import { type Call, document, getManyBytes, set } from './calls/calls.ts';
 import { Client, type ConnectOptions } from './client.ts';
 import { OutcomeUnknown } from './errors.ts';
 import { Nodes } from './nodes.ts';
@@ -28,6 +28,14 @@ export class BorrowingClient extends Client {
     options: CallOptions,
   ): Promise<Written> {
     return this.session.run(set(key, value, { ttl }), options);
+  }
+
+  /** Works like `entriesBytes`, but also takes the answer of a node that is not in step. */
+  staleEntries(
+    keys: readonly string[],
+    options: CallOptions,
+  ): Promise<readonly (ReadValue<Uint8Array> | undefined)[]> {
+    return this.session.run({ ...getManyBytes(keys, 'base64'), mayBeStale: true }, options);
   }
 
   poll(poll: LoanPoll): Promise<LoanAnswer> {

@@ -176,7 +176,8 @@ export class Nodes {
   ): Promise<Result> {
     const laneName = request.lane ?? (request.isWrite ? 'write' : 'read');
     const lane = this.#lanes[laneName];
-    const readResponse = this.#isFresh && laneName === 'read' ? this.#unlessStale(read) : read;
+    const needsStep = this.#isFresh && laneName === 'read' && request.mayBeStale !== true;
+    const readResponse = needsStep ? this.#unlessStale(read) : read;
     if (writtenKeys !== undefined && !this.unsettled.isEmpty) {
       const keys = writtenKeys();
       if (this.unsettled.delays(keys)) await this.unsettled.settle(keys, request.ack, deadline);

@@ -28,6 +28,7 @@ import { ScanCursors } from './store/scan-cursors.ts';
 import { CommandClock } from './transactions/command-clock.ts';
 import type { GroupParts } from './transactions/optimistic-run.ts';
 import { TransactionQueue } from './transactions/transaction-queue.ts';
+import { WholeReads } from './transactions/whole-reads.ts';
 
 /** What can change while a gateway runs. */
 export interface GatewaySettings {
@@ -138,7 +139,7 @@ export class Gateway {
 
   /** Answers the commands that are running, and closes all connections. */
   async close(): Promise<void> {
-    const { clock, timeoutMs, cluster, scriptThread, longScriptThread } = this.#parts;
+    const { clock, timeoutMs, cluster, scriptThread, longScriptThread, wholeReads } = this.#parts;
     // A TLS handshake may still add a connection while the others drain.
     while (this.#connections.size > 0) {
       const connections = [...this.#connections];
@@ -152,7 +153,8 @@ export class Gateway {
       for (const timer of timers) timer.cancel();
     }
     this.#closed.abort();
-    await Promise.all([cluster.nearCache?.close(), scriptThread.stop(), longScriptThread.stop()]);
+    const threads = [scriptThread, longScriptThread, wholeReads.thread];
+    await Promise.all([cluster.nearCache?.close(), ...threads.map((thread) => thread.stop())]);
   }
 
   #assemble({
@@ -194,6 +196,11 @@ export class Gateway {
       sizeLimit: new SizeLimit(collectionBytesMax, stats, throttledWarnings(clock, log)),
       scriptThread: new ScriptThread(clock, GATEWAY_LIMITS.script),
       longScriptThread: new ScriptThread(clock, GATEWAY_LIMITS.longScript),
+      wholeReads: new WholeReads(
+        clock,
+        new ScriptThread(clock, GATEWAY_LIMITS.wholeRead),
+        () => budget.totalBytes <= budget.bytesMax / 2,
+      ),
       commandClock: new CommandClock(clock),
     };
     let turnEnd: Promise<void> | undefined;

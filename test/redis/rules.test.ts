@@ -250,4 +250,42 @@ describe("the gateway's rules", () => {
       await rig.clock.stepUntil(closing);
     });
   });
+
+  describe('G10, void runs', () => {
+    for (const script of [
+      "repeat until redis.call('get', 'k3')",
+      "repeat local _, found = pcall(redis.call, 'del', 'k3') until found == 1",
+      "local n = 0 repeat n = n + 1 until redis.call('exists', 'k' .. n) == 1",
+      "local value = redis.call('get', 'k3') while not value do end",
+    ]) {
+      it(`ends a loop that only a missing row keeps going: ${script}`, async () => {
+        await rig.wire.call('set', 'k3', 'v');
+        expect(await rig.wire.call('eval', script, '0')).to.equal('$-1');
+      });
+    }
+
+    it('finds a thousand keys with one read', async () => {
+      const script =
+        "for n = 1, 1000 do redis.call('hget', 'k' .. n, 'tags') redis.call('del', 'k' .. n) end";
+      await rig.wire.call('eval', script, '0');
+      expect(rig.countRequests(/0\/k\d/)).to.equal(1);
+    });
+
+    it('finds a key that is made from the time', async () => {
+      const script = "local now = redis.call('time') return redis.call('incr', 'at' .. now[1] .. now[2])";
+      expect(await rig.wire.call('eval', script, '0')).to.equal(':1');
+      expect(rig.countRequests(/at\d{10}/)).to.equal(2);
+    });
+
+    it('gives any other script a time that is later than its rows', async () => {
+      const now = "local now = redis.call('time') now = now[1] * 1e6 + now[2]";
+      rig.link.holds = /0(\/|%2F)last/;
+      const reply = rig.wire.call('eval', `${now} return now - (redis.call('get', 'last') or 0)`, '0');
+      await rig.link.untilHolding();
+      rig.link.holds = undefined;
+      await rig.connect().call('eval', `${now} redis.call('set', 'last', now)`, '0');
+      await rig.link.deliver();
+      expect(await reply).to.match(/^:\d{1,9}$/);
+    });
+  });
 });

@@ -43,12 +43,7 @@ export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
     ...LISTING_COMMANDS,
     ping: PING,
     echo: { arity: 2, flags: [], keys: NO_KEYS, run: (_view, [text]) => text },
-    time: {
-      arity: 1,
-      flags: [],
-      keys: NO_KEYS,
-      run: ({ nowUs }) => [Math.floor(nowUs / 1_000_000), nowUs % 1_000_000].map(String),
-    },
+    time: { arity: 1, flags: [], keys: NO_KEYS, run: (view) => view.time() },
     unwatch: UNWATCH,
     eval: EVAL,
     eval_ro: EVAL_RO,

@@ -1,6 +1,6 @@
 /**
  * Evaluates transactions with scripts in a thread, one call at a time. A script can catch the error of its step
- * limit, so only the end of its thread is sure to stop it. Commands without a script go on meanwhile.
+ * limit, so only the end of its thread is sure to stop it. Other commands go on meanwhile. Whole reads use such a thread too.
  */
 import { once } from 'node:events';
 import { extname, join } from 'node:path';
@@ -68,7 +68,7 @@ export class ScriptThread {
         if (failure !== undefined) throw failure.error;
         return message.evaluation;
       }
-      // After a failure the script runs to its end on missing rows, which is cheaper than a new thread.
+      // After a failure the script ends as a void run does, which is cheaper than a new thread.
       const answer = await fetch!(message.miss).catch((error: unknown): Fetched => {
         failure = { error };
         return {};

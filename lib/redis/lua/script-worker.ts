@@ -1,9 +1,13 @@
 /** The thread of `ScriptThread`. Any error ends it, because the interpreter may be damaged then. */
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
+import { KIB } from '../../base/limits.ts';
+import { type Reply, type RespVersion, encodeReply, isErrorReply, sizeOfReply } from '../resp/reply.ts';
 import { evaluate } from '../transactions/evaluate.ts';
 import type { Rows } from '../transactions/view.ts';
 import { loadInterpreter } from './interpreter.ts';
 import type { Fetched, Miss, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
+
+const SMALL_REPLY_BYTES_MAX = 16 * KIB;
 
 const port = parentPort!;
 const { isAnswered, stepsMax } = workerData as WorkerData;
@@ -20,10 +24,22 @@ class FetchingMap<Value> extends Map<string, Value> {
 
 void loadInterpreter(stepsMax).then((interpreter) => {
   port.on('message', ({ transactions, rows, waitsForRows }: ScriptRequest) => {
-    send({ evaluation: evaluate(transactions, waitsForRows ? fetching(rows) : rows, interpreter) });
+    const evaluation = evaluate(transactions, waitsForRows ? fetching(rows) : rows, interpreter);
+    const results = evaluation.results.map((replies, index) =>
+      replies?.map((reply) => encodedIfLarge(reply, transactions[index]!.version)),
+    );
+    send({ evaluation: { ...evaluation, results } });
   });
   port.postMessage('ready');
 });
+
+/** The main thread would take long to receive and encode a reply of many items, but not to pass on one string. */
+function encodedIfLarge(reply: Reply, version: RespVersion | undefined): Reply {
+  if (version === undefined || isErrorReply(reply) || sizeOfReply(reply) <= SMALL_REPLY_BYTES_MAX) {
+    return reply;
+  }
+  return { encoded: encodeReply(reply, version) };
+}
 
 function fetching(rows: ScriptRequest['rows']): Rows {
   const items = new FetchingMap(rows.items);

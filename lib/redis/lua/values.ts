@@ -1,5 +1,6 @@
 /** Converts between replies and the values that pass into and out of Lua. */
 import type { ReplyValue } from 'lua-redis-wasm';
+import { assert } from '../../base/errors.ts';
 import type { Bytes, Reply, RespVersion } from '../resp/reply.ts';
 import { formatDouble } from '../resp/format-double.ts';
 
@@ -17,6 +18,7 @@ export function toLua(reply: Reply, version: RespVersion): ReplyValue {
   if ('error' in reply) return { err: bufferOf(reply.error) };
   if ('status' in reply) return { ok: bufferOf(reply.status) };
   if ('isNullArray' in reply) return null;
+  assert(!('encoded' in reply), 'only the replies for a client are encoded');
   if ('double' in reply) return version === 3 ? reply : bufferOf(formatDouble(reply.double));
   if ('set' in reply) return version === 3 ? { set: reply.set.map(convert) } : reply.set.map(convert);
   if ('pairs' in reply) return convert(version === 3 ? reply.pairs : reply.pairs.flat());

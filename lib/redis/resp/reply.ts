@@ -18,7 +18,9 @@ export type Reply =
   | { readonly set: Reply[] }
   /** RESP3 has an array for each of these pairs, and RESP2 one flat array. */
   | { readonly pairs: [Reply, Reply][] }
-  | { readonly isNullArray: true };
+  | { readonly isNullArray: true }
+  /** A thread has already encoded this reply for its client. */
+  | { readonly encoded: Bytes };
 
 export type RespVersion = 2 | 3;
 
@@ -52,6 +54,7 @@ export function encodeReply(reply: Reply, version: RespVersion): Bytes {
   if (typeof reply !== 'object') return `:${reply}\r\n`;
   if (reply === null) return isResp3 ? '_\r\n' : '$-1\r\n';
   if (Array.isArray(reply)) return `*${reply.length}\r\n${encodeAll(reply, version)}`;
+  if ('encoded' in reply) return reply.encoded;
   if ('status' in reply) return `+${oneLine(reply.status)}\r\n`;
   if ('error' in reply) return `-${oneLine(reply.error)}\r\n`;
   if ('isNullArray' in reply) return isResp3 ? '_\r\n' : '*-1\r\n';

@@ -103,9 +103,9 @@ function replyFrom(item: StoredItem | undefined, session: Session, words: Words)
     stats.counts[outcome] += 1;
     return item === undefined ? null : decodeString(item.value);
   }
-  const rows = { items: new Map([[words[1]!, item]]), nowMs: 0, pages: pageCache };
+  const rows = { items: new Map([[words[1]!, item]]), nowMs: 0, pages: pageCache, isMainThread: true };
   const { results, missingPages } = evaluate([{ commands: [words] }], rows);
-  // The queue fetches pages, and deals with those that another writer replaces meanwhile.
+  // The queue runs whole reads, fetches pages, and deals with those that another writer replaces meanwhile.
   if (missingPages.size > 0) return session.execute({ commands: [words] }).then((replies) => replies![0]!);
   stats.counts[outcome] += 1;
   return results[0]![0]!;

@@ -117,7 +117,7 @@ export class Session {
   }
 
   execute(transaction: Transaction): Promise<TransactionResult> {
-    return this.context.queue.execute(transaction, this.caller, this.database);
+    return this.context.queue.execute({ ...transaction, version: this.version }, this.caller, this.database);
   }
 
   list(request: ListingRequest): Promise<Listing> {

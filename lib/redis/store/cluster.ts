@@ -6,7 +6,6 @@ import {
   type BatchOperation,
   type BatchWritten,
   type CallOptions,
-  type Client,
   type Written,
   PositionLost,
   isShiplogError,
@@ -55,7 +54,7 @@ export class Cluster {
   }
 
   /** Retries after `PositionLost`, which a restore causes, because a Redis client could do nothing about it. */
-  async read<Result>(call: (client: Client) => Promise<Result>): Promise<Result> {
+  async read<Result>(call: (client: BorrowingClient) => Promise<Result>): Promise<Result> {
     for (let repeats = 0; ; repeats += 1) {
       try {
         return await this.reads.run(() => call(this.#client));

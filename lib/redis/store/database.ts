@@ -31,6 +31,7 @@ interface Parts {
   readonly size: number;
   readonly mayShrink: boolean;
   readonly needsValues: boolean;
+  readonly mayBeStale?: boolean;
 }
 
 /** This many leaves have about 4 MiB. */
@@ -99,12 +100,12 @@ export class Database {
   /** Reads pages of a key, and passes on those that exist and match their ids. */
   readPages(
     key: Bytes,
-    ids: readonly string[],
+    { ids, mayBeStale }: { readonly ids: readonly string[]; readonly mayBeStale: boolean },
     options: CallOptions,
     take: (id: string, value: Bytes) => void,
   ): Promise<void> {
     const storedKeys = ids.map((id) => this.layout.pageKey(key, id));
-    const parts = { size: PART_PAGES, mayShrink: true, needsValues: true };
+    const parts = { size: PART_PAGES, mayShrink: true, needsValues: true, mayBeStale };
     return this.#readInParts(storedKeys, parts, options, (start, entries) => {
       for (const [index, entry] of entries.entries()) {
         const value = entry && latin1Of(entry.value!);
@@ -147,15 +148,15 @@ export class Database {
 
   async #readInParts(
     storedKeys: readonly string[],
-    { size, mayShrink, needsValues }: Parts,
+    parts: Parts,
     options: CallOptions,
     take: (start: number, entries: readonly (Entry | undefined)[]) => void,
   ): Promise<void> {
-    let partSize = size;
+    let partSize = parts.size;
     for (let start = 0; start < storedKeys.length;) {
       const part = storedKeys.slice(start, start + partSize);
-      const entries = await this.#entries(part, needsValues, options).catch((error: unknown) =>
-        mayShrink && part.length > 1 && isTooLarge(error) ? undefined : rethrowForSplit(error),
+      const entries = await this.#entries(part, parts, options).catch((error: unknown) =>
+        parts.mayShrink && part.length > 1 && isTooLarge(error) ? undefined : rethrowForSplit(error),
       );
       if (entries === undefined) {
         partSize = Math.ceil(part.length / 2);
@@ -168,12 +169,14 @@ export class Database {
 
   #entries(
     storedKeys: readonly string[],
-    needsValues: boolean,
+    { needsValues, mayBeStale = false }: Parts,
     options: CallOptions,
   ): Promise<readonly (Entry | undefined)[]> {
     return this.cluster.read(async (client) => {
       if (!needsValues) return client.versions(storedKeys, options);
-      if (storedKeys.length > 1) return client.entriesBytes(storedKeys, options);
+      if (storedKeys.length > 1) {
+        return client[mayBeStale ? 'staleEntries' : 'entriesBytes'](storedKeys, options);
+      }
       // Without a timeout of its own, the read shares its request with those of other transactions.
       return [await client.entryBytes(storedKeys[0]!, { signal: options.signal })];
     });

@@ -1,7 +1,7 @@
 /** Works out what transactions reply and write. This module is pure, so it can run in any thread, and again. */
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/command-parser.ts';
-import { type Bytes, type Reply, ReplyError, sizeOfReply } from '../resp/reply.ts';
+import { type Bytes, type Reply, ReplyError, type RespVersion, sizeOfReply } from '../resp/reply.ts';
 import { runCommand } from '../commands/data-commands.ts';
 import { type Interpreter, type Rows, View } from './view.ts';
 
@@ -13,6 +13,8 @@ export interface Transaction {
   readonly isDivisible?: boolean | undefined;
   /** The queue draws this number, from which the scripts get their seeds. */
   readonly seed?: number;
+  /** The protocol of the client, in which a thread encodes large replies. */
+  readonly version?: RespVersion | undefined;
 }
 
 /** One reply for each command, or undefined if a watched key has changed. */
@@ -23,6 +25,10 @@ export interface Evaluation extends Pick<
   'reads' | 'writes' | 'removals' | 'needsValues' | 'missingListings' | 'missingPages' | 'warnings' | 'counts'
 > {
   readonly results: readonly TransactionResult[];
+  /** True if a row, a value or a listing was missing. */
+  readonly hasGuessed: boolean;
+  readonly hasWholeRead: boolean;
+  readonly usesTime: boolean;
 }
 
 /** Says that nothing was written, and that a part of the same work may succeed. */
@@ -52,5 +58,19 @@ export function evaluate(
   });
   view.encodeCollections();
   const { reads, writes, removals, needsValues, missingListings, missingPages, warnings, counts } = view;
-  return { results, reads, writes, removals, needsValues, missingListings, missingPages, warnings, counts };
+  const { guesses, hasWholeRead, usesTime } = view;
+  return {
+    results,
+    reads,
+    writes,
+    removals,
+    needsValues,
+    missingListings,
+    missingPages,
+    warnings,
+    counts,
+    hasGuessed: guesses.size > 0,
+    hasWholeRead,
+    usesTime,
+  };
 }

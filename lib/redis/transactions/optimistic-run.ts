@@ -2,6 +2,7 @@
  * Runs jobs that have to read: it reads their keys, evaluates their commands, and writes on the condition that the
  * keys are unchanged. If one has changed, it starts over. ../README.md explains the steps.
  */
+import { assert } from '../../base/errors.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import type { Environment } from '../../env/environment.ts';
 import { sleep } from '../../env/time/clock.ts';
@@ -20,12 +21,14 @@ import { PageReplaced } from './read-pages.ts';
 import { ReadSet, type ReadSources } from './read-set.ts';
 import { Turns } from './turns.ts';
 import type { Rows } from './view.ts';
+import type { WholeReads } from './whole-reads.ts';
 
 export interface GroupParts extends Pick<Environment, 'clock' | 'random'>, ReadSources {
   readonly cluster: Cluster;
   readonly scriptThread: ScriptThread;
   /** Scripts that read much, or wait for their rows, have a thread of their own, so that they hold up no others. */
   readonly longScriptThread: ScriptThread;
+  readonly wholeReads: WholeReads;
   readonly commandClock: CommandClock;
   readonly sizeLimit: SizeLimit;
   readonly leafBytes: number;
@@ -45,6 +48,9 @@ export class OptimisticRun {
   readonly #database: Database;
   readonly #readSet: ReadSet;
   readonly #turns: Turns;
+  /** The time of the first evaluation since the last conflict. */
+  #firstUs: number | undefined;
+  #isWholeRead = false;
 
   /** All jobs have to use one database. */
   constructor(jobs: readonly Job[], parts: GroupParts, options: CallOptions) {
@@ -57,30 +63,35 @@ export class OptimisticRun {
   }
 
   /** Gives each job its result. @throws SplitAndRetry; the errors of Shiplog's client. */
-  async run(attemptsMax: number): Promise<void> {
-    const { clock, random } = this.#parts;
-    try {
-      for (let conflictCount = 0; this.#jobs.some(isAwaited);) {
-        const startMs = clock.monotonicMs();
-        const rows = await this.#read();
-        const outcome = await this.#attempt(rows).catch(conflictOf);
-        if (outcome === 'done') return;
-        if (outcome === 'void') continue;
-        conflictCount += 1;
-        if (conflictCount === attemptsMax) {
-          throw new SplitAndRetry(
-            `TRYAGAIN nothing was written: the keys changed during each of ${attemptsMax} attempts`,
-          );
-        }
-        const attemptMs = clock.monotonicMs() - startMs;
-        const hasLostMuch = conflictCount >= CONFLICTS_BEFORE_TURN || attemptMs >= COSTLY_ATTEMPT_MS;
-        if (hasLostMuch && this.#jobs[0]!.mayWrite) {
-          await this.#turns.take(headsAmong(rows.items.keys(), rows), attemptMs, this.#options);
-        }
-        await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
+  run(attemptsMax: number): Promise<void> {
+    return this.#attemptUpTo(attemptsMax).finally(() => this.#turns.release());
+  }
+
+  async #attemptUpTo(attemptsMax: number): Promise<void> {
+    const { clock, random, wholeReads } = this.#parts;
+    for (let conflictCount = 0; this.#jobs.some(isAwaited);) {
+      const startMs = clock.monotonicMs();
+      const rows = await this.#read();
+      const outcome = await this.#attempt(rows).catch(conflictOf);
+      if (outcome === 'done') return;
+      if (outcome === 'void') continue;
+      if (outcome === 'whole-read') {
+        this.#isWholeRead = true;
+        return wholeReads.run(this.#jobs, this.#options.signal!, () => this.#attemptUpTo(attemptsMax));
       }
-    } finally {
-      this.#turns.release();
+      this.#firstUs = undefined;
+      conflictCount += 1;
+      if (conflictCount === attemptsMax) {
+        throw new SplitAndRetry(
+          `TRYAGAIN nothing was written: the keys changed during each of ${attemptsMax} attempts`,
+        );
+      }
+      const attemptMs = clock.monotonicMs() - startMs;
+      const hasLostMuch = conflictCount >= CONFLICTS_BEFORE_TURN || attemptMs >= COSTLY_ATTEMPT_MS;
+      if (hasLostMuch && this.#jobs[0]!.mayWrite) {
+        await this.#turns.take(headsAmong(rows.items.keys(), rows), attemptMs, this.#options);
+      }
+      await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
     }
   }
 
@@ -93,41 +104,42 @@ export class OptimisticRun {
   }
 
   /** @throws PreconditionFailed or PageReplaced after a conflict. */
-  async #attempt(rows: FetchedRows): Promise<'done' | 'void'> {
+  async #attempt(rows: FetchedRows): Promise<'done' | 'void' | 'whole-read'> {
+    const readSet = this.#readSet;
+    const commandCount = this.#jobs.reduce((count, job) => count + job.transaction.commands.length, 0);
+    let nowUs = this.#parts.commandClock.reserve(rows.nowMs, commandCount);
+    const firstUs = (this.#firstUs ??= nowUs);
     for (;;) {
       const jobs = this.#jobs.filter(isAwaited);
-      const evaluation = await this.#evaluate(jobs, rows);
-      if (evaluation === undefined || this.#readSet.growFor(evaluation)) return 'void';
-      if (evaluation.missingPages.size > 0) await this.#readSet.fetchPages(rows, evaluation);
+      const evaluation = await this.#evaluate(jobs, { ...rows, nowUs });
+      // A time after the read is best, because no row is newer. But a key that is made from it would never be found.
+      if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
+      else if (readSet.growFor(evaluation)) return 'void';
+      else if (evaluation.hasWholeRead) return 'whole-read';
+      else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
       else if (await this.#commit(jobs, rows, evaluation)) return 'done';
     }
   }
 
-  /** Returns undefined if a script has exceeded a limit, perhaps only because the rows had no values. */
-  async #evaluate(jobs: readonly Job[], readRows: Rows): Promise<Evaluation | undefined> {
-    const { commandClock, scriptThread, longScriptThread } = this.#parts;
+  #evaluate(jobs: readonly Job[], readRows: Rows): Evaluation | Promise<Evaluation> {
+    const { scriptThread, longScriptThread, wholeReads } = this.#parts;
     const readSet = this.#readSet;
     const transactions = jobs.map((job) => job.transaction);
-    const commandCount = transactions.reduce((count, { commands }) => count + commands.length, 0);
-    const nowUs = commandClock.reserve(readRows.nowMs, commandCount);
-    if (!jobs.some((job) => job.hasScript)) {
-      return evaluate(transactions, { ...readRows, nowUs, pages: readSet.pages });
-    }
-    const rows = { ...readRows, nowUs, pages: readSet.pages.byId };
+    const rows = { ...readRows, pages: readSet.pages.byId };
     const { signal } = this.#options;
-    try {
-      if (!readSet.isForLongScript) return await scriptThread.evaluate(transactions, rows, { signal });
-      return await longScriptThread.evaluate(transactions, rows, { signal, fetch: readSet.fetcher(rows) });
-    } catch (error) {
-      if (error instanceof SplitAndRetry && rows.items.size > 0 && readSet.addValues()) return undefined;
-      throw error;
+    if (this.#isWholeRead) return wholeReads.thread.evaluate(transactions, rows, { signal });
+    if (!jobs.some((job) => job.hasScript)) {
+      return evaluate(transactions, { ...readRows, pages: readSet.pages, isMainThread: true });
     }
+    if (!readSet.isForLongScript) return scriptThread.evaluate(transactions, rows, { signal });
+    return longScriptThread.evaluate(transactions, rows, { signal, fetch: readSet.fetcher(rows) });
   }
 
   /** Returns false if a job was abandoned before its writes left. The others then have to be evaluated again. */
   async #commit(jobs: readonly Job[], rows: FetchedRows, evaluation: Evaluation): Promise<boolean> {
     const { cluster, sizeLimit } = this.#parts;
     const { reads, writes } = evaluation;
+    assert(!evaluation.hasGuessed, 'a void evaluation is never committed');
     if (!jobs.every(isAwaited)) return false;
     if (writes.size > 0 || (!rows.isSnapshot && reads.size > 0)) {
       sizeLimit.check(rows, evaluation);

@@ -38,17 +38,20 @@ export class ReadPages {
    * @throws PageReplaced; SplitAndRetry if the pages are too many, or the collection is damaged.
    */
   async load(key: Bytes, head: StoredItem, ids: readonly string[]): Promise<void> {
-    const lacking = ids.filter((id) => this.get(id) === undefined);
-    await this.#database.readPages(key, lacking, this.#options, (id, value) => {
-      this.#cache.add(id, value);
-      this.#keep(id, value);
-      checkPageBytes(this.bytes);
-    });
-    if (lacking.every((id) => this.byId.has(id))) return;
-    // If the head is still the same, it has named the page all along.
-    const request = { keys: [key], needsValues: false, keysMax: LIMITS.readKeysMax };
-    const { items } = await this.#database.read(request, this.#options);
-    if (items.get(key)?.position !== head.position) throw new PageReplaced();
+    // A page can't be stale, so any node may send it. Only a node in step can tell that one is missing.
+    for (const mayBeStale of [true, false]) {
+      const lacking = ids.filter((id) => this.get(id) === undefined);
+      await this.#database.readPages(key, { ids: lacking, mayBeStale }, this.#options, (id, value) => {
+        this.#cache.add(id, value);
+        this.#keep(id, value);
+        checkPageBytes(this.bytes);
+      });
+      if (lacking.every((id) => this.byId.has(id))) return;
+      // If the head is still the same, it has named the page all along.
+      const request = { keys: [key], needsValues: false, keysMax: LIMITS.readKeysMax };
+      const { items } = await this.#database.read(request, this.#options);
+      if (items.get(key)?.position !== head.position) throw new PageReplaced();
+    }
     throw new SplitAndRetry(damageMessage(key, typeOf(head.value)));
   }
 

@@ -77,16 +77,23 @@ export class ReadSet {
     const { transaction, hasScript } = this.#jobs[0]!;
     for (const [name, request] of this.#missingListings) await this.#list(name, request);
     this.#pageMissCount = 0;
+    this.#hasFetched = false;
     const allowsParts = this.#jobs.length === 1 && transaction.isDivisible !== true;
     const keysMax = allowsParts ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
     const removedKeysMax = allowsParts && hasScript ? GATEWAY_LIMITS.removedKeysMax : keysMax;
     // The other keys come last, so that they have the least time to change.
     const removed =
       this.#removedKeys.size > 0 && (await this.#read(this.#removedKeys, false, removedKeysMax));
-    const rows = { ...(await this.#read(this.#keys, this.#needsValues, keysMax)), listings: this.#listings };
+    const kept = await this.#read(this.#keys, this.#needsValues, keysMax);
+    const rows = { ...kept, listings: this.#listings, lacksValues: !this.#needsValues };
     if (removed === false) return rows;
     const items = new Map([...removed.items, ...rows.items]);
     return { ...rows, items, nowMs: Math.min(removed.nowMs, rows.nowMs), isSnapshot: false };
+  }
+
+  /** Returns true if the latest evaluation has needed more than the rows and listings that were read. */
+  fallsShortOf({ hasGuessed }: Evaluation): boolean {
+    return hasGuessed || this.#hasFetched;
   }
 
   /** Adds the rows and listings that an evaluation has asked for. Returns true if it has missed one, and so is void. */
@@ -99,9 +106,9 @@ export class ReadSet {
     for (const key of unread) (hasManyRemovals && removed.has(key) ? this.#removedKeys : this.#keys).add(key);
     const hasGrown = this.#keys.size + this.#removedKeys.size > keyCount;
     const hasMissed = hasGrown || missingListings.size > 0 || this.#hasFetched;
-    const lacksValues = needsValues && this.addValues();
+    const lacksValues = needsValues && !this.#needsValues;
+    this.#needsValues ||= needsValues;
     this.#missingListings = missingListings;
-    this.#hasFetched = false;
     if (hasMissed) this.#growthCount += 1;
     return hasMissed || lacksValues;
   }
@@ -113,16 +120,10 @@ export class ReadSet {
     this.#hold(this.#rowBytes);
   }
 
-  /** Makes the next read fetch the values. Returns true if the last one has not. */
-  addValues(): boolean {
-    const hasLacked = !this.#needsValues;
-    this.#needsValues = true;
-    return hasLacked;
-  }
-
   /** Returns the function through which one evaluation gets the rows and listings that it misses. */
   fetcher(rows: Rows): Fetch {
     const fetched = new Map<Bytes, StoredItem | undefined>();
+    this.#hasFetched = false;
     let guessedCount = 0;
     let bytes = 0;
     return async (miss) => {

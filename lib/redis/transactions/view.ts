@@ -60,6 +60,8 @@ export interface Rows {
   readonly items: ReadonlyMap<Bytes, StoredItem | undefined>;
   /** The cluster's time. It is before the deadline of each item. */
   readonly nowMs: number;
+  /** True if the items were read without their values, which then look empty. */
+  readonly lacksValues?: boolean;
   /** The time that TIME tells the first command. By default, this is `nowMs`. */
   readonly nowUs?: number;
   /** The listings by their names in `View.missingListings`. They are no part of a transaction's conditions. */
@@ -68,6 +70,8 @@ export interface Rows {
   readonly pages?: { get(id: string): Bytes | undefined };
   /** Adds these pages of a key to `pages` before it returns, if it can. Only a script's thread can wait like that. */
   readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
+  /** True in the thread that serves the connections. A whole read gets no pages there. */
+  readonly isMainThread?: boolean;
   /** Commands that write collections need this. */
   readonly paging?: Paging;
 }
@@ -87,6 +91,9 @@ export const SEED_COUNT = 2 ** 31;
 /** This odd step keeps the seeds of a transaction's scripts far apart. */
 const SEED_STEP = 0x4f1bbcdd;
 
+/** A command that asks for more pages than this at once is a whole read. So many leaves have up to 1 MiB. */
+const SMALL_READ_PAGES_MAX = 64;
+
 export function mayHavePages(key: Bytes, paging: Paging | undefined): boolean {
   return paging?.isAllowed === true && new KeyLayout(paging.prefix).hasRoomForPages(key);
 }
@@ -99,6 +106,8 @@ export class View {
   readonly missingListings = new Map<string, ListingRequest>();
   /** The ids of the pages that were not at hand, by the keys of their heads. */
   readonly missingPages = new Map<Bytes, Set<string>>();
+  /** The keys and listings for which the view had no real answer. */
+  readonly guesses = new Set<string>();
   /** The keys that a command has deleted, or would have deleted if they existed. */
   readonly removals = new Set<Bytes>();
   /** What the gateway should log, such as a script's call of a command that it lacks. */
@@ -109,6 +118,11 @@ export class View {
   nowUs: number;
   /** True if a command has looked at a stored value. */
   needsValues = false;
+  /** True if a command has asked for the time. */
+  usesTime = false;
+  /** True if a whole read was refused its pages. */
+  hasWholeRead = false;
+  pageMissCount = 0;
   seed = 0;
   /** Each collection is decoded once, however many commands use it. */
   readonly #collections = new Map<Bytes, MemberMap>();
@@ -122,6 +136,17 @@ export class View {
     this.nowMs = rows.nowMs;
     this.nowUs = rows.nowUs ?? 1_000 * rows.nowMs;
     this.#interpreter = interpreter;
+  }
+
+  /** True once something was missing, so that neither the replies nor the writes count. */
+  get isVoid(): boolean {
+    return this.guesses.size > 0 || this.pageMissCount > 0;
+  }
+
+  /** Returns the reply of TIME. */
+  time(): Reply {
+    this.usesTime = true;
+    return [Math.floor(this.nowUs / 1_000_000), this.nowUs % 1_000_000].map(String);
   }
 
   typeOf(key: Bytes): CollectionType | 'string' | 'none' {
@@ -222,6 +247,7 @@ export class View {
     // A script does not wait for this row, because one that deletes thousands of keys would wait for each.
     if (!this.writes.has(key) && !this.#rows.items.has(key)) {
       if (!this.reads.has(key)) this.reads.set(key, 'existence');
+      this.guesses.add(key);
       return false;
     }
     if (!this.has(key)) return false;
@@ -241,9 +267,13 @@ export class View {
   list(request: ListingRequest): Listing {
     const name = JSON.stringify(request);
     const listing = this.#rows.listings?.get(name);
-    if (listing === undefined) this.missingListings.set(name, request);
-    else if ('error' in listing) throw new ReplyError(listing.error);
-    return listing ?? { cursor: '0', keys: [] };
+    if (listing === undefined) {
+      this.missingListings.set(name, request);
+      this.guesses.add(name);
+      return { cursor: '0', keys: [] };
+    }
+    if ('error' in listing) throw new ReplyError(listing.error);
+    return listing;
   }
 
   /** Only a view in the thread for scripts has an interpreter. */
@@ -265,6 +295,7 @@ export class View {
     if (this.#showsStoredValue(key)) {
       this.reads.set(key, 'row');
       this.needsValues = true;
+      if (this.#rows.lacksValues === true) this.guesses.add(key);
     }
     return this.#peek(key);
   }
@@ -274,13 +305,15 @@ export class View {
   }
 
   #pagesOf(key: Bytes, ids: readonly string[]): Bytes[] | undefined {
-    const { pages, awaitPages } = this.#rows;
+    const { pages, awaitPages, isMainThread = false } = this.#rows;
+    this.hasWholeRead ||= isMainThread && ids.length > SMALL_READ_PAGES_MAX;
     awaitPages?.(key, ids);
-    const values = ids.map((id) => pages?.get(id));
+    const values = ids.map((id) => (this.hasWholeRead ? undefined : pages?.get(id)));
     if (values.every((value) => value !== undefined)) return values;
     const missingIds = this.missingPages.get(key) ?? new Set();
     ids.filter((_, index) => values[index] === undefined).forEach((id) => missingIds.add(id));
     this.missingPages.set(key, missingIds);
+    this.pageMissCount += 1;
     return undefined;
   }
 
@@ -300,7 +333,10 @@ export class View {
   }
 
   #peek(key: Bytes): Item | undefined {
-    return this.writes.has(key) ? this.writes.get(key) : this.#rows.items.get(key);
+    if (this.writes.has(key)) return this.writes.get(key);
+    const item = this.#rows.items.get(key);
+    if (item === undefined && !this.#rows.items.has(key)) this.guesses.add(key);
+    return item;
   }
 
   #showsStoredValue(key: Bytes): boolean {

@@ -93,6 +93,53 @@ describe('large collections in the gateway', () => {
     });
   }
 
+  it('takes pages from a node that is not in step, but does not believe that one is missing', async () => {
+    const rows = await storedRows();
+    const answerAs = (isLacking: boolean, request: string) => {
+      const { keys } = JSON.parse(request.slice(request.indexOf('{'))) as { keys: string[] };
+      const values = keys.map((key) => ({ value: isLacking ? null : rows.get(key), position: db.position }));
+      return { status: 200, headers: { 'shiplog-step': 'behind' }, body: JSON.stringify({ values }) };
+    };
+    let count = 0;
+    // The first answer lacks its pages, the second is the node's own, and all others come from behind.
+    other.link.answers = (request) =>
+      /^POST \/mget.*-page-/.test(request) && ++count !== 2 ? answerAs(count === 1, request) : undefined;
+    expect(await membersOf('k')).to.have.members(NAMES);
+    expect(count).to.be.above(2);
+  });
+
+  for (const [script, count] of [
+    ["while redis.call('scard', KEYS[1]) > 90 do redis.call('spop', KEYS[1]) end", 90],
+    ["while redis.call('scard', KEYS[1]) > 90 do pcall(redis.pcall, 'spop', KEYS[1]) end", 90],
+    ["local n = 0 repeat n = n + 1 until redis.call('sadd', KEYS[1], 'member' .. n) == 1", 101],
+  ] as const) {
+    it(`shows no empty page to: ${script}`, async () => {
+      expect(await other.wire.call('eval', script, '1', 'k')).to.equal('$-1');
+      expect(await other.wire.call('scard', 'k')).to.equal(`:${count}`);
+    });
+  }
+
+  it('runs whole reads one at a time, beside other commands, and in the protocol of each client (slow)', async () => {
+    const many = Array.from({ length: 600 }, (_, index) => `member${index}`.padEnd(40, '.'));
+    await rig.wire.call('sadd', 'many', ...many);
+    const modern = other.connect();
+    await modern.call('hello', '3');
+    const pattern = /^POST \/mget([^,]*,){200}/;
+    other.link.holds = pattern;
+    const first = membersOf('many');
+    await other.link.untilHolding();
+    const second = modern.call('smembers', 'many');
+    expect(await other.connect().call('sismember', 'k', 'member7')).to.equal(':1');
+    await other.link.deliver();
+    expect(await first).to.have.members(many);
+    expect(await second).to.match(/^~600 /);
+    const readCount = other.countRequests(pattern);
+    await using cold = await GatewayRig.start(node, { leafBytes: LEAF_BYTES, prefix: rig.prefix });
+    expect(await cold.wire.call('rename', 'many', 'moved')).to.equal('+OK');
+    expect(readCount, 'the second reader finds the pages of the first').to.equal(cold.countRequests(pattern));
+    expect(await membersOf('moved')).to.have.members(many);
+  });
+
   it('gives a renamed or copied collection pages of its own', async () => {
     await rig.wire.pipeline([
       ['sadd', 'k', 'last'],

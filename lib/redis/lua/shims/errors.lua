@@ -6,6 +6,8 @@ local callHost = inputs.callHost
 local type = type
 local rawPcall, rawXpcall, rawTonumber = pcall, xpcall, tonumber
 local SHIM_FRAMES_MAX = 16
+-- interpreter.ts ends a run with this status.
+local END_OF_RUN = 'the run is void'
 
 local function currentLine()
   for level = 2, SHIM_FRAMES_MAX do
@@ -29,10 +31,10 @@ local function checkNumber(value, index, name)
   return rawTonumber(value) or badArgument(index, name, 'number expected, got ' .. type(value))
 end
 
--- Valkey has neither limit, so a script that caught such an error would compute another result.
+-- Valkey has none of these errors, so a script that caught such an error would compute another result.
 local function raiseIfLimit(problem)
   if type(problem) ~= 'string' then return end
-  if problem == 'not enough memory' or problem:find('Script killed by fuel limit', 1, true) then
+  if problem == END_OF_RUN or problem == 'not enough memory' or problem:find('Script killed by fuel limit', 1, true) then
     error(problem, 0)
   end
 end
@@ -68,6 +70,7 @@ local function raiseUnknownGlobal(_, name)
 end
 
 return {
+  END_OF_RUN = END_OF_RUN,
   currentLine = currentLine,
   withScriptLine = withScriptLine,
   badArgument = badArgument,

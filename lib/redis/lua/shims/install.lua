@@ -22,7 +22,7 @@ local integers = loadShim('integers.lua', {callHost = callHost})
 local structs = loadShim('struct.lua', {errors = errors, integers = integers})
 local messagePack = loadShim('message-pack.lua', {})
 local random = loadShim('random.lua', {errors = errors, integers = integers})
-local serverApi = loadShim('server-api.lua', {runCommand = runCommand, callHost = callHost, integers = integers})
+local serverApi = loadShim('server-api.lua', {runCommand = runCommand, callHost = callHost, errors = errors, integers = integers})
 local runScript = loadShim('run-script.lua', {
   errors = errors,
   integers = integers,

@@ -2,7 +2,7 @@
 
 local inputs = ...
 local runCommand, callHost = inputs.runCommand, inputs.callHost
-local toSigned = inputs.integers.toSigned
+local toSigned, END_OF_RUN = inputs.integers.toSigned, inputs.errors.END_OF_RUN
 
 local type, select, unpack, rawTonumber, format = type, select, unpack, tonumber, string.format
 local sha1hex, setresp = redis.sha1hex, redis.setresp
@@ -40,6 +40,7 @@ local function tryCommand(...)
     end
   end
   local reply = runCommand(unpack(words))
+  if type(reply) == 'table' and reply.ok == END_OF_RUN then error(END_OF_RUN, 0) end
   if respVersion == 3 then return withNilForNull(reply) end
   return reply
 end

@@ -1,0 +1,52 @@
+/**
+ * Runs the groups that read many pages at once, as HGETALL and RENAME do. They run one at a time, so that only one
+ * collection is decoded in memory, and they have a thread of their own, so that other commands go on meanwhile.
+ */
+import { unlessAborted } from '../../base/async/unless-aborted.ts';
+import { type Clock, sleep } from '../../env/time/clock.ts';
+import type { ScriptThread } from '../lua/script-thread.ts';
+import { type Job, isAwaited } from './job.ts';
+
+/** A group waits this long for clients to take their replies. After that, the memory budget may have to close one. */
+const PATIENCE_MS = 5_000;
+const POLL_MS = 10;
+
+export class WholeReads {
+  readonly thread: ScriptThread;
+  readonly #clock: Clock;
+  readonly #hasRoom: () => boolean;
+  readonly #queued = new Set<readonly Job[]>();
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(clock: Clock, thread: ScriptThread, hasRoom: () => boolean) {
+    this.#clock = clock;
+    this.thread = thread;
+    this.#hasRoom = hasRoom;
+  }
+
+  /** Starts the work after that of earlier groups, or as soon as the signal aborts. */
+  async run(jobs: readonly Job[], signal: AbortSignal, work: () => Promise<void>): Promise<void> {
+    const earlier = this.#last;
+    const ended = Promise.withResolvers<void>();
+    this.#last = earlier.then(() => ended.promise);
+    this.#queued.add(jobs);
+    try {
+      await unlessAborted(earlier, signal);
+      for (
+        let waitedMs = 0;
+        waitedMs < PATIENCE_MS && !this.#hasRoom() && !signal.aborted;
+        waitedMs += POLL_MS
+      ) {
+        await sleep(this.#clock, POLL_MS);
+      }
+      await work();
+      // The timeout is for a cluster that fails, and not for a queue that moves.
+      if (!signal.aborted) {
+        for (const job of [...this.#queued].flat().filter(isAwaited)) job.caller.noteProgress();
+      }
+    } finally {
+      this.#queued.delete(jobs);
+      ended.resolve();
+    }
+  }
+}
