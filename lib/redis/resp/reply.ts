@@ -24,6 +24,9 @@ export type Reply =
 
 export type RespVersion = 2 | 3;
 
+/** A long list is encoded in slices, because the strings of its single items take several times its memory. */
+const SLICE_ITEMS = 1_000;
+
 export const OK: Reply = { status: 'OK' };
 
 /** Ends a command with an error reply. The message begins with a code, such as `ERR`. */
@@ -76,7 +79,12 @@ function flatten(pairs: readonly (readonly [Reply, Reply])[]): Reply[] {
 }
 
 function encodeAll(replies: readonly Reply[], version: RespVersion): Bytes {
-  return replies.map((reply) => encodeReply(reply, version)).join('');
+  if (replies.length <= SLICE_ITEMS) return replies.map((reply) => encodeReply(reply, version)).join('');
+  let encoded = '';
+  for (let start = 0; start < replies.length; start += SLICE_ITEMS) {
+    encoded += encodeAll(replies.slice(start, start + SLICE_ITEMS), version);
+  }
+  return encoded;
 }
 
 function oneLine(text: Bytes): Bytes {
