@@ -23,7 +23,7 @@ jobs:
           - power-cut,power-cut-xfs,power-cut-btrfs,power-cut-steps
           - sync-order,io-error,disk-full,early-streaming,short-write,read-only,too-many-files,damage
           - long-absence,failover-ack-1,failover-ack-local,failover-ack-step,chaos,chaos-ack-step
-          - auto-failover-2,auto-failover-3,gateway,gateway-pages,switchover-storm
+          - auto-failover-2,auto-failover-3,gateway,switchover-storm
           - network-packets,network-bytes,pause,slow-disk,slow-reader,clock
           - fuzz
           - endurance
@@ -36,6 +36,10 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The campaign `gateway` takes the last two releases from the history.
+          fetch-depth: 0
+      - name: Let root use the runner's checkout
+        run: git config --system --add safe.directory '*'
       - name: Install the programs that cause the faults
         run: |
           apt-get update

@@ -16,7 +16,7 @@ const ROOT = new URL('../../', import.meta.url);
 const FIGURES = new URL('docs/reliability.md', ROOT);
 const PROGRAM_PATHS = ['bin', 'lib', 'package-lock.json', ':!*.md'];
 
-const HELP = `npm run torture -- [--only ROW[,ROW]] [--rounds N] [--long|--release|--short] [--jobs N] [--seed S] [--directory D] [--record]
+const HELP = `npm run torture -- [--only ROW[,ROW]] [--rounds N] [--long|--release|--short] [--jobs N] [--seed S] [--minutes N] [--directory D] [--record]
 
 Runs faults against real processes on a real disk, and checks after each that no acknowledged write is
 missing and no refused one is there. Exit code 1 on any loss, 2 when it can't run.
@@ -28,8 +28,11 @@ missing and no refused one is there. Exit code 1 on any loss, 2 when it can't ru
   --short      a few rounds of each, several rows side by side, as in CI
   --jobs       clusters at once, each with a share of the rounds (default: ${JOBS_DEFAULT}, two for each processor)
   --seed       repeats the choices of an earlier run (not its timing)
+  --minutes    repeats the run with the next seed, until it fails or this time is over; the last run goes to its end
   --record     writes each row into docs/reliability.md when the row ends; runs of the same commit are added up
   --directory  on the disk to test (default: ${tmpdir()})
+
+With TEST_PROGRAM=DIRECTORY, the nodes and the operator's commands are those of another installed checkout.
 
   ${'rounds of'.padEnd(18)} long release
 ${ROWS.map(({ name, rounds, summary }) => `  ${name.padEnd(18)} ${String(rounds.full).padStart(4)} ${String(rounds.release).padStart(7)}  ${summary}`).join('\n')}
@@ -39,6 +42,7 @@ interface Order {
   readonly stages: readonly Stage[];
   readonly roundsOf: (row: Row) => number;
   readonly seed: number;
+  readonly minutes: number;
   readonly directory: string;
   readonly isRecorded: boolean;
 }
@@ -56,7 +60,6 @@ async function main(): Promise<number> {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
 
   const commit = order.isRecorded ? testedCommit() : undefined;
-  process.stdout.write(`seed ${order.seed}\n`);
   const progress = new ProgressReport(process.stdout);
   const reports: RowReport[] = [];
   // An interrupted run also shows the rows that have ended.
@@ -64,18 +67,23 @@ async function main(): Promise<number> {
     progress.end();
     process.stdout.write(`${renderDetails(reports)}\n${renderTable(reports)}\n`);
   });
-  for (const { rows, rowsAtOnce, jobs } of order.stages) {
-    const run = async (row: Row): Promise<void> => {
-      const { seed, directory } = order;
-      const rounds = order.roundsOf(row);
-      const onRound = progress.begin(row.name, rounds);
-      const report = await runRow(row, { rounds, jobs, seed, directory, onRound });
-      reports.push(report);
-      progress.ended(report);
-      if (commit !== undefined) record(report, commit);
-    };
-    await Promise.all(runInTurn(rows, rowsAtOnce, run));
-  }
+  const endMs = performance.now() + order.minutes * 60_000;
+  let { seed } = order;
+  do {
+    process.stdout.write(`seed ${seed}\n`);
+    for (const { rows, rowsAtOnce, jobs } of order.stages) {
+      const options = { jobs, seed, directory: order.directory };
+      const run = async (row: Row): Promise<void> => {
+        const rounds = order.roundsOf(row);
+        const report = await runRow(row, { ...options, rounds, onRound: progress.begin(row.name, rounds) });
+        reports.push(report);
+        progress.ended(report);
+        if (commit !== undefined) record(report, commit);
+      };
+      await Promise.all(runInTurn(rows, rowsAtOnce, run));
+    }
+    seed += 1;
+  } while (performance.now() < endMs && reports.every(isClean));
   progress.end();
   return reports.every(isClean) ? 0 : 1;
 }
@@ -106,6 +114,7 @@ function readOrder(): Order | string | undefined {
         short: { type: 'boolean' },
         jobs: { type: 'string' },
         seed: { type: 'string' },
+        minutes: { type: 'string' },
         directory: { type: 'string' },
         record: { type: 'boolean' },
         help: { type: 'boolean', short: 'h' },
@@ -129,7 +138,7 @@ function readOrder(): Order | string | undefined {
   if (unknown !== undefined) {
     return `there is no row ${unknown}; there are ${ROWS.map((row) => row.name).join(', ')}`;
   }
-  for (const option of ['rounds', 'jobs', 'seed'] as const) {
+  for (const option of ['rounds', 'jobs', 'seed', 'minutes'] as const) {
     const value = values[option];
     if (value !== undefined && !/^[1-9]\d{0,8}$/.test(value)) {
       return `--${option} must be a whole number from 1, got ${value}`;
@@ -152,6 +161,7 @@ function readOrder(): Order | string | undefined {
     stages: stagesOf(rows, length, values.jobs === undefined ? JOBS_DEFAULT : Number(values.jobs)),
     roundsOf,
     seed: values.seed === undefined ? 1 + Math.floor(Math.random() * 1e9) : Number(values.seed),
+    minutes: Number(values.minutes ?? 0),
     directory: values.directory ?? tmpdir(),
     isRecorded: values.record === true,
   };

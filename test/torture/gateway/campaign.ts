@@ -1,5 +1,5 @@
 /**
- * Redis clients write through two gateways to a pair with an arbiter:
+ * Redis clients write through two gateways to a pair with an arbiter, beside a whole site and its operator:
  *
  *   load → measure its rates → a fault strikes → it ends → the rates are back → the pair heals → judge
  *
@@ -7,17 +7,19 @@
  */
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 
-import { type ArbitratedCluster, startArbitratedCluster, untilHealed } from '../rig/arbitrated-cluster.ts';
+import { startArbitratedCluster, untilHealed } from '../rig/arbitrated-cluster.ts';
 import type { Finding } from '../checks/history-check.ts';
-import type { RovingCluster } from '../rig/roving-cluster.ts';
 import type { RoundProgress, RowContext, RowResult } from '../runner/row.ts';
-import type { Workbench } from '../rig/workbench.ts';
 import { within } from '../rig/within.ts';
-import { GATEWAY_TIMEOUT_MS, type Fault, type TimedFault, gatewayFaults } from './faults.ts';
-import { type LocalGateway, startLocalGateway } from './gateways.ts';
+import { GATEWAY_TIMEOUT_MS, type TimedFault, gatewayFaults } from './faults.ts';
+import { startGateways } from './gateways.ts';
 import type { Outcome, Write } from './key-check.ts';
+import type { Premises } from './operator/desk.ts';
+import { EVICTION_BOUND } from './pages/cache.ts';
 import { checkKeys } from './read-back.ts';
+import { cutOffGateway, frozenGateway } from './reads/borrower-faults.ts';
 import {
   BASELINE_MS,
   RECOVERY_MS_MAX,
@@ -28,50 +30,46 @@ import {
   recoveryOf,
   unjudgedGroups,
 } from './recovery-check.ts';
-import { type LoadShape, RedisLoad } from './redis-load.ts';
+import { RedisLoad } from './redis-load.ts';
+import { Site } from './site/site.ts';
+import { Turns } from './site/turns.ts';
+import { writeTokenFiles } from './tokens.ts';
 
-export const GATEWAY_FLAGS = ['--timeout', `${GATEWAY_TIMEOUT_MS}ms`];
 const RECOVERY_POLL_INTERVAL_MS = 200;
 
-/** Says in what a row differs from the others that run this campaign. */
-export interface CampaignSetup extends LoadShape {
-  readonly gatewayFlags: readonly string[];
-  readonly startSideLoad?: (
-    rig: ArbitratedCluster,
-    gateways: readonly LocalGateway[],
-  ) => SideLoad | Promise<SideLoad>;
-}
-
-/** Work that goes on beside the writers, through all rounds and faults. */
-export interface SideLoad extends Disposable {
-  /** Has all findings so far. */
-  readonly findings: readonly Finding[];
-  readonly notes: readonly string[];
-  /** These strike in turn with the faults of the nodes. */
-  readonly faults?: readonly Fault[];
-  /** Ends the work after the last round, and judges what it has left. */
-  finish(): Promise<void>;
-}
-
-export async function runCampaign(context: RowContext, setup: CampaignSetup): Promise<RowResult> {
+export async function runCampaign(context: RowContext): Promise<RowResult> {
   const { workbench, random } = context;
-  const rig = await startArbitratedCluster(context, 2);
-  const flags = [...GATEWAY_FLAGS, ...setup.gatewayFlags];
-  const gateways = await Promise.all(
-    ['one', 'two'].map((name) => startLocalGateway(name, flags, rig, workbench)),
-  );
-  const ports = gateways.map(({ port }) => port);
-  using sideLoad = await setup.startSideLoad?.(rig, gateways);
-  const faults = gatewayFaults(rig, sideLoad?.faults ?? []);
+  const tokenFiles = writeTokenFiles(workbench);
+  const archiveUrl = pathToFileURL(workbench.path('archive')).href;
+  const nodeEnvironment = {
+    ...context.nodeEnvironment,
+    SHIPLOG_ARCHIVE: archiveUrl,
+    SHIPLOG_ARCHIVE_INTERVAL_MS: '1000',
+    SHIPLOG_EVICT: EVICTION_BOUND,
+    SHIPLOG_TOKEN_FILE: tokenFiles.nodes,
+  };
+  const rig = await startArbitratedCluster({ ...context, nodeEnvironment }, 2);
+  const gateways = await startGateways(rig, workbench, tokenFiles);
+  const ports = gateways.current.map(({ port }) => port);
+  const premises = {
+    cluster: rig.cluster,
+    workbench,
+    archiveUrl,
+    adminTokenFile: tokenFiles.admin,
+    turns: new Turns(),
+  };
+  const borrowerFaults = [frozenGateway(gateways.current[0]!), cutOffGateway(gateways.remote, rig)];
+  using site = new Site(premises, gateways, borrowerFaults, random.fork());
+  const faults = gatewayFaults(rig, site.faults);
   const writes: Write[] = [];
   const recoveries: Recovery[] = [];
   let findings: readonly Finding[] = [];
   let round = 0;
   while (round < context.rounds && findings.length === 0) {
     round += 1;
-    using load = new RedisLoad(ports, round, setup, random);
+    using load = new RedisLoad(ports, round, random);
     const fault = faults[(round - 1) % faults.length]!;
-    const roundRecoveries = await disturb(load, fault, rig.cluster, workbench);
+    const roundRecoveries = await disturb(load, fault, premises);
     recoveries.push(...roundRecoveries);
     await load.untilAllVariants();
     await load.stop();
@@ -84,7 +82,6 @@ export async function runCampaign(context: RowContext, setup: CampaignSetup): Pr
     findings = [
       ...(await checkKeys(ports[round % ports.length]!, writes)),
       ...load.findings,
-      ...(sideLoad?.findings ?? []),
       ...roundRecoveries.flatMap(
         (recovery) =>
           checkRecovery(recovery, `round ${round}, ${fault.name} for ${fault.durationMs} ms`) ?? [],
@@ -92,13 +89,13 @@ export async function runCampaign(context: RowContext, setup: CampaignSetup): Pr
     ];
     context.onRound({ round, ...totalsOf(load.writes) });
   }
-  if (sideLoad !== undefined && findings.length === 0) {
-    await sideLoad.finish();
-    findings = sideLoad.findings;
-  }
+  const isThorough = round >= faults.length;
+  if (findings.length === 0) await site.finish({ isThorough });
+  // The site's findings end no run, so that one faulty feature does not hide the others.
+  findings = [...findings, ...site.findings];
   // A busy machine may spoil the few rounds of CI, but a run through all faults must have judged each group.
   const unjudged = unjudgedGroups(recoveries);
-  if (findings.length === 0 && round >= faults.length && unjudged.length > 0) {
+  if (findings.length === 0 && isThorough && unjudged.length > 0) {
     throw new Error(
       `these got too few answers before each fault: ${unjudged.join(', ')}; use an idle machine`,
     );
@@ -106,7 +103,7 @@ export async function runCampaign(context: RowContext, setup: CampaignSetup): Pr
   const notes = [
     `clients hung up on ${countOf(writes, 'abandoned')} of the unknown writes`,
     ...describeRecoveries(recoveries),
-    ...(sideLoad?.notes ?? []),
+    ...site.notes,
   ];
   return { rounds: round, ...totalsOf(writes), findings, notes };
 }
@@ -115,22 +112,23 @@ export async function runCampaign(context: RowContext, setup: CampaignSetup): Pr
 async function disturb(
   load: RedisLoad,
   fault: TimedFault,
-  cluster: RovingCluster,
-  workbench: Workbench,
+  { cluster, workbench, turns }: Premises,
 ): Promise<Recovery[]> {
   const log = (line: string): void =>
     appendFileSync(workbench.path('faults.log'), `${new Date().toISOString()} ${line}\n`);
   await load.untilProgress(0);
-  load.startCrowds();
-  await sleep(BASELINE_MS);
-  const primary = await untilHealed(cluster);
-  const strikeMs = performance.now();
-  load.startRetrying();
-  await fault.strike(primary);
-  log(`${primary.name} is ${fault.name} for ${fault.durationMs} ms`);
-  await sleep(fault.durationMs);
-  fault.mend(primary);
-  const mendMs = performance.now();
+  const { strikeMs, mendMs } = await turns.take(async () => {
+    load.startCrowds();
+    await sleep(BASELINE_MS);
+    const primary = await untilHealed(cluster);
+    const startMs = performance.now();
+    load.startRetrying();
+    await fault.strike(primary);
+    log(`${primary.name} is ${fault.name} for ${fault.durationMs} ms`);
+    await sleep(fault.durationMs);
+    fault.mend(primary);
+    return { strikeMs: startMs, mendMs: performance.now() };
+  });
 
   const measure = (): Recovery[] =>
     [...load.answers].map(([group, answers]) => recoveryOf(group, answers, { strikeMs, mendMs }));

@@ -1,12 +1,21 @@
 /** Starts the gateways of a campaign. Their logs lie beside those of the nodes. */
+import type { ChildProcess } from 'node:child_process';
 import { createWriteStream } from 'node:fs';
 
 import { Redis } from 'ioredis';
 
-import { SHIPLOG, spawnGateway } from '../../redis/gateway-process.ts';
+import { SHIPLOG } from '../../redis/gateway-process.ts';
+import { freePort } from '../../support/free-port.ts';
+import { type Release, checkOut, releases } from '../../support/previous-version.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 import type { ArbitratedCluster } from '../rig/arbitrated-cluster.ts';
 import type { Workbench } from '../rig/workbench.ts';
+import { GATEWAY_TIMEOUT_MS } from './faults.ts';
+import { TENANT_PREFIX, type TokenFiles } from './tokens.ts';
+
+/** A collection of more than twice this size gets pages. */
+const PAGE_FLAGS = ['--page-size', '64'];
+const LAST_VERSION_WITHOUT_PAGES = '0.30.0';
 
 export interface Gateway {
   readonly name: string;
@@ -24,31 +33,61 @@ export interface RemoteGateway extends Gateway {
   readonly address: string;
 }
 
-export async function startLocalGateway(
-  name: string,
-  flags: readonly string[],
-  { cluster }: ArbitratedCluster,
-  workbench: Workbench,
-): Promise<LocalGateway> {
-  const { port, server } = await spawnGateway(cluster.seats, ...flags);
-  adopt(name, server, workbench);
-  return { name, server, port, connect: () => new Redis(port, '127.0.0.1') };
+export interface SiteGateways {
+  /** These two, the remote one and the tenant's run this checkout. */
+  readonly current: readonly LocalGateway[];
+  readonly remote: RemoteGateway;
+  /** Has a token with a quota, and a prefix of its own. */
+  readonly tenant: LocalGateway;
+  /** Runs the last release. */
+  readonly previous: LocalGateway;
+  /** Runs the release before the last. */
+  readonly oldest: LocalGateway;
 }
 
-export async function startRemoteGateway(
-  name: string,
-  flags: readonly string[],
+export async function startGateways(
   { cluster, network }: ArbitratedCluster,
   workbench: Workbench,
-): Promise<RemoteGateway> {
-  const { address, launcher } = await network.addMachine();
-  const path = workbench.path(`${name}.sock`);
-  const server = await ServerProcess.start({
-    command: [...launcher, SHIPLOG, 'redis', '--socket', path, '--url', cluster.urls.join(), ...flags],
-    isReady: (output) => output.includes('listens at'),
-  });
-  adopt(name, server, workbench);
-  return { name, server, address, connect: () => new Redis({ path }) };
+  tokenFiles: TokenFiles,
+): Promise<SiteGateways> {
+  const start = (
+    name: string,
+    program: readonly string[],
+    flags: readonly string[],
+  ): Promise<ServerProcess> => {
+    const common = ['--url', cluster.urls.join(), '--timeout', `${GATEWAY_TIMEOUT_MS}ms`];
+    const tokenFile = name === 'tenant' ? tokenFiles.tenant : tokenFiles.admin;
+    return ServerProcess.start({
+      command: [...program, 'redis', ...common, '--token-file', tokenFile, ...flags],
+      onSpawn: (child) => adopt(name, child, workbench),
+      isReady: (output) => output.includes('listens at'),
+    });
+  };
+  const local = async (name: string, program = SHIPLOG, flags = PAGE_FLAGS): Promise<LocalGateway> => {
+    const port = await freePort();
+    const server = await start(name, [program], ['--port', String(port), ...flags]);
+    return { name, server, port, connect: () => new Redis(port, '127.0.0.1') };
+  };
+  const released = (release: Release): Promise<LocalGateway> => {
+    const { version } = release;
+    const program = checkOut(release, workbench.path(`release-${version}`));
+    return local(version, program, version === LAST_VERSION_WITHOUT_PAGES ? [] : PAGE_FLAGS);
+  };
+  const distant = async (name: string): Promise<RemoteGateway> => {
+    const { address, launcher } = await network.addMachine();
+    const path = workbench.path(`${name}.sock`);
+    const server = await start(name, [...launcher, SHIPLOG], ['--socket', path, ...PAGE_FLAGS]);
+    return { name, server, address, connect: () => new Redis({ path }) };
+  };
+  const [one, two, remote, tenant, previous, oldest] = await Promise.all([
+    local('one'),
+    local('two'),
+    distant('three'),
+    local('tenant', SHIPLOG, ['--prefix', TENANT_PREFIX, ...PAGE_FLAGS]),
+    released(releases()[0]!),
+    released(releases()[1]!),
+  ]);
+  return { current: [one, two], remote, tenant, previous, oldest };
 }
 
 /** Returns the field `shiplog_near_cache_NAME` of INFO. */
@@ -58,10 +97,10 @@ export async function nearCacheFigure({ connect }: Gateway, name: string): Promi
   return Number(new RegExp(`^shiplog_near_cache_${name}:(\\d+)`, 'm').exec(info)![1]);
 }
 
-function adopt(name: string, server: ServerProcess, workbench: Workbench): void {
-  workbench.addProcess(server.child);
+function adopt(name: string, child: ChildProcess, workbench: Workbench): void {
+  workbench.addProcess(child);
   const log = createWriteStream(workbench.path(`gateway-${name}.log`));
-  server.child.stdout!.pipe(log, { end: false });
-  server.child.stderr!.pipe(log, { end: false });
-  void server.exited.then(() => log.end());
+  child.stdout!.pipe(log, { end: false });
+  child.stderr!.pipe(log, { end: false });
+  child.once('close', () => log.end());
 }

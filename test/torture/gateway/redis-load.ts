@@ -3,7 +3,7 @@ import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { Finding } from '../checks/history-check.ts';
 import { within } from '../rig/within.ts';
 import { BareCaller, type Caller, IoredisCaller } from './callers.ts';
-import { Crowd, type CrowdJob } from './crowd.ts';
+import { CROWD_JOBS, Crowd } from './crowd.ts';
 import { DATA_TYPES } from './data-types.ts';
 import { FORMS } from './forms.ts';
 import type { Write } from './key-check.ts';
@@ -17,11 +17,6 @@ const PROGRESS_CLIENT_TIMEOUT_MS_MIN = 1_000;
 const VARIANTS = FORMS.flatMap((form) => DATA_TYPES.map((type) => variantOf(form, type)));
 const PROGRESS_TIMEOUT_MS = 60_000;
 
-export interface LoadShape {
-  readonly crowdJobs: readonly CrowdJob[];
-  readonly memberPadding: string;
-}
-
 export class RedisLoad implements Disposable {
   readonly #callers: readonly Caller[];
   readonly #writers: readonly Writer[];
@@ -31,23 +26,17 @@ export class RedisLoad implements Disposable {
   readonly #runs: Promise<void>[];
 
   /** Starts the writers. */
-  constructor(
-    ports: readonly number[],
-    round: number,
-    { crowdJobs, memberPadding }: LoadShape,
-    random: SeededRandom,
-  ) {
+  constructor(ports: readonly number[], round: number, random: SeededRandom) {
     const prefix = `round${round}`;
     this.#writers = ports.flatMap(callersOf).map(
       (caller, index) =>
         new Writer(caller, {
           prefix,
           name: `client${index}:${caller.name}`,
-          memberPadding,
           random: random.fork(),
         }),
     );
-    this.#crowds = crowdJobs.map((job) => new Crowd(job, ports, prefix, random.fork()));
+    this.#crowds = CROWD_JOBS.map((job) => new Crowd(job, ports, prefix, random.fork()));
     this.#callers = [
       ...this.#writers.map(({ caller }) => caller),
       ...this.#crowds.flatMap(({ callers }) => callers),

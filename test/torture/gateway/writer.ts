@@ -20,6 +20,8 @@ const OVERWRITE_SHARE = 0.3;
 /** This share of the members lies in shared collections. */
 const SHARED_SHARE = 0.5;
 const SHARED_COLLECTIONS_PER_TYPE = 2;
+/** A writer's own collections have few members. With this padding, they get pages with the first or the second. */
+const MEMBER_PADDING = '.'.repeat(66);
 const PLACES_PER_TURN = Math.max(...FORMS.map(({ keyCount }) => keyCount));
 
 interface Turn {
@@ -31,8 +33,6 @@ export interface WriterOptions {
   /** Begins all keys of the round. */
   readonly prefix: string;
   readonly name: string;
-  /** Ends the name of each member. */
-  readonly memberPadding: string;
   readonly random: SeededRandom;
 }
 
@@ -48,14 +48,12 @@ export class Writer {
   readonly caller: Caller;
   readonly #prefix: string;
   readonly #name: string;
-  readonly #memberPadding: string;
   readonly #random: SeededRandom;
 
-  constructor(caller: Caller, { prefix, name, memberPadding, random }: WriterOptions) {
+  constructor(caller: Caller, { prefix, name, random }: WriterOptions) {
     this.caller = caller;
     this.#prefix = prefix;
     this.#name = name;
-    this.#memberPadding = memberPadding;
     this.#random = random;
   }
 
@@ -77,7 +75,7 @@ export class Writer {
     const owner = this.#random.chance(SHARED_SHARE)
       ? `shared${this.#random.below(SHARED_COLLECTIONS_PER_TYPE)}`
       : this.#name;
-    return { key: `${this.#prefix}:${owner}:${type.name}`, member: id + this.#memberPadding };
+    return { key: `${this.#prefix}:${owner}:${type.name}`, member: id + MEMBER_PADDING };
   }
 
   /** A call that got a reply is the last on its counters, so a patient client's count is at most 1. */

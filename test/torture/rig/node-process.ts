@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LAUNCHER, PROGRAM_DIRECTORY } from '../../support/program.ts';
 import { TestProcess } from '../../support/test-process.ts';
+import { RIG_HEADERS } from './token.ts';
 import type { Workbench } from './workbench.ts';
 
 /** What `bin/shiplog` executes, without its shell and its look at the version of Node. */
@@ -113,7 +114,7 @@ export class NodeProcess {
   }
 
   async status(): Promise<StatusShown> {
-    const response = await fetch(`${this.url}/status`);
+    const response = await fetch(`${this.url}/status`, { headers: RIG_HEADERS });
     return (await response.json()) as StatusShown;
   }
 

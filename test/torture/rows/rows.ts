@@ -10,7 +10,6 @@ import { failoverAckLocal } from './failover-ack-local.ts';
 import { failoverAckStep } from './failover-ack-step.ts';
 import { fuzz } from './fuzz.ts';
 import { gateway } from '../gateway/gateway.ts';
-import { gatewayPages } from '../gateway/pages/gateway-pages.ts';
 import { inTurn } from './in-turn.ts';
 import { ioError } from './io-error.ts';
 import { killPrimary } from './kill-primary.ts';
@@ -57,7 +56,6 @@ export const ROWS: readonly Row[] = [
   autoFailoverPair,
   autoFailoverTrio,
   gateway,
-  gatewayPages,
   switchoverStorm,
   damage,
   fuzz,

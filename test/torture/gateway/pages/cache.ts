@@ -1,5 +1,6 @@
-/** Fills a cache with more ledgers than its bound allows. Only eviction removes any of them. */
-import type { Lane } from './lane.ts';
+/** Fills a cache with entries, and with more ledgers than its bound allows. Only eviction removes a ledger. */
+import { newEntries, useEntries } from '../site/entries.ts';
+import type { Lane } from '../site/lane.ts';
 import { type Ledger, NUMBERS, ledgersOf } from './ledger.ts';
 import { prefixOf } from './node-calls.ts';
 
@@ -8,9 +9,16 @@ export const CACHE_DATABASE = 4;
 export const EVICTION_BOUND = `${prefixOf(CACHE_DATABASE)}=64KiB`;
 const LEDGERS = ledgersOf('', 25);
 const LIFETIME_SECONDS = 86_400;
-const PAUSE_MS_MAX = 200;
+const PAUSE_MS_MAX = 500;
 
-export async function overfillCache(lane: Lane): Promise<void> {
+export async function useCache(lane: Lane): Promise<void> {
+  await Promise.all([
+    overfillCache(lane),
+    useEntries(lane, CACHE_DATABASE, newEntries({ isEvictable: true })),
+  ]);
+}
+
+async function overfillCache(lane: Lane): Promise<void> {
   const { random, tally } = lane;
   const written = new Set<Ledger>();
   await Promise.all(

@@ -1,7 +1,7 @@
-import type { Lane } from './lane.ts';
+import type { Lane } from '../site/lane.ts';
 import { type Ledger, NUMBERS } from './ledger.ts';
 
-const PAUSE_MS_MAX = 200;
+const PAUSE_MS_MAX = 500;
 const MOVE_SHARE = 0.1;
 const DELETION_SHARE = 0.03;
 const COUNT_SHARE = 0.3;

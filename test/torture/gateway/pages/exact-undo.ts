@@ -7,7 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { changedCount } from '../../../../lib/protocol/undo-document.ts';
-import { type Lane, insist } from './lane.ts';
+import { type Lane, insist } from '../site/lane.ts';
 import type { LedgerClient } from './ledger-client.ts';
 import { type Ledger, NUMBERS, ledgersOf, textOf } from './ledger.ts';
 import { type Query, positionAt, prefixOf, storedRows, undo } from './node-calls.ts';

@@ -1,7 +1,7 @@
 /** Empties a database while both gateways write its ledgers, with FLUSHDB and with a range delete in turn. */
 import { HASH } from '../data-types.ts';
 import { churn } from './churn.ts';
-import { type Lane, insist } from './lane.ts';
+import { type Lane, insist } from '../site/lane.ts';
 import { NUMBERS, ledgersOf, textOf } from './ledger.ts';
 import { deleteRange, prefixOf } from './node-calls.ts';
 

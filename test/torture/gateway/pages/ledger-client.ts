@@ -1,23 +1,27 @@
-/** Changes and reads the ledgers of one database through one gateway, and judges every reply. */
+/** Uses the ledgers and other keys of one database through one gateway, and judges every reply. */
 import { Redis, ReplyError } from 'ioredis';
 
+import type { Finding } from '../../checks/history-check.ts';
+import type { LocalGateway } from '../gateways.ts';
 import { HASH, SET } from '../data-types.ts';
 import { type Members, readCollection } from '../read-back.ts';
 import { type Ledger, TOGGLE_SCRIPT, flawOf } from './ledger.ts';
-import type { Tally } from './tally.ts';
+import type { Tally } from '../site/tally.ts';
 
 /** A failure of the cluster has a code, such as `outcome-unknown`. A fault excuses no other error. */
-export const CLUSTER_FAILURE = /^ERR (?!internal)[a-z-]+: /;
+export const CLUSTER_FAILURE = /^ERR (?!internal|damages-collection|quota-exceeded)[a-z-]+: /;
 /** The count comes from the head, and the members come from the leaves. */
 const COUNT_SCRIPT = `return {redis.call(ARGV[1], KEYS[1]), #redis.call(ARGV[2], KEYS[1], unpack(ARGV, 3))}`;
 
 /** A call that has failed resolves with false or undefined. */
 export class LedgerClient implements Disposable {
+  readonly gatewayName: string;
   readonly #redis: Redis;
   readonly #database: number;
   readonly #tally: Tally;
 
-  constructor(port: number, database: number, tally: Tally) {
+  constructor({ name, port }: LocalGateway, database: number, tally: Tally) {
+    this.gatewayName = name;
     this.#redis = new Redis(port, '127.0.0.1', { db: database });
     this.#database = database;
     this.#tally = tally;
@@ -38,26 +42,40 @@ export class LedgerClient implements Disposable {
   }
 
   async send(name: string, ...args: string[]): Promise<boolean> {
-    return (await this.#attempt(name, this.#redis.call(name, args))) !== undefined;
+    return (await this.call(name, ...args)) !== undefined;
+  }
+
+  call(name: string, ...args: string[]): Promise<unknown> {
+    return this.attempt(name, (redis) => redis.call(name, args));
+  }
+
+  /** Resolves with the error if the reply is the expected refusal. */
+  callExpecting(refusal: RegExp, name: string, ...args: string[]): Promise<unknown> {
+    return this.attempt(name, (redis) =>
+      redis.call(name, args).catch((error: Error) => {
+        if (error instanceof ReplyError && refusal.test(error.message)) return error;
+        throw error;
+      }),
+    );
   }
 
   async read({ key, type }: Ledger): Promise<Members | undefined> {
-    const members = await this.#attempt(key, readCollection(this.#redis, type, key));
+    const members = await this.attempt(key, (redis) => readCollection(redis, type, key));
     if (members === undefined) return undefined;
     if (members.size > 0) this.#tally.count('reads');
     const flaw = flawOf(type, members);
-    if (flaw !== undefined) this.#report('phantom', key, flaw);
+    if (flaw !== undefined) this.report({ kind: 'phantom', key, detail: flaw });
     return members;
   }
 
   async checkCount({ key, type }: Ledger): Promise<void> {
     const words =
       type === HASH ? ['hlen', 'hkeys'] : type === SET ? ['scard', 'smembers'] : ['zcard', 'zrange', 0, -1];
-    const reply = await this.#attempt(key, this.#redis.eval(COUNT_SCRIPT, 1, key, ...words));
+    const reply = await this.attempt(key, (redis) => redis.eval(COUNT_SCRIPT, 1, key, ...words));
     if (reply === undefined) return;
     const [count, listedCount] = reply as [number, number];
     if (count !== listedCount) {
-      this.#report('phantom', key, `counts ${count} members, but lists ${listedCount}`);
+      this.report({ kind: 'phantom', key, detail: `counts ${count} members, but lists ${listedCount}` });
     }
   }
 
@@ -65,21 +83,25 @@ export class LedgerClient implements Disposable {
     this.#redis.disconnect();
   }
 
-  async #attempt<Reply>(subject: string, call: Promise<Reply>): Promise<Reply | undefined> {
+  async attempt<Reply>(subject: string, call: (redis: Redis) => Promise<Reply>): Promise<Reply | undefined> {
     try {
-      return await call;
+      return await call(this.#redis);
     } catch (error) {
       if (!(error instanceof ReplyError)) throw error;
       const { message } = error as Error;
       // The source of a RENAME may have been flushed or evicted.
       if (!CLUSTER_FAILURE.test(message) && message !== 'ERR no such key') {
-        this.#report('client-error', subject, message);
+        this.report({
+          kind: 'client-error',
+          key: subject,
+          detail: `gateway ${this.gatewayName}: ${message}`,
+        });
       }
       return undefined;
     }
   }
 
-  #report(kind: 'phantom' | 'client-error', key: string, detail: string): void {
-    this.#tally.report({ kind, key: `${key} in database ${this.#database}`, detail });
+  report(finding: Finding | undefined): void {
+    this.#tally.report(finding && { ...finding, key: `${finding.key} in database ${this.#database}` });
   }
 }

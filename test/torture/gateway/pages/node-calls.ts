@@ -2,7 +2,8 @@
 import type { KeysDocument } from '../../../../lib/client/index.ts';
 import { isPageKey, splitPageKey } from '../../../../lib/protocol/pages.ts';
 import type { UndoDone, UndoLine } from '../../../../lib/protocol/undo-document.ts';
-import type { Tally } from './tally.ts';
+import { RIG_HEADERS } from '../../rig/token.ts';
+import type { Tally } from '../site/tally.ts';
 
 export const GATEWAY_PREFIX = 'redis/';
 const TIMEOUT_MS = 20_000;
@@ -78,7 +79,7 @@ async function lastLineOf(method: string, url: string, query: Query): Promise<un
   const parameters = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
   const text = await fetch(`${url}?${parameters.join('&')}`, {
     method,
-    headers: { accept: 'application/json' },
+    headers: { ...RIG_HEADERS, accept: 'application/json' },
     signal: AbortSignal.timeout(TIMEOUT_MS),
   })
     .then((response) => response.text())

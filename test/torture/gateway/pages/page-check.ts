@@ -2,6 +2,7 @@
 import { collectionTypeOf } from '../../../../lib/protocol/collection-mark.ts';
 import { hasIndex, pagesOf } from '../../../../lib/protocol/page-walk.ts';
 import { isPageKey, splitPageKey } from '../../../../lib/protocol/pages.ts';
+import type { Finding } from '../../checks/history-check.ts';
 
 export interface PageCensus {
   readonly collectionCount: number;
@@ -31,4 +32,12 @@ export function censusOf(rows: readonly { readonly key: string; readonly value?:
   }
   const orphans = [...unreached].filter((key) => !damagedHeads.includes(splitPageKey(key).headKey));
   return { collectionCount: collections.length, pagedCount, pageCount: pages.size, damagedHeads, orphans };
+}
+
+export function damageIn({ damagedHeads }: PageCensus, place: string): Finding[] {
+  return damagedHeads.map((key) => ({
+    kind: 'lost',
+    key,
+    detail: `reaches a page that is missing in ${place}`,
+  }));
 }

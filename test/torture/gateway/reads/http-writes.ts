@@ -1,4 +1,5 @@
 /** Writes the keys of database 0 past the gateways, as curl would. Each call resolves with true if it is acknowledged. */
+import { RIG_HEADERS } from '../../rig/token.ts';
 import { GATEWAY_TIMEOUT_MS } from '../faults.ts';
 import { prefixOf } from '../pages/node-calls.ts';
 import type { Value } from './subjects.ts';
@@ -27,7 +28,7 @@ function storedKeyOf(key: string): string {
 }
 
 function send(method: string, url: string, body: string | null = null): Promise<boolean> {
-  return fetch(url, { method, body, signal: AbortSignal.timeout(GATEWAY_TIMEOUT_MS) })
+  return fetch(url, { method, body, headers: RIG_HEADERS, signal: AbortSignal.timeout(GATEWAY_TIMEOUT_MS) })
     .then(async (response) => (await response.text()) !== '' && response.ok)
     .catch(() => false);
 }

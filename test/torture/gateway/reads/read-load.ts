@@ -1,10 +1,9 @@
 /** Keeps keys in the near caches of all gateways, beside the writers, and judges every read of them. */
-import type { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Finding } from '../../checks/history-check.ts';
 import { within } from '../../rig/within.ts';
-import type { SideLoad } from '../campaign.ts';
 import type { Fault } from '../faults.ts';
 import { type Gateway, nearCacheFigure } from '../gateways.ts';
+import type { Lane } from '../site/lane.ts';
 import { SubjectClients } from './subject-clients.ts';
 import { SUBJECTS, type Way } from './subjects.ts';
 
@@ -12,22 +11,17 @@ const WAYS = [...new Set(SUBJECTS.flatMap(({ ways }) => ways))];
 /** A short run on a busy machine may need this much more time until each way has succeeded. */
 const OVERTIME_MS_MAX = 30_000;
 
-export class ReadLoad implements SideLoad {
+export class ReadLoad implements Disposable {
   readonly faults: readonly Fault[];
   readonly #gateways: readonly Gateway[];
   readonly #clients: readonly SubjectClients[];
   readonly #finalNotes: string[] = [];
 
   /** Starts the work. */
-  constructor(
-    gateways: readonly Gateway[],
-    nodeUrls: readonly string[],
-    faults: readonly Fault[],
-    random: SeededRandom,
-  ) {
+  constructor(gateways: readonly Gateway[], lane: Lane, faults: readonly Fault[]) {
     this.faults = faults.map((fault) => this.#followedByWrites(fault));
     this.#gateways = gateways;
-    this.#clients = SUBJECTS.map((subject) => new SubjectClients(subject, gateways, nodeUrls, random.fork()));
+    this.#clients = SUBJECTS.map((subject) => new SubjectClients(subject, gateways, lane));
   }
 
   get findings(): readonly Finding[] {

@@ -6,8 +6,10 @@ import { type Redis, ReplyError } from 'ioredis';
 import type { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Finding } from '../../checks/history-check.ts';
 import { CLUSTER_FAILURE } from '../pages/ledger-client.ts';
+import type { Lull } from '../pages/lull.ts';
 import { positionAt } from '../pages/node-calls.ts';
 import type { Gateway } from '../gateways.ts';
+import type { Lane } from '../site/lane.ts';
 import { writeByHttp, writeByImport, writeByUndo } from './http-writes.ts';
 import { ReadJudge } from './read-judge.ts';
 import type { Command, Subject, Value, Way } from './subjects.ts';
@@ -23,6 +25,7 @@ export class SubjectClients implements Disposable {
   judgedReadCount = 0;
   readonly #subject: Subject;
   readonly #nodeUrls: readonly string[];
+  readonly #lull: Lull;
   readonly #random: SeededRandom;
   readonly #readers: ReadonlyMap<string, Redis>;
   readonly #writers: readonly Redis[];
@@ -34,15 +37,11 @@ export class SubjectClients implements Disposable {
   #isStopping = false;
 
   /** Starts to read and write. */
-  constructor(
-    subject: Subject,
-    gateways: readonly Gateway[],
-    nodeUrls: readonly string[],
-    random: SeededRandom,
-  ) {
+  constructor(subject: Subject, gateways: readonly Gateway[], { nodeUrls, lull, random }: Lane) {
     this.#subject = subject;
     this.#nodeUrls = nodeUrls;
-    this.#random = random;
+    this.#lull = lull;
+    this.#random = random.fork();
     this.#readers = new Map(gateways.map(({ name, connect }) => [name, connect()]));
     this.#writers = gateways.map(({ connect }) => connect());
     this.#writing = this.#keepWriting();
@@ -110,7 +109,7 @@ export class SubjectClients implements Disposable {
       await this.#pause();
       if (position === undefined || this.#isStopping) continue;
       const way = ways[this.#turn++ % ways.length]!;
-      if (way === 'undo' && earlier === undefined) continue;
+      if (way === 'undo' && (earlier === undefined || this.#lull.isOn)) continue;
       const fresh: Value = isOftenMissing && value !== null ? null : `${way}-${this.#turn}`;
       const next: Value = way === 'undo' ? earlier!.value : fresh;
       const acknowledge = judge.beginWrite(this.#stateOf(key, next));

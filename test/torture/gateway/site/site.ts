@@ -1,6 +1,6 @@
 /**
- * Runs undo, flush and eviction beside the writers, each in a database of its own. In the end, each node must store
- * exactly the pages that its heads reach.
+ * Runs the site's features and its operator beside the writers, through all rounds and faults. In the end, each node
+ * must store exactly the pages that its heads reach.
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,31 +9,45 @@ import type { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Finding } from '../../checks/history-check.ts';
 import type { RovingCluster, Seat } from '../../rig/roving-cluster.ts';
 import { within } from '../../rig/within.ts';
-import type { SideLoad } from '../campaign.ts';
-import { BUSY_UNDO_DATABASE, undoBusyLedgers } from './busy-undo.ts';
-import { CACHE_DATABASE, overfillCache } from './cache.ts';
-import { EXACT_UNDO_DATABASE, undoQuietLedgers } from './exact-undo.ts';
-import { FLUSHED_DATABASE, flushBusyLedgers } from './flushes.ts';
+import type { Fault } from '../faults.ts';
+import type { SiteGateways } from '../gateways.ts';
+import { OPERATED_DATABASE, type Premises } from '../operator/desk.ts';
+import { operate } from '../operator/operator.ts';
+import { BUSY_UNDO_DATABASE, undoBusyLedgers } from '../pages/busy-undo.ts';
+import { CACHE_DATABASE, useCache } from '../pages/cache.ts';
+import { EXACT_UNDO_DATABASE, undoQuietLedgers } from '../pages/exact-undo.ts';
+import { FLUSHED_DATABASE, flushBusyLedgers } from '../pages/flushes.ts';
+import { LedgerClient } from '../pages/ledger-client.ts';
+import { Lull } from '../pages/lull.ts';
+import { GATEWAY_PREFIX, prefixOf, storedRows } from '../pages/node-calls.ts';
+import { type PageCensus, censusOf, damageIn } from '../pages/page-check.ts';
+import { ReadLoad } from '../reads/read-load.ts';
 import type { Lane } from './lane.ts';
-import { LedgerClient } from './ledger-client.ts';
-import { Lull } from './lull.ts';
-import { GATEWAY_PREFIX, prefixOf, storedRows } from './node-calls.ts';
-import { type PageCensus, censusOf } from './page-check.ts';
+import { raceForLocks } from './locks.ts';
+import { moveByOldestGateway } from './old-moves.ts';
+import { fillQuota } from './quota.ts';
 import { Tally } from './tally.ts';
 
 const WRITERS_DATABASE = 0;
-const LEDGER_DATABASES = [BUSY_UNDO_DATABASE, EXACT_UNDO_DATABASE, FLUSHED_DATABASE, CACHE_DATABASE];
-const AUDIT_PAUSE_MS_MAX = 500;
-/** A run of one round may need this much more time until each kind of work has succeeded. */
-const OVERTIME_MS_MAX = 45_000;
+const LEDGER_DATABASES = [
+  BUSY_UNDO_DATABASE,
+  EXACT_UNDO_DATABASE,
+  FLUSHED_DATABASE,
+  CACHE_DATABASE,
+  OPERATED_DATABASE,
+];
+const AUDIT_PAUSE_MS_MAX = 1_000;
+/** A run may need this much more time until each kind of work has succeeded. */
+const OVERTIME_MS_MAX = 120_000;
 /** An orphan goes within two passes of the sweeper, which are 8 s apart. */
 const SWEPT_MS_MAX = 40_000;
 const SWEPT_POLL_INTERVAL_MS = 1_000;
 const PAGED_SHARE_MIN = 0.5;
 
-export class PageLoad implements SideLoad {
+export class Site implements Disposable {
   readonly #cluster: RovingCluster;
-  readonly #ports: readonly number[];
+  readonly #gateways: SiteGateways;
+  readonly #reads: ReadLoad;
   readonly #tally = new Tally();
   readonly #lull = new Lull();
   readonly #clients: LedgerClient[] = [];
@@ -44,42 +58,80 @@ export class PageLoad implements SideLoad {
   readonly #finalNotes: string[] = [];
 
   /** Starts the work. */
-  constructor(cluster: RovingCluster, ports: readonly number[], random: SeededRandom) {
-    this.#cluster = cluster;
-    this.#ports = ports;
-    setMaxListeners(0, this.#stopping.signal, this.#closing.signal);
-    this.#runs = [undoBusyLedgers, undoQuietLedgers, flushBusyLedgers, overfillCache, auditPages].map(
-      (work) => work(this.#newLane(random.fork())).catch((error: unknown) => void this.#errors.push(error)),
+  constructor(
+    premises: Premises,
+    gateways: SiteGateways,
+    gatewayFaults: readonly Fault[],
+    random: SeededRandom,
+  ) {
+    this.#cluster = premises.cluster;
+    this.#gateways = gateways;
+    this.#reads = new ReadLoad(
+      [...gateways.current, gateways.remote],
+      this.#newLane(random.fork()),
+      gatewayFaults,
     );
+    setMaxListeners(0, this.#stopping.signal, this.#closing.signal);
+    const works = [
+      undoBusyLedgers,
+      undoQuietLedgers,
+      flushBusyLedgers,
+      useCache,
+      raceForLocks,
+      fillQuota,
+      moveByOldestGateway,
+      auditPages,
+      (lane: Lane) => operate(lane, premises),
+    ];
+    this.#runs = works.map((work) =>
+      work(this.#newLane(random.fork())).catch((error: unknown) => {
+        if (!this.#closing.signal.aborted) this.#errors.push(error);
+      }),
+    );
+  }
+
+  /** These strike in turn with the faults of the nodes. */
+  get faults(): readonly Fault[] {
+    return this.#reads.faults;
   }
 
   get findings(): readonly Finding[] {
-    return this.#tally.findings;
+    return [...this.#reads.findings, ...this.#tally.findings];
   }
 
   get notes(): readonly string[] {
-    return [this.#tally.summary, ...this.#finalNotes];
+    return [...this.#reads.notes, this.#tally.summary, ...this.#finalNotes];
   }
 
-  /** @throws Error if there is no finding, but the run has not tested what it should. */
-  async finish(): Promise<void> {
+  /**
+   * Ends the work, and judges what it has left. Only a thorough run waits for each kind of work, and for the sweeper.
+   * @throws Error if there is no finding, but the run has not tested what it should.
+   */
+  async finish({ isThorough }: { readonly isThorough: boolean }): Promise<void> {
     const tally = this.#tally;
-    await within(
-      OVERTIME_MS_MAX,
-      () => tally.lacking.length === 0 || tally.findings.length + this.#errors.length > 0,
-    );
+    const hasFailed = (): boolean => this.findings.length + this.#errors.length > 0;
+    if (!hasFailed()) await this.#reads.finish();
+    if (isThorough) await within(OVERTIME_MS_MAX, () => tally.lacking.length === 0 || hasFailed());
+    const isCutShort = !isThorough || hasFailed();
     this.#stopping.abort();
+    if (isCutShort) this.#closing.abort();
     await Promise.all(this.#runs);
-    await this.#checkStoredPages();
-    if (tally.findings.length > 0) return;
+    for (const seat of this.#cluster.seats) {
+      reportDamage(await censusAt(seat, GATEWAY_PREFIX), seat.url, tally);
+    }
+    if (!isCutShort) await this.#checkOrphans();
+    if (this.findings.length > 0) return;
     if (this.#errors.length > 0) throw this.#errors[0];
-    if (tally.lacking.length > 0) throw new Error(`expected some of each, but got ${tally.summary}`);
+    if (isThorough && tally.lacking.length > 0) {
+      throw new Error(`expected some of each, but got ${tally.summary}`);
+    }
     await this.#checkPagedShare();
   }
 
   [Symbol.dispose](): void {
     this.#stopping.abort();
     this.#closing.abort();
+    this.#reads[Symbol.dispose]();
     for (const client of this.#clients) client[Symbol.dispose]();
   }
 
@@ -87,12 +139,13 @@ export class PageLoad implements SideLoad {
     const { signal } = this.#stopping;
     return {
       nodeUrls: this.#cluster.urls,
+      gateways: this.#gateways,
       random,
       tally: this.#tally,
       lull: this.#lull,
       closing: this.#closing.signal,
-      connect: (database) => {
-        const clients = this.#ports.map((port) => new LedgerClient(port, database, this.#tally));
+      connect: (database, gateways = [this.#gateways.current[0]!, this.#gateways.previous]) => {
+        const clients = gateways.map((gateway) => new LedgerClient(gateway, database, this.#tally));
         this.#clients.push(...clients);
         return clients;
       },
@@ -106,7 +159,7 @@ export class PageLoad implements SideLoad {
     };
   }
 
-  async #checkStoredPages(): Promise<void> {
+  async #checkOrphans(): Promise<void> {
     const startMs = performance.now();
     for (const seat of this.#cluster.seats) {
       let census!: PageCensus;
@@ -160,8 +213,6 @@ async function censusAt({ name, url }: Seat, prefix: string): Promise<PageCensus
   return censusOf(rows);
 }
 
-function reportDamage({ damagedHeads }: PageCensus, url: string, tally: Tally): void {
-  for (const key of damagedHeads) {
-    tally.report({ kind: 'lost', key, detail: `reaches a page that ${url} lacks` });
-  }
+function reportDamage(census: PageCensus, url: string, tally: Tally): void {
+  for (const finding of damageIn(census, url)) tally.report(finding);
 }

@@ -1,8 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { SeededRandom } from '../../../support/seeded-random.ts';
-import type { LedgerClient } from './ledger-client.ts';
-import type { Lull } from './lull.ts';
+import type { LocalGateway, SiteGateways } from '../gateways.ts';
+import type { LedgerClient } from '../pages/ledger-client.ts';
+import type { Lull } from '../pages/lull.ts';
 import type { Tally } from './tally.ts';
 
 const RETRY_PAUSE_MS = 250;
@@ -12,14 +13,15 @@ const RETRY_MS_MAX = 90_000;
 /** Has what one loop of calls needs. */
 export interface Lane {
   readonly nodeUrls: readonly string[];
+  readonly gateways: SiteGateways;
   readonly random: SeededRandom;
   readonly tally: Tally;
   readonly lull: Lull;
-  /** Opens a connection to each gateway. */
-  readonly connect: (database: number) => readonly LedgerClient[];
+  /** Opens a connection to each gateway. The default is one of this checkout, and that of the last release. */
+  readonly connect: (database: number, gateways?: readonly LocalGateway[]) => readonly LedgerClient[];
   /** Runs `step` with random pauses until the last round has ended. */
   readonly repeat: (pauseMsMax: number, step: () => Promise<void>) => Promise<void>;
-  /** Aborts when the cluster is torn down. */
+  /** Aborts when work that is under way must be given up. */
   readonly closing: AbortSignal;
 }
 

@@ -1,4 +1,5 @@
 import type { Finding } from '../../checks/history-check.ts';
+import { OPERATOR_COMMANDS, type OperatorCommand } from '../operator/commands.ts';
 
 /** A run proves nothing unless each of these has happened. */
 const EVENTS = {
@@ -12,9 +13,15 @@ const EVENTS = {
   rangeDeletes: 'range deletes that did',
   evictions: 'ledgers found evicted',
   audits: 'listings without a missing page',
+  entryReads: 'judged reads of entries',
+  locks: 'locks granted',
+  trims: 'removals at a full quota',
+  oldMoves: 'commands of the oldest gateway on ledgers',
+  reloads: 'reloads',
+  ...Object.fromEntries(OPERATOR_COMMANDS.map((command) => [command, `× shiplog ${command}`])),
 } as const;
 
-export type Event = keyof typeof EVENTS;
+export type Event = keyof typeof EVENTS | OperatorCommand;
 
 /** Collects what the work beside the writers has done and found. */
 export class Tally {
@@ -41,7 +48,8 @@ export class Tally {
   }
 
   /** Keeps the first finding of each kind for a key, because a damaged ledger fails every later read. */
-  report(finding: Finding): void {
+  report(finding: Finding | undefined): void {
+    if (finding === undefined) return;
     const id = `${finding.kind} ${finding.key}`;
     if (this.#findings.has(id)) return;
     this.#findings.set(id, { ...finding, detail: `${finding.detail} (${new Date().toISOString()})` });
