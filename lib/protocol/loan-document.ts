@@ -8,6 +8,11 @@ export const LOAN_LEASE_MS = 600;
 /** A poll has at most this many offers, and as many returns. */
 export const POLL_KEYS_MAX = 256;
 
+/** Returns about how much of the primary's memory the loan of a key takes. */
+export function loanBytesOf(key: string): number {
+  return 100 + key.length;
+}
+
 /** A key that the borrower has read, and would like to keep. */
 export interface Offer {
   readonly key: string;
@@ -45,6 +50,10 @@ export interface LoanNews {
   readonly grantsLease: boolean;
   /** The cluster's time, in ms since 1970. */
   readonly timeMs: number;
+  /** The borrower's share of the primary's memory, in `loanBytesOf`. Release 0.31 sends neither this nor the next field. */
+  readonly shareBytes?: number;
+  /** True while the borrower gets no lease because it has delayed writes. It should give back the one that it has. */
+  readonly isPenalized?: boolean;
 }
 
 /** After this answer, as after any error, all loans of the borrower are void. */

@@ -177,7 +177,7 @@ export class Gateway {
     const cacheBytesMax = (): number => CACHE_SHARE * Math.max(0, budget.bytesMax - budget.totalBytes);
     const send = this.#client.poll.bind(this.#client);
     const nearCache = hasNearCache
-      ? new NearCache({ clock, borrowerId: randomId(random), name, send, bytesMax: cacheBytesMax })
+      ? new NearCache({ clock, borrowerId: randomId(random), name, send, bytesMax: cacheBytesMax, warn })
       : undefined;
     const breakerParts = { clock, log, stats, timeoutMs, closed };
     const cluster = new Cluster(this.#client, nearCache, `${prefix}0/`, breakerParts);

@@ -196,6 +196,9 @@ describe('the near cache', () => {
     for (const key of keys) for (let read = 0; read < 3; read += 1) await wire.call('get', key);
     await untilHit('get', 'k0');
     expect(figures().bytes).to.be.within(MIB / 2, MIB);
+    expect(await wire.call('info', 'shiplog')).to.include(
+      'near_cache_limit:it has filled its share of --memory',
+    );
   });
 
   for (const [reason, refusal, begin] of [

@@ -1,7 +1,7 @@
 /** The primary's side of the rules in lib/write/loans/README.md, on a fake clock. */
 import { expect } from 'chai';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
-import type { LoanNews, LoanPoll, Offer } from '../../lib/protocol/loan-document.ts';
+import { type LoanNews, type LoanPoll, type Offer, loanBytesOf } from '../../lib/protocol/loan-document.ts';
 import { formatPosition } from '../../lib/protocol/position.ts';
 import { TimeOfDay } from '../../lib/storage/table/time-of-day.ts';
 import type { CommitOutcome } from '../../lib/write/commit-request.ts';
@@ -11,6 +11,8 @@ import { noMetrics } from '../support/no-metrics.ts';
 import { CommitUnderTest, watch } from './commit-under-test.ts';
 
 const VOID = { refusal: 'the loans are void' };
+/** The lender has room for eight keys of one letter. */
+const LOAN_BYTES = loanBytesOf('k');
 
 describe('the lender', () => {
   let test: CommitUnderTest;
@@ -32,6 +34,7 @@ describe('the lender', () => {
     return new Lender({
       clock,
       groupCommit,
+      roomBytes: 8 * LOAN_BYTES,
       logger: SILENT_LOGGER,
       metrics: noMetrics(),
       queueBytesMax: () => test.queueBytesMax,
@@ -215,9 +218,67 @@ describe('the lender', () => {
       await test.clock.advance(10_000);
       expect(await poll()).to.include({ grantsLease: true });
     });
+
+    /** Confirms a recall late, but within the lease. Returns the answer to that confirmation. */
+    async function delayWrite(hits: number): Promise<LoanNews> {
+      await poll({ offers: [offerOf('k')] });
+      const write = put('k');
+      await poll();
+      await test.clock.advance(250);
+      const answer = await poll({ hits });
+      await test.clock.until(write);
+      return answer;
+    }
+
+    it('withholds the lease of a gateway that delays writes repeatedly, and again at its next delay', async () => {
+      await poll();
+      expect(await delayWrite(0)).to.include({ grantsLease: true, isPenalized: false });
+      expect(await delayWrite(0)).to.include({ grantsLease: false, isPenalized: true });
+      await test.clock.advance(9_900);
+      expect(await poll()).to.include({ grantsLease: true });
+      expect(await delayWrite(0)).to.include({ grantsLease: false });
+    });
+
+    it('forgives the delays of a gateway whose hits save more', async () => {
+      await poll();
+      for (let count = 0; count < 4; count += 1) {
+        expect(await delayWrite(20_000)).to.include({ grantsLease: true });
+      }
+    });
   });
 
   describe('N8, bounds', () => {
+    /** Lets a new borrower offer a key for each letter. */
+    async function join(borrowerId: string, letters: string): Promise<LoanNews> {
+      last = { number: 0 };
+      await poll({ borrowerId });
+      return poll({ borrowerId, offers: letters.split('').map(offerOf) });
+    }
+
+    it('lends a borrower what the smaller ones leave of the room', async () => {
+      await join('small', 'ab');
+      const { lent, shareBytes } = await join('large', 'abcdefgh');
+      expect(lent).to.have.length(6);
+      expect(shareBytes).to.equal(6 * LOAN_BYTES);
+    });
+
+    it('makes room for a newcomer, within a bound even if the first borrower does not shrink', async () => {
+      await join('id', 'abcdefgh');
+      const first = last;
+      expect((await join('new', 'abcd')).lent).to.have.length(2);
+      last = first;
+      expect(await poll()).to.include({ shareBytes: 6 * LOAN_BYTES });
+    });
+
+    it('voids the loans of a silent borrower when another one needs the room', async () => {
+      await join('id', 'abcdefgh');
+      const first = last;
+      await test.clock.advance(3_000);
+      expect((await join('new', 'abcdefgh')).lent).to.have.length(8);
+      last = first;
+      expect(await poll()).to.deep.equal(VOID);
+    });
+
     it('refuses a write if the held ones fill the memory of a queue', async () => {
       await borrow('k');
       test.queueBytesMax = 2_000;

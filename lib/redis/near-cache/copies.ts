@@ -1,6 +1,12 @@
 /** The rows that a gateway has borrowed or wants to borrow, by their stored keys, within a limit of memory. */
 import { MIB } from '../../base/limits.ts';
-import { type LoanNews, type LoanPoll, type Offer, POLL_KEYS_MAX } from '../../protocol/loan-document.ts';
+import {
+  type LoanNews,
+  type LoanPoll,
+  type Offer,
+  POLL_KEYS_MAX,
+  loanBytesOf,
+} from '../../protocol/loan-document.ts';
 import type { StoredItem } from '../transactions/view.ts';
 
 /** What a read has found. */
@@ -16,6 +22,15 @@ interface Copy {
   state: 'wanted' | 'offered' | 'lent';
   /** True if the copy has answered a read since eviction last came by. */
   wasUsed: boolean;
+  hits: number;
+}
+
+export interface CopiesOptions {
+  readonly bytesMax: () => number;
+  /** Hears of each copy that is recalled or evicted. */
+  readonly onEnd: (key: string, hits: number) => void;
+  /** Hears which limit has evicted copies. */
+  readonly onLimit: (limit: string) => void;
 }
 
 /** A copy costs about this much memory on top of its key and value. */
@@ -26,16 +41,22 @@ const COPY_SHARE_MAX = 1 / 8;
 const COPIES_MAX = 100_000;
 /** The primary reads each offered row, so a poll takes no further offers beyond this size. */
 const OFFERED_BYTES_MAX = 4 * MIB;
+/** After each poll, this many copies are checked for expiry. */
+const SWEPT_COPIES_MAX = 256;
 
 export class Copies {
   bytes = 0;
-  readonly #bytesMax: () => number;
+  readonly #options: CopiesOptions;
   readonly #copies = new Map<string, Copy>();
   readonly #wantedKeys = new Set<string>();
   readonly #returnedKeys = new Set<string>();
+  /** The primary's memory that these copies take once they are lent. */
+  #loanBytes = 0;
+  #shareBytes = Infinity;
+  #unswept: Iterator<[string, Copy], undefined> | undefined;
 
-  constructor(bytesMax: () => number) {
-    this.#bytesMax = bytesMax;
+  constructor(options: CopiesOptions) {
+    this.#options = options;
   }
 
   get count(): number {
@@ -47,6 +68,7 @@ export class Copies {
     const copy = this.#copies.get(key);
     if (copy?.state !== 'lent') return undefined;
     copy.wasUsed = true;
+    copy.hits += 1;
     return copy.row;
   }
 
@@ -66,7 +88,8 @@ export class Copies {
   add(key: string, row: Row): void {
     if (!this.#fits(key, row)) return;
     this.giveBack(key);
-    this.#copies.set(key, { row, state: 'wanted', wasUsed: true });
+    this.#copies.set(key, { row, state: 'wanted', wasUsed: true, hits: 0 });
+    this.#loanBytes += loanBytesOf(key);
     this.#wantedKeys.add(key);
     this.bytes += bytesOf(key, row);
     this.trim();
@@ -80,9 +103,9 @@ export class Copies {
 
   /** Gives copies back until the rest fits. A copy that was used lately gets a second chance. */
   trim(): void {
-    const bytesMax = this.#bytesMax();
-    const fits = (): boolean => this.bytes <= bytesMax && this.#copies.size <= COPIES_MAX;
-    if (fits()) return;
+    const limit = this.#exceededLimit();
+    if (limit === undefined) return;
+    this.#options.onLimit(limit);
     for (const [key, copy] of this.#copies) {
       if (copy.wasUsed) {
         copy.wasUsed = false;
@@ -90,7 +113,8 @@ export class Copies {
         this.#copies.set(key, copy);
       } else {
         this.giveBack(key);
-        if (fits()) return;
+        this.#options.onEnd(key, copy.hits);
+        if (this.#exceededLimit() === undefined) return;
       }
     }
   }
@@ -116,13 +140,19 @@ export class Copies {
   }
 
   /** Applies the answer to a poll. Returns the number of lent copies that it has recalled. */
-  apply({ lent, recalls }: LoanNews): number {
+  apply({ lent, recalls, timeMs, shareBytes = Infinity }: LoanNews): number {
+    this.#shareBytes = shareBytes;
     for (const key of lent) {
       const copy = this.#copies.get(key);
       if (copy?.state === 'offered') copy.state = 'lent';
     }
     const recalledCount = recalls.filter((key) => this.#copies.get(key)?.state === 'lent').length;
-    for (const key of recalls) this.#drop(key);
+    for (const key of recalls) {
+      const copy = this.#copies.get(key);
+      if (copy !== undefined) this.#options.onEnd(key, copy.hits);
+      this.#drop(key);
+    }
+    this.#sweep(timeMs);
     return recalledCount;
   }
 
@@ -131,10 +161,33 @@ export class Copies {
     this.#wantedKeys.clear();
     this.#returnedKeys.clear();
     this.bytes = 0;
+    this.#loanBytes = 0;
+    this.#shareBytes = Infinity;
+    this.#unswept = undefined;
+  }
+
+  #exceededLimit(): string | undefined {
+    if (this.bytes > this.#options.bytesMax()) return 'it has filled its share of --memory';
+    if (this.#copies.size > COPIES_MAX) return `it holds ${COPIES_MAX} keys`;
+    return this.#loanBytes > this.#shareBytes ? "it has filled its share of the primary's memory" : undefined;
+  }
+
+  /** Gives back the expired ones among the next copies, because expiry recalls nothing. */
+  #sweep(timeMs: number): void {
+    this.#unswept ??= this.#copies.entries();
+    for (let count = 0; count < SWEPT_COPIES_MAX; count += 1) {
+      const { done, value } = this.#unswept.next();
+      if (done === true) {
+        this.#unswept = undefined;
+        return;
+      }
+      const [key, { row }] = value;
+      if (timeMs > (row.item?.deadlineMs ?? Infinity)) this.giveBack(key);
+    }
   }
 
   #fits(key: string, row: Row): boolean {
-    return bytesOf(key, row) <= COPY_SHARE_MAX * this.#bytesMax();
+    return bytesOf(key, row) <= COPY_SHARE_MAX * this.#options.bytesMax();
   }
 
   #drop(key: string): void {
@@ -143,6 +196,7 @@ export class Copies {
     this.#copies.delete(key);
     this.#wantedKeys.delete(key);
     this.bytes -= bytesOf(key, copy.row);
+    this.#loanBytes -= loanBytesOf(key);
   }
 }
 

@@ -13,6 +13,7 @@ export interface NearCacheOptions extends Pick<LoanPoll, 'borrowerId' | 'name'> 
   /** Sends a poll to the primary. */
   readonly send: (poll: LoanPoll) => Promise<LoanAnswer>;
   readonly bytesMax: () => number;
+  readonly warn: (message: string) => void;
 }
 
 export interface NearCacheFigures {
@@ -26,6 +27,8 @@ export interface NearCacheFigures {
   readonly hasLease: boolean;
   /** Why the last poll has failed, if it has. */
   readonly refusal: string | undefined;
+  /** What has limited the near cache lately, if anything has. */
+  readonly limit: string | undefined;
 }
 
 /** Expiry recalls nothing, so a copy ends this long before its deadline. */
@@ -36,6 +39,9 @@ const IDLE_MS = 10_000;
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 5_000;
 const FAILURES_BEFORE_PAUSE = 2;
+/** A limit is shown for this long after it has last applied. */
+const LIMIT_SHOWN_MS = 60_000;
+const PENALTY = 'the primary withholds its lease, because writes have waited for this gateway';
 
 export class NearCache {
   readonly #options: NearCacheOptions;
@@ -57,16 +63,25 @@ export class NearCache {
   #usedMs = -Infinity;
   #pauseMs = PAUSE_MS_MIN;
   #refusal: string | undefined;
+  #isPenalized = false;
+  /** The time at which each limit has last applied. */
+  readonly #limitedMs = new Map<string, number>();
 
   constructor(options: NearCacheOptions) {
     this.#options = options;
-    this.#copies = new Copies(options.bytesMax);
+    this.#copies = new Copies({
+      bytesMax: options.bytesMax,
+      onEnd: (key, hits) => this.#readCounts.noteEnd(key, hits),
+      onLimit: (limit) => this.#noteLimit(limit),
+    });
   }
 
   figures(): NearCacheFigures {
     const { count: keyCount, bytes } = this.#copies;
     const hasLease = this.#hasLeaseAt(this.#options.clock.monotonicMs());
-    return { ...this.#counts, keyCount, bytes, hasLease, refusal: this.#refusal };
+    const limits = [...this.#limitedMs.keys()].filter((limit) => this.#isShown(limit));
+    const limit = limits.length > 0 ? limits.join('; ') : undefined;
+    return { ...this.#counts, keyCount, bytes, hasLease, refusal: this.#refusal, limit };
   }
 
   /** Returns the rows of all these stored keys as they are at this instant, or undefined if a node has to be asked. */
@@ -90,6 +105,7 @@ export class NearCache {
     if (this.#phase === 'paused' || this.#phase === 'closed') return;
     const nowMs = this.#options.clock.monotonicMs();
     if (!this.#copies.complete(key, row)) {
+      if (this.#hasLeaseAt(nowMs) && this.#endsSoon(row, nowMs)) return;
       if (!this.#readCounts.note(key, row.item?.position ?? '')) return;
       this.#copies.add(key, row);
     }
@@ -124,6 +140,15 @@ export class NearCache {
     return nowMs + this.#timeOffsetMs >= (item?.deadlineMs ?? Infinity) - DEADLINE_MARGIN_MS;
   }
 
+  #noteLimit(limit: string): void {
+    if (!this.#isShown(limit)) this.#options.warn(`the near cache is limited: ${limit}`);
+    this.#limitedMs.set(limit, this.#options.clock.monotonicMs());
+  }
+
+  #isShown(limit: string): boolean {
+    return this.#options.clock.monotonicMs() - (this.#limitedMs.get(limit) ?? -Infinity) < LIMIT_SHOWN_MS;
+  }
+
   async #pollWhileUsed(): Promise<void> {
     const { clock } = this.#options;
     const isUsed = (): boolean => clock.monotonicMs() - this.#usedMs < IDLE_MS;
@@ -131,7 +156,9 @@ export class NearCache {
     // The success of a poll that starts over does not end a series of failures.
     let failureCount = 0;
     const keepsFailing = (): boolean => failureCount >= FAILURES_BEFORE_PAUSE;
-    for (let wantsLease = true; this.#phase === 'polling'; wantsLease = isUsed() && !keepsFailing()) {
+    const owesLease = (): boolean => this.#isPenalized && this.#hasLeaseAt(clock.monotonicMs());
+    const needsLease = (): boolean => isUsed() && !keepsFailing() && !owesLease();
+    for (let wantsLease = true; this.#phase === 'polling'; wantsLease = needsLease()) {
       const startsOver = this.#basisId === undefined;
       const isAnswered = await this.#poll(wantsLease);
       if (!isAnswered) failureCount += 1;
@@ -159,6 +186,8 @@ export class NearCache {
     this.#basisId = answer.basisId;
     this.#timeOffsetMs = answer.timeMs - sentMs;
     this.#refusal = undefined;
+    this.#isPenalized = answer.isPenalized === true;
+    if (this.#isPenalized) this.#noteLimit(PENALTY);
     if (answer.lent.length > 0) this.#pauseMs = PAUSE_MS_MIN;
     if (answer.grantsLease) {
       this.#leaseEndsMs = sentMs + LOAN_LEASE_MS;

@@ -1,30 +1,85 @@
 import { mixText, scatter } from '../../base/text-hash.ts';
 
 const SLOT_COUNT = 2 ** 18;
-const COUNT_MASK = 0b11;
-/** A session or a counter is read only once or twice between its writes. */
-const READS_BEFORE_OFFER = 3;
-
+/** A key may take any slot of its bucket. */
+const BUCKET_SLOTS = 8;
+const KEY_END_LENGTH = 16;
 /**
- * Counts the reads of each key since its last write, in a table of fixed size. A slot holds a hash of the key and its
- * position, and the count in its lowest bits. Keys that share a slot only delay each other's offers.
+ * The reads before an offer, by the number of the key's loans that were in vain. A session or a counter is read only
+ * once or twice between its writes.
  */
+const READS_BEFORE_OFFER = [3, 12, 48, 192] as const;
+/** A loan with this many hits has saved more round trips than its offer and its recall have cost. */
+const PAYING_HITS = 3;
+
+/** Counts the reads of each key since its last write, in a table of fixed size, and so picks the keys to borrow. */
 export class ReadCounts {
-  readonly #slots = new Int32Array(SLOT_COUNT);
+  readonly #keyHashes = new Uint32Array(SLOT_COUNT);
+  readonly #positionHashes = new Int32Array(SLOT_COUNT);
+  readonly #reads = new Uint8Array(SLOT_COUNT);
+  readonly #vainLoans = new Uint8Array(SLOT_COUNT);
+  #replacedCount = 0;
 
   /** Counts a read. Returns true if the key is worth a loan, and then begins to count anew. */
   note(key: string, position: string): boolean {
-    const keyHash = mixText(0, key);
-    const slot = scatter(keyHash) % SLOT_COUNT;
-    const version = scatter(mixText(keyHash, position)) & ~COUNT_MASK;
-    const known = this.#slots[slot]!;
-    const count = 1 + ((known & ~COUNT_MASK) === version ? known & COUNT_MASK : 0);
-    this.#slots[slot] = version | (count % READS_BEFORE_OFFER);
-    return count === READS_BEFORE_OFFER;
+    const slot = this.#claim(key);
+    const positionHash = mixText(0, position);
+    const reads = 1 + (this.#positionHashes[slot] === positionHash ? this.#reads[slot]! : 0);
+    const isWorthLoan = reads >= READS_BEFORE_OFFER[this.#vainLoans[slot]!]!;
+    this.#positionHashes[slot] = positionHash;
+    this.#reads[slot] = isWorthLoan ? 0 : reads;
+    return isWorthLoan;
+  }
+
+  /** Takes note that a copy was recalled or evicted. If it had no hit, the key's next loan needs more reads. */
+  noteEnd(key: string, hits: number): void {
+    const slot = this.#claim(key);
+    if (hits >= PAYING_HITS) this.#vainLoans[slot] = 0;
+    if (hits === 0) {
+      this.#vainLoans[slot] = Math.min(this.#vainLoans[slot]! + 1, READS_BEFORE_OFFER.length - 1);
+    }
   }
 
   /** A missing key has no position. Without this call, a lock would seem unchanged from one taking to the next. */
   reset(key: string): void {
-    this.#slots[scatter(mixText(0, key)) % SLOT_COUNT] = 0;
+    const keyHash = hashOf(key);
+    const slot = this.#slotFor(keyHash, bucketOf(key, keyHash));
+    if (slot !== undefined && this.#keyHashes[slot] === keyHash) this.#reads[slot] = 0;
   }
+
+  /** Returns the key's slot. In a full bucket it takes an arbitrary one, so that no keys displace each other for ever. */
+  #claim(key: string): number {
+    const keyHash = hashOf(key);
+    const start = bucketOf(key, keyHash);
+    let slot = this.#slotFor(keyHash, start);
+    if (slot === undefined) {
+      this.#replacedCount = (this.#replacedCount + 1) % SLOT_COUNT;
+      slot = start + (scatter(this.#replacedCount) % BUCKET_SLOTS);
+    }
+    if (this.#keyHashes[slot] !== keyHash) {
+      this.#keyHashes[slot] = keyHash;
+      this.#reads[slot] = 0;
+      this.#vainLoans[slot] = 0;
+    }
+    return slot;
+  }
+
+  /** Returns the slot that the key has, or else a vacant one of its bucket. */
+  #slotFor(keyHash: number, start: number): number | undefined {
+    let vacantSlot;
+    for (let slot = start; slot < start + BUCKET_SLOTS; slot += 1) {
+      if (this.#keyHashes[slot] === keyHash) return slot;
+      if (this.#reads[slot] === 0 && this.#vainLoans[slot] === 0) vacantSlot ??= slot;
+    }
+    return vacantSlot;
+  }
+}
+
+function hashOf(key: string): number {
+  return scatter(mixText(0, key));
+}
+
+/** Returns the first slot of a key's bucket. Among 50,000 keys, two may well have the same hash, so their ends count again. */
+function bucketOf(key: string, keyHash: number): number {
+  return (scatter(mixText(keyHash, key.slice(-KEY_END_LENGTH))) * BUCKET_SLOTS) % SLOT_COUNT;
 }

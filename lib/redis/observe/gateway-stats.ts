@@ -45,6 +45,7 @@ export const NO_NEAR_CACHE: NearCacheFigures = {
   bytes: 0,
   hasLease: false,
   refusal: 'the gateway was started with --no-near-cache',
+  limit: undefined,
 };
 
 export class GatewayStats {

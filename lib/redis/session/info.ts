@@ -54,6 +54,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     shiplog_refused_collection_writes: figures.refusedCollectionWrites,
     shiplog_near_cache_lease: Number(nearCache.hasLease),
     shiplog_near_cache_refusal: bytesOfText(nearCache.refusal?.replaceAll(/\s+/g, ' ') ?? 'none'),
+    shiplog_near_cache_limit: nearCache.limit ?? 'none',
     shiplog_near_cache_keys: nearCache.keyCount,
     shiplog_near_cache_bytes: nearCache.bytes,
     shiplog_near_cache_hits: nearCache.hits,

@@ -1,11 +1,23 @@
 /** What the primary knows of one borrower: its loans, its lease, and the news that wait for its poll. */
 import type { Clock } from '../../env/time/clock.ts';
-import type { LoanNews, LoanPoll, Offer } from '../../protocol/loan-document.ts';
+import { type LoanNews, type LoanPoll, type Offer, loanBytesOf } from '../../protocol/loan-document.ts';
 
-/** A loan costs about this much memory on top of its key. */
-const LOAN_BYTES = 100;
-/** A borrower whose lease has run out while a write waited for it gets no lease for this long. */
+/** A borrower whose lease has run out while a write waited for it, or whose debt is too high, gets no lease for this long. */
 const PENALTY_MS = 10_000;
+/** The time that writes wait for a borrower beyond this adds to its debt. */
+const FREE_WAIT_MS = 50;
+const DEBT_MS_MAX = 250;
+/** One wait adds at most this much, because the pause may have been the primary's own. */
+const CHARGE_MS_MAX = 150;
+/** A hit repays about the time that a node needs to read one key. */
+const REPAID_MS_PER_HIT = 0.01;
+/** This share of the time outside a penalty repays debt too. */
+const REPAID_TIME_SHARE = 0.01;
+/** A borrower that has not polled for this long, which is longer than a lease, is idle or dead. */
+const SILENT_MS = 2_000;
+
+/** Says why a penalty has begun. */
+export type Offence = 'lease-ran-out' | 'slow';
 
 export class Account {
   readonly name: string;
@@ -16,6 +28,8 @@ export class Account {
   leaseEndsMs = -Infinity;
   /** The memory that the offers and loans take. */
   bytes = 0;
+  /** True once the log has said that the borrower's share is full. */
+  wasFull = false;
   readonly #clock: Clock;
   /** The offers that the borrower has no answer to. */
   readonly #offers = new Map<string, Offer>();
@@ -28,8 +42,11 @@ export class Account {
   readonly #loans = new Map<string, number>();
   readonly #unsentRecalls = new Set<string>();
   #sentRecalls: readonly string[] = [];
-  /** This is set while a write waits for the borrower. */
+  /** These two are set while a write waits for the borrower. */
+  #awaitedSinceMs = Infinity;
   #awaitedUntilMs = Infinity;
+  /** The time that the loans have cost writes lately, less the time that they have saved. */
+  #debtMs = 0;
   #penaltyEndsMs = -Infinity;
   #wake: (() => void) | undefined;
 
@@ -50,12 +67,17 @@ export class Account {
     return this.#clock.monotonicMs() < this.#penaltyEndsMs;
   }
 
-  /** Takes note of all that a poll confirms or gives back. Returns false if a write has waited for it in vain. */
-  notePoll({ number, basisId, wantsLease, returns }: LoanPoll): boolean {
+  get isSilent(): boolean {
+    return this.#clock.monotonicMs() - this.polledMs > SILENT_MS;
+  }
+
+  /** Takes note of all that a poll confirms or gives back. Returns the offence if a penalty begins with it. */
+  notePoll({ number, basisId, wantsLease, returns, hits }: LoanPoll): Offence | undefined {
+    const offence = this.#settleWait(hits);
     this.lastNumber = number;
     this.polledMs = this.#clock.monotonicMs();
-    const isPunctual = this.polledMs < this.#awaitedUntilMs;
-    if (!isPunctual) this.#penaltyEndsMs = this.polledMs + PENALTY_MS;
+    if (offence !== undefined) this.#penaltyEndsMs = this.polledMs + PENALTY_MS;
+    this.#awaitedSinceMs = Infinity;
     this.#awaitedUntilMs = Infinity;
     const startsOver = basisId === undefined;
     if (startsOver || !wantsLease) this.leaseEndsMs = -Infinity;
@@ -65,14 +87,14 @@ export class Account {
     for (const key of dropped) this.#forget(key);
     this.#sentRecalls = [];
     this.wake();
-    return isPunctual;
+    return offence;
   }
 
   /** Marks a key, so that a write from now on spoils the offer. */
   addOffer(offer: Offer): void {
     this.#forget(offer.key);
     this.#offers.set(offer.key, offer);
-    this.bytes += offer.key.length + LOAN_BYTES;
+    this.bytes += loanBytesOf(offer.key);
   }
 
   /** Answers an offer, unless a write has spoiled it since it was added. */
@@ -97,7 +119,9 @@ export class Account {
       this.#loans.set(key, untilMs);
       this.#addRecall(key);
     }
-    if (this.#clock.monotonicMs() >= untilMs) return undefined;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs >= untilMs) return undefined;
+    this.#awaitedSinceMs = Math.min(this.#awaitedSinceMs, nowMs);
     this.#awaitedUntilMs = Math.min(this.#awaitedUntilMs, untilMs);
     return untilMs;
   }
@@ -133,13 +157,24 @@ export class Account {
     return { lent, recalls: this.#sentRecalls };
   }
 
+  /** Weighs the time that writes have waited since the previous poll against the hits of that time. */
+  #settleWait(hits: number): Offence | undefined {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs >= this.#awaitedUntilMs) return 'lease-ran-out';
+    if (this.isPenalized) return undefined;
+    const repaidMs = REPAID_MS_PER_HIT * hits + REPAID_TIME_SHARE * (nowMs - this.polledMs);
+    const chargeMs = Math.min(Math.max(0, nowMs - this.#awaitedSinceMs - FREE_WAIT_MS), CHARGE_MS_MAX);
+    this.#debtMs = Math.min(Math.max(0, this.#debtMs - repaidMs) + chargeMs, DEBT_MS_MAX);
+    return chargeMs > 0 && this.#debtMs === DEBT_MS_MAX ? 'slow' : undefined;
+  }
+
   #addRecall(key: string): void {
     this.#unsentRecalls.add(key);
     this.wake();
   }
 
   #forget(key: string): void {
-    if (this.#loans.delete(key) || this.#offers.delete(key)) this.bytes -= key.length + LOAN_BYTES;
+    if (this.#loans.delete(key) || this.#offers.delete(key)) this.bytes -= loanBytesOf(key);
     this.#accepted.delete(key);
     this.#unsentRecalls.delete(key);
   }

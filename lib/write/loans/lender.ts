@@ -4,11 +4,18 @@ import { expectedError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
-import { type LoanAnswer, type LoanPoll, LOAN_LEASE_MS, type Offer } from '../../protocol/loan-document.ts';
+import {
+  type LoanAnswer,
+  type LoanPoll,
+  LOAN_LEASE_MS,
+  type Offer,
+  POLL_KEYS_MAX,
+} from '../../protocol/loan-document.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { Engine } from '../../storage/engine.ts';
-import { Account } from './account.ts';
+import { Account, type Offence } from './account.ts';
 import { type OpenRecall, RecallGate, type RecallGateOptions } from './recall-gate.ts';
+import { idsToClose, shareOf } from './room.ts';
 
 /** What a lender has to know of its node's place in the cluster. */
 export interface LendingTerms {
@@ -31,6 +38,8 @@ export interface LenderOptions extends Pick<RecallGateOptions, 'clock' | 'groupC
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, 'nearCacheHits' | 'recallWaits'>;
   readonly terms: LendingTerms;
+  /** The memory that the borrowers share. */
+  readonly roomBytes?: number;
 }
 
 /** The lender lets a lease last 1 % longer than the borrower does, in case their clocks run at different rates. */
@@ -40,9 +49,14 @@ const POLL_MS = LOAN_LEASE_MS / 3;
 /** The loans of a borrower that has not polled for this long are void. */
 const IDLE_MS_MAX = 600_000;
 const BORROWERS_MAX = 256;
-const LOANS_BYTES_MAX = 64 * MIB;
+/** This holds 50,000 keys of 120 bytes for each of twelve gateways. */
+const ROOM_BYTES = 128 * MIB;
 const LOANS_VOID = { refusal: 'the loans are void' };
 const EARLIER_BORROWERS = 'the gateways from before the restart';
+const WARNINGS: Readonly<Record<Offence, string>> = {
+  'lease-ran-out': 'a write has waited for a gateway until its lease ended',
+  slow: 'writes have waited for a gateway again and again, so it gets no lease for a while',
+};
 
 export class Lender {
   readonly gate: RecallGate;
@@ -79,10 +93,10 @@ export class Lender {
     const startsOver = poll.basisId === undefined;
     const continues = !startsOver && known?.basisId === poll.basisId && poll.number === known.lastNumber + 1;
     // A node that hands over or stops waits for this poll, so it counts even if it is refused below.
+    let offence;
     if (known !== undefined && (startsOver || continues)) {
-      if (!known.notePoll(poll)) {
-        logger.warn('a write has waited for a gateway until its lease ended', { gateway: known.name });
-      }
+      offence = known.notePoll(poll);
+      if (offence !== undefined) logger.warn(WARNINGS[offence], { gateway: known.name });
       this.gate.review();
       this.#polls.fire();
     }
@@ -95,7 +109,10 @@ export class Lender {
     account.basisId = basisId;
     metrics.nearCacheHits.increment(poll.hits);
     this.#takeOffers(account, poll.offers);
-    return await this.#answer(account, poll);
+    // A slow borrower should give its lease back at once, and one that shrinks has more keys to return.
+    const isUrgent =
+      offence === 'slow' || (poll.returns.length === POLL_KEYS_MAX && poll.offers.length === 0);
+    return await this.#answer(account, poll, isUrgent);
   }
 
   /** Voids all loans. They are honoured until their borrowers start over, or their leases end. */
@@ -146,15 +163,29 @@ export class Lender {
   /** Marks the offered keys, and decides on them once the writes that have passed the gate are visible. */
   #takeOffers(account: Account, offers: readonly Offer[]): void {
     if (offers.length === 0) return;
-    const { engine, groupCommit } = this.#options;
+    const { engine, groupCommit, logger } = this.#options;
     for (const offer of offers) account.addOffer(offer);
     this.gate.review();
     const decide = (): void => {
-      const bytes = [...this.#accounts.values()].reduce((sum, each) => sum + each.bytes, 0);
-      for (const offer of offers) account.decide(offer, bytes <= LOANS_BYTES_MAX && this.#isCurrent(offer));
+      const shareBytes = this.#makeRoomFor(account);
+      if (account.bytes > shareBytes && !account.wasFull) {
+        account.wasFull = true;
+        logger.warn("a gateway's near cache has filled its share of the memory", { gateway: account.name });
+      }
+      // Each refusal frees memory, so the last offers may fit.
+      for (const offer of offers) {
+        account.decide(offer, account.bytes <= shareBytes && this.#isCurrent(offer));
+      }
     };
     const prefetching = engine.prefetchFromDisk(offers.map(({ key }) => key)) ?? Promise.resolve();
     void prefetching.catch(() => {}).then(() => groupCommit.whenFlushed(decide));
+  }
+
+  /** Voids the loans of silent borrowers if memory is short. Returns the share of this borrower. */
+  #makeRoomFor(account: Account): number {
+    const { roomBytes = ROOM_BYTES } = this.#options;
+    for (const id of idsToClose(this.#accounts, roomBytes)) this.#accounts.delete(id);
+    return shareOf(account, [...this.#accounts.values()], roomBytes);
   }
 
   /** Returns true if every node in step shows the key as it was offered. */
@@ -172,18 +203,30 @@ export class Lender {
     }
   }
 
-  async #answer(account: Account, { borrowerId, number, wantsLease }: LoanPoll): Promise<LoanAnswer> {
+  async #answer(
+    account: Account,
+    { borrowerId, number, wantsLease }: LoanPoll,
+    isUrgent: boolean,
+  ): Promise<LoanAnswer> {
     const { engine, terms } = this.#options;
     const mayGrant = (): boolean =>
       wantsLease && terms.isOutwaited() && terms.isInStep() && !account.isPenalized && terms.ensureMark();
-    if (wantsLease && (account.hasLease || !mayGrant())) await account.untilNews(POLL_MS);
+    if (wantsLease && !isUrgent && (account.hasLease || !mayGrant())) await account.untilNews(POLL_MS);
+    const shareBytes = this.#makeRoomFor(account);
     const basisId = this.#basisId;
     const isLatest = this.#accounts.get(borrowerId) === account && account.lastNumber === number;
     if (!isLatest || account.basisId !== basisId) return LOANS_VOID;
     const grantsLease = mayGrant();
     if (grantsLease) account.leaseEndsMs = account.polledMs + HONOURED_LEASE_MS;
     const timeMs = engine.timeOfDay.shownDeadline(engine.table.nowMs())!;
-    return { basisId, ...account.takeNews(), grantsLease, timeMs };
+    return {
+      basisId,
+      ...account.takeNews(),
+      grantsLease,
+      timeMs,
+      shareBytes,
+      isPenalized: account.isPenalized,
+    };
   }
 
   #recall(keys: readonly string[]): OpenRecall | undefined {

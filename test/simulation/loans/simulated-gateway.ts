@@ -47,6 +47,7 @@ export class SimulatedGateway {
       name: this.#name,
       send: (poll) => this.#send(poll),
       bytesMax: () => bytesMax,
+      warn: (message) => world.trace.event(this.#name, message),
     });
   }
 
