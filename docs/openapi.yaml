@@ -253,6 +253,12 @@ paths:
         - $ref: '#/components/parameters/min'
         - $ref: '#/components/parameters/wait'
         - $ref: '#/components/parameters/idempotencyKey'
+        - name: Shiplog-Turn
+          in: header
+          description: |
+            Waits until no other caller has the turn for a key that the batch writes with a condition. After a `412`, the
+            primary keeps the turn for the given time. The next batch names it, as in `50ms; id=ID`.
+          schema: { type: string, examples: [50ms] }
       requestBody:
         required: true
         content:
@@ -1746,6 +1752,14 @@ components:
         position: { type: [string, 'null'], description: The position that the error is about. }
         operation: { type: integer, description: 'The operation of a batch that failed, counted from 0.' }
         outcome: { $ref: '#/components/schemas/WriteOutcome' }
+        turn:
+          description: The turn that a batch has asked for with `Shiplog-Turn`.
+          type: object
+          required: [id]
+          properties:
+            id: { type: string }
+            rows: { type: array, items: { type: object }, description: 'The keys that have conditions, as `/mget` shows them.' }
+        damaged: { type: array, items: { type: string }, description: The first of the damaged collections that an import has skipped. }
         prefixes: { $ref: '#/components/schemas/TokenPrefixes' }
         fits: { type: integer, description: How many of the keys of `/mget` fit in one answer. }
         deleted: { type: integer, format: int64, description: How many keys of the range were deleted. }

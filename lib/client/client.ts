@@ -28,10 +28,10 @@ import type {
   BatchCheck,
 } from './call-types.ts';
 import { type Signatures, checkOf, guard } from './calls/arguments.ts';
-import { askingForBytes, bytesIn } from './calls/bytes.ts';
+import { askingForBytes, bytesIn, textOf } from './calls/bytes.ts';
 import { KeyCalls } from './calls/key-calls.ts';
 import { CLIENT, CONNECT } from './calls/signatures.ts';
-import { type Update, type UpdateClient, updateInTurn } from './calls/update.ts';
+import { type Update, type UpdateReader, updateInTurn } from './calls/update.ts';
 import { outcomeUnknown, rejected } from './errors.ts';
 import { JsonView } from './json-view.ts';
 import { type Lock, type LockOptions, takeLock } from './lock.ts';
@@ -196,7 +196,7 @@ export class Client {
     change: (value: string | undefined) => string | Promise<string>,
     options: UpdateOptions = {},
   ): Promise<string> {
-    return this.#update<string>(this, key, change, options);
+    return this.#update<string>({ entry: this.entry.bind(this), valueIn: textOf }, key, change, options);
   }
 
   /** Works like `update`, on the bytes of any value. */
@@ -205,8 +205,8 @@ export class Client {
     change: (value: Uint8Array | undefined) => Uint8Array | Promise<Uint8Array>,
     options: UpdateOptions = {},
   ): Promise<Uint8Array> {
-    const db = { entry: this.entryBytes.bind(this), set: this.set.bind(this) };
-    return this.#update<Uint8Array>(db, key, change, options);
+    const reader = { entry: this.entryBytes.bind(this), valueIn: (bytes: Uint8Array) => bytes };
+    return this.#update<Uint8Array>(reader, key, change, options);
   }
 
   /** Yields keys with their values, in the byte order of the keys. */
@@ -320,16 +320,14 @@ export class Client {
     this.session.nodes.reconfigure([urls].flat(), options);
   }
 
-  #update<Value>(
-    db: UpdateClient<Value>,
+  #update<Value extends string | Uint8Array>(
+    reader: UpdateReader<Value>,
     key: string,
     change: Update<Value>['change'],
     options: UpdateOptions,
   ): Promise<Value> {
     const update = { key, change, ttl: options.ttl, ack: options.ack };
-    return this.session.within(options, (deadline) =>
-      updateInTurn(db, this.session.nodes.updateQueue, update, deadline),
-    );
+    return this.session.within(options, (deadline) => updateInTurn(this.session, reader, update, deadline));
   }
 
   async *#pages(

@@ -10,6 +10,7 @@ import type { Position } from '../protocol/position.ts';
 import type { RequestedOperation } from '../protocol/requested-operation.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
+import type { TurnDocument, TurnRequest } from '../protocol/turn-document.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
 import type { RecallWait } from '../write/loans/recall-gate.ts';
 
@@ -140,6 +141,8 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
    * both in the request and as the node's default.
    */
   readonly awaitsSync?: boolean | undefined;
+  /** If present, the batch waits for its turn, and a failed condition grants one. */
+  readonly turn?: TurnRequest | undefined;
 }
 
 export interface UnderQuota {
@@ -230,6 +233,7 @@ export type BatchResult =
       readonly outcome: 'precondition-failed';
       readonly index: number;
       readonly current: Position | null;
+      readonly turn?: TurnDocument;
     } & Refused);
 
 export type BatchWriteOutcome =
@@ -269,7 +273,7 @@ export function executeBatch(
   writes: Pick<Writes, 'execute'>,
   batch: Batch['writes'],
   durability: WriteDurability = {},
-  options: Pick<Batch, 'awaitsSync' | 'request' | 'quotaName'> = {},
+  options: Pick<Batch, 'awaitsSync' | 'request' | 'quotaName' | 'turn'> = {},
 ): Promise<BatchResult> {
   return new Promise((onResult, onFailed) =>
     writes.execute({ kind: 'batch', writes: batch, durability, ...options, onResult, onFailed }),

@@ -10,7 +10,7 @@
  */
 import { ShiplogError, isShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { type Clock, deadlineAfter } from '../env/time/clock.ts';
+import { deadlineAfter } from '../env/time/clock.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
@@ -42,6 +42,7 @@ import type { EngineSource } from './engine-source.ts';
 import { listedOf } from './keys/key-listing.ts';
 import { deleteKeys } from './keys/key-removal.ts';
 import type { ReadService } from './read-service.ts';
+import { type TurnHost, TurnTaking } from './turn-taking.ts';
 import type {
   Batch,
   BatchResult,
@@ -65,8 +66,7 @@ import {
 } from './write-results.ts';
 import type { WriteRouter } from './write-router.ts';
 
-export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'> {
-  readonly clock: Clock;
+export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'>, TurnHost {
   readonly ackPolicy: AckPolicy;
   /** Returns the current settings, which may change while the node runs. */
   readonly settings: () => AckSettings;
@@ -102,11 +102,13 @@ export class WriteService implements Writes {
   readonly #host: WriteHost;
   readonly #role: RoleSettling;
   readonly #reads: Pick<ReadService, 'appliedEngine'>;
+  readonly #turnTaking: TurnTaking;
 
-  constructor(host: WriteHost, role: RoleSettling, reads: Pick<ReadService, 'appliedEngine'>) {
+  constructor(host: WriteHost, role: RoleSettling, reads: Pick<ReadService, 'appliedEngine' | 'read'>) {
     this.#host = host;
     this.#role = role;
     this.#reads = reads;
+    this.#turnTaking = new TurnTaking(host, reads);
   }
 
   execute(write: WriteRequest): void {
@@ -119,7 +121,7 @@ export class WriteService implements Writes {
         }
         return void this.#executeSingle(write).then(write.onResult, write.onFailed);
       case 'batch':
-        return void this.#executeBatch(write).then(write.onResult, write.onFailed);
+        return void this.#executeInTurn(write).then(write.onResult, write.onFailed);
       default:
         return unreachable(write);
     }
@@ -243,13 +245,16 @@ export class WriteService implements Writes {
     return resultOf(result, ack, engine);
   }
 
-  async #executeBatch({
-    writes: batch,
-    durability,
-    awaitsSync,
-    request,
-    quotaName,
-  }: Batch): Promise<BatchResult> {
+  #executeInTurn(batch: Batch): Promise<BatchResult> {
+    const { writes, turn } = batch;
+    if (turn === undefined || 'payload' in writes) return this.#executeBatch(batch);
+    return this.#turnTaking.execute(writes, turn, (onWritten) => this.#executeBatch(batch, onWritten));
+  }
+
+  async #executeBatch(
+    { writes: batch, durability, awaitsSync, request, quotaName, turn }: Batch,
+    onWritten?: () => void,
+  ): Promise<BatchResult> {
     // Slow down bulk imports (the only batches that set `awaitsSync`) while storage is behind. They wait
     // here, before the commit queue, because a batch that waits inside the queue holds up other clients'
     // writes.
@@ -275,6 +280,7 @@ export class WriteService implements Writes {
         awaitsSync: level !== 'memory',
         request,
         reachedQuota,
+        failsForGood: turn && ((index: number) => Array.isArray(writes[index]!.condition.ifMatch)),
         onResult,
         onFailed,
       };
@@ -290,6 +296,7 @@ export class WriteService implements Writes {
     } catch (error) {
       return this.#failBatch(error, engine, level, durability);
     }
+    if (result.outcome !== 'precondition-failed') onWritten?.();
     if (result.outcome === 'accepted') return batchResultOf(result, 'memory', engine);
     const ack = await this.#acknowledged(result.endLsn, level, durability, hasWritten(result));
     if (result.outcome === 'not-counted') {

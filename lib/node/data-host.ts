@@ -39,6 +39,7 @@ export function dataHostOf(parts: DataHostParts): DataHost {
   const { environment, logger, advertiseUrl, replicaWrites } = node;
   return {
     clock: environment.clock,
+    random: environment.random,
     logger,
     clientTransport,
     peerTransport: environment.transport,
@@ -68,6 +69,7 @@ export function dataHostOf(parts: DataHostParts): DataHost {
     expectsFailover: () => parts.arbitration?.status().isPossible === true,
 
     triggers: [step.minAppliedChanges, role.changes],
+    untilEverywhere: (lsn, key) => step.untilEverywhere(lsn, key),
     isInStep: () => step.isInStep,
     minAppliedLsn: () => step.minAppliedLsn,
     replicatedLsn: () => step.replicatedLsn,

@@ -85,6 +85,11 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    * The queue decides that last, so a retry still gets the outcome of its first attempt.
    */
   readonly reachedQuota?: ReachedQuota | undefined;
+  /**
+   * Returns true if the condition at this index can never hold again once it has failed. Such a failure needs no
+   * idempotency record, because each further attempt fails too.
+   */
+  readonly failsForGood?: ((index: number) => boolean) | undefined;
 }
 
 /** Writes unconditional puts, which the caller has encoded already. */

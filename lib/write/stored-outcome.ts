@@ -21,10 +21,11 @@ type StorableOutcome = Exclude<FinalOutcome, { readonly outcome: 'not-counted' }
  * @throws ShiplogError `batch-too-large` if the results of the increments don't fit the record.
  */
 export function recordOf(
-  { request, isBatch }: Commit,
+  { request, isBatch, failsForGood }: Commit,
   outcome: FinalOutcome,
 ): IdempotencyOperation | undefined {
   if (request === undefined || outcome.outcome === 'not-counted') return undefined;
+  if (outcome.outcome === 'precondition-failed' && failsForGood?.(outcome.index) === true) return undefined;
   const record = idempotencyOperationOf(request, isBatch ? batchFormOf(outcome) : singleFormOf(outcome));
   if (record.outcome.length > LIMITS.answerOutcomeBytesMax) {
     throw new ShiplogError(

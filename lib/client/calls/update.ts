@@ -1,13 +1,22 @@
-/** Implements `Client.update` as a read and a conditional write, which are repeated after a conflict. */
-import type { CallOptions, ReadValue, SetOptions, Written } from '../call-types.ts';
+/**
+ * Implements `Client.update` as a read and a conditional write. After a conflict, the primary gives the update its
+ * turn and the current value. With an older node, the update pauses and reads again.
+ */
+import { turnLengthFor } from '../../protocol/turn-document.ts';
+import type { CallOptions, ReadValue, SetOptions } from '../call-types.ts';
 import { PreconditionFailed } from '../errors.ts';
-import type { KeyQueue } from '../queues/key-queue.ts';
+import type { Session } from '../session.ts';
 import { type Deadline, sleep } from '../time/deadline.ts';
+import { RUNTIME_TIMERS } from '../time/timers.ts';
+import { VALUE } from './arguments.ts';
+import { batch, batchCondition } from './calls.ts';
+import { type GrantedTurn, askingForTurn, turnIn } from './turn.ts';
 
-/** The methods of `Client` that an update needs. */
-export interface UpdateClient<Value> {
+/** Says how an update gets a value of its type. */
+export interface UpdateReader<Value> {
   entry(key: string, options: CallOptions): Promise<ReadValue<Value> | undefined>;
-  set(key: string, value: Value, options: SetOptions & CallOptions): Promise<Written>;
+  /** Returns undefined if the bytes are no value of this type. */
+  valueIn(bytes: Uint8Array): Value | undefined;
 }
 
 export interface Update<Value> extends Pick<SetOptions, 'ttl' | 'ack'> {
@@ -19,42 +28,63 @@ const FIRST_PAUSE_MS = 2;
 const PAUSE_MS_MAX = 100;
 
 /** Waits for the program's earlier updates of the key, and then runs this update. Returns the new value. */
-export async function updateInTurn<Value>(
-  db: UpdateClient<Value>,
-  queue: KeyQueue,
+export async function updateInTurn<Value extends string | Uint8Array>(
+  session: Session,
+  reader: UpdateReader<Value>,
   update: Update<Value>,
   deadline: Deadline,
 ): Promise<Value> {
-  const leaveQueue = await queue.enter(update.key, deadline);
+  const leaveQueue = await session.nodes.updateQueue.enter(update.key, deadline);
   if (leaveQueue === undefined) {
     throw deadline.errorOf('nothing was written: earlier updates of the key in this program took too long');
   }
   // A `change` function that never returns must not block later updates for ever.
   deadline.onEnd(leaveQueue);
   try {
-    return await runUpdate(db, update, deadline);
+    return await runUpdate(session, reader, update, deadline);
   } finally {
     leaveQueue();
   }
 }
 
-async function runUpdate<Value>(
-  db: UpdateClient<Value>,
+async function runUpdate<Value extends string | Uint8Array>(
+  session: Session,
+  reader: UpdateReader<Value>,
   { key, change, ttl = 'keep', ack }: Update<Value>,
   deadline: Deadline,
 ): Promise<Value> {
-  const { signal } = deadline;
+  let turn: GrantedTurn | undefined;
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-    const found = await db.entry(key, { signal, timeout: deadline.leftDuration });
+    const found = await currentRow(key, turn, reader, deadline);
+    const startMs = RUNTIME_TIMERS.monotonicMs();
     const value = await change(found?.value);
+    VALUE(value, 'the result of change');
     if (deadline.isOver) throw deadline.errorOf('nothing was written: the update took too long');
+    const lengthMs = turnLengthFor(RUNTIME_TIMERS.monotonicMs() - startMs);
+    const write = batch(
+      [{ set: key, value, ttl, ...batchCondition({ ifPosition: found?.position ?? null }) }],
+      { ack },
+    );
     try {
-      const ifPosition = found?.position ?? null;
-      await db.set(key, value, { ttl, ack, ifPosition, signal, timeout: deadline.leftDuration });
+      await session.send(askingForTurn(write, { lengthMs, id: turn?.id }), deadline);
       return value;
     } catch (error) {
       if (!(error instanceof PreconditionFailed) || pauseMs > deadline.leftMs) throw error;
+      turn = turnIn(error);
     }
-    await sleep(Math.random() * pauseMs, signal);
+    if (turn === undefined) await sleep(Math.random() * pauseMs, deadline.signal);
   }
+}
+
+/** Takes the row from the turn if it can, and otherwise reads it. */
+async function currentRow<Value>(
+  key: string,
+  turn: GrantedTurn | undefined,
+  reader: UpdateReader<Value>,
+  deadline: Deadline,
+): Promise<ReadValue<Value> | undefined> {
+  const row = turn?.rows.get(key);
+  const value = row && reader.valueIn(row.value);
+  if (value !== undefined) return { ...row!, value };
+  return reader.entry(key, { signal: deadline.signal, timeout: deadline.leftDuration });
 }

@@ -1,5 +1,5 @@
 /** `POST /batch` writes many keys atomically. */
-import { ShiplogError, unreachable } from '../../base/errors.ts';
+import { ShiplogError, expectedError, unreachable } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { parseTtl } from '../../protocol/expiry.ts';
 import { type ByteRange, type EncodedPuts, OperationCursor } from '../../protocol/operation-codec.ts';
@@ -49,7 +49,7 @@ export function batch(request: DataRequest, calls: CallContext): void {
  * @throws ShiplogError
  */
 export function admitBatch({ head }: DataRequest): void {
-  void [head.writing, checkIdempotencyKey(head), head.bodyKind];
+  void [head.writing, checkIdempotencyKey(head), head.bodyKind, head.turn];
 }
 
 function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
@@ -65,6 +65,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     writes,
     durability: request.head.writing.durability,
     quotaName: request.grant.quotaName,
+    turn: request.head.turn,
     request: call.idempotentRequestOf([body!]),
     onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),
     onFailed: (error) => call.onFailed(error),
@@ -98,7 +99,7 @@ function answerTo(
       );
     case 'precondition-failed':
       return problemAnswer(
-        conditionFailed(result.index, result.current, writes as readonly BatchWrite[]),
+        conditionFailed(result, writes as readonly BatchWrite[]),
         result.decidedAt ?? visible,
       );
     default:
@@ -164,8 +165,7 @@ function addPosition(json: ByteWriter, position: Position | null): void {
 }
 
 function conditionFailed(
-  index: number,
-  current: Position | null,
+  { index, current, turn }: Extract<BatchResult, { readonly outcome: 'precondition-failed' }>,
   writes: readonly BatchWrite[],
 ): ShiplogError {
   const { key } = writes[index]!.operation;
@@ -173,11 +173,16 @@ function conditionFailed(
     current === null
       ? 'the key does not exist'
       : `the last write of the key has the position ${formatPosition(current)}`;
-  return new ShiplogError(
+  return expectedError(
     'precondition-failed',
     `nothing is written: the condition of operation ${index} (the first is 0) does not hold, ${state}`,
     {
-      extra: { operation: index, key, position: current === null ? null : formatPosition(current) },
+      extra: {
+        operation: index,
+        key,
+        position: current === null ? null : formatPosition(current),
+        ...(turn && { turn }),
+      },
     },
   );
 }

@@ -1,6 +1,8 @@
 import type { IncomingHttpHeaders } from 'node:http';
+import { unexpectedText } from '../../base/errors.ts';
 import type { WriteCondition } from '../../data/write-api.ts';
 import { type Expiry, parseTtl } from '../../protocol/expiry.ts';
+import { TURN_HEADER, type TurnRequest, parseTurnRequest } from '../../protocol/turn-document.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { Grant } from '../access/grant.ts';
 import { type PrefixRule, prefixRuleOf } from '../access/prefix-rules.ts';
@@ -42,6 +44,7 @@ export class RequestHead {
   #expiry: Expiry | 'never' | undefined;
   #format: ValueFormat | undefined;
   #writeCondition: WriteCondition | undefined;
+  #turn: TurnRequest | undefined;
   #bodyKind: BodyKind | undefined;
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
@@ -160,6 +163,17 @@ export class RequestHead {
 
   get writeCondition(): WriteCondition {
     return (this.#writeCondition ??= writeConditionOf(this.headers));
+  }
+
+  /** The turn that a batch asks for, if it asks for one. */
+  get turn(): TurnRequest | undefined {
+    const text = this.headers[TURN_HEADER] as string | undefined;
+    if (text === undefined) return undefined;
+    this.#turn ??= parseTurnRequest(text);
+    if (this.#turn === undefined) {
+      throw unexpectedText('Shiplog-Turn', text, 'a time such as 50ms, or "50ms; id=ID"');
+    }
+    return this.#turn;
   }
 
   get bodyKind(): BodyKind {

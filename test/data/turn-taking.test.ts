@@ -1,0 +1,132 @@
+import { expect } from 'chai';
+import { type BatchResult, type BatchWrite, executeBatch } from '../../lib/data/write-api.ts';
+import { formatPosition } from '../../lib/protocol/position.ts';
+import type { TurnDocument } from '../../lib/protocol/turn-document.ts';
+import { UndoPair, put } from './past/undo-pair.ts';
+
+describe('turns on the primary', () => {
+  let pair: UndoPair;
+  let requestCount = 0;
+  /** The callers that have got their answers, in that order. */
+  let answered: string[];
+
+  beforeEach(async () => {
+    pair = await UndoPair.start({ archive: null });
+    await pair.write(put('a', 'first'), put('b', 'first'));
+    answered = [];
+  });
+  afterEach(() => pair.stopAll());
+
+  const position = (key: string) => pair.primary.node.reads.read(key)!.position;
+  const current = (key: string): BatchWrite => ({
+    operation: put(key, 'next'),
+    condition: { ifMatch: [position(key)] },
+  });
+  const stale = (key: string): BatchWrite => ({
+    operation: put(key, 'stale'),
+    condition: { ifMatch: [{ ...position(key), lsn: 1 }] },
+  });
+
+  /** Sends a batch that asks for a turn of 500 ms, under an idempotency key. */
+  async function send(
+    name: string,
+    writes: readonly BatchWrite[],
+    id?: string,
+    count = (requestCount += 1),
+  ): Promise<BatchResult> {
+    const request = { requestId: String(count).padStart(32, 'a'), fingerprint: '1'.repeat(16) };
+    const result = await executeBatch(
+      pair.primary.node.writes,
+      writes,
+      {},
+      { request, turn: { lengthMs: 500, id } },
+    );
+    answered.push(name);
+    return result;
+  }
+
+  async function turnOf(sending: Promise<BatchResult>): Promise<TurnDocument> {
+    return ((await pair.clock.until(sending)) as { turn: TurnDocument }).turn;
+  }
+
+  it('gives a loser the current rows, and logs nothing for it', async () => {
+    const { lsn } = pair.primary.node.reads.visiblePosition();
+    const absent = { operation: { kind: 'check', key: 'c' }, condition: { ifNoneMatch: '*' } } as const;
+    const { rows } = await turnOf(
+      send('one', [stale('a'), absent, { operation: put('b', 'v'), condition: {} }]),
+    );
+    expect(rows).to.deep.equal([
+      { key: 'a', value: 'first', position: formatPosition(position('a')) },
+      { key: 'c', value: null },
+    ]);
+    expect(pair.primary.node.reads.visiblePosition().lsn).to.equal(lsn);
+  });
+
+  it('records a failure that a later attempt could escape, and repeats a success to its retry', async () => {
+    const create: BatchWrite = { operation: put('a', 'again'), condition: { ifNoneMatch: '*' } };
+    await turnOf(send('one', [create], undefined, 9_001));
+    await pair.write({ kind: 'delete', key: 'a' });
+    expect(await pair.clock.until(send('retry', [create], undefined, 9_001))).to.include({
+      outcome: 'precondition-failed',
+    });
+    const change = current('b');
+    await pair.clock.until(send('two', [change], undefined, 9_002));
+    expect(await pair.clock.until(send('retry', [change], undefined, 9_002))).to.include({
+      outcome: 'written',
+      isReplayed: true,
+    });
+  });
+
+  it('lets the others wait in their order, even if their conditions hold', async () => {
+    const { id } = await turnOf(send('one', [stale('a')]));
+    const [second, third] = [send('two', [current('a')]), send('three', [current('a')])];
+    await pair.clock.advance(100);
+    expect(await pair.clock.until(send('one', [current('a')], id))).to.include({ outcome: 'written' });
+    const turn = await turnOf(second);
+    await pair.clock.advance(100);
+    expect(answered).to.deep.equal(['one', 'one', 'two']);
+    await pair.clock.until(send('two', [current('a')], turn.id));
+    expect((await turnOf(third)).rows![0]).to.include({ position: formatPosition(position('a')) });
+  });
+
+  it('delays the next caller once if the holder never returns', async () => {
+    await turnOf(send('dead', [stale('a')]));
+    const next = send('next', [current('a')]);
+    await pair.clock.advance(450);
+    expect(answered).to.deep.equal(['dead']);
+    await pair.clock.advance(100);
+    expect(await next).to.include({ outcome: 'written' });
+  });
+
+  it('holds up neither a write without a turn, nor a batch that only checks the key', async () => {
+    await turnOf(send('one', [stale('a')]));
+    const startMs = pair.clock.monotonicMs();
+    await pair.clock.until(executeBatch(pair.primary.node.writes, [current('a')]));
+    await pair.clock.until(
+      send('two', [{ ...current('a'), operation: { kind: 'check', key: 'a' } }, current('b')]),
+    );
+    expect(pair.clock.monotonicMs() - startMs).to.be.below(100);
+  });
+
+  it('sends a caller that loses within its turn to the end of the queue', async () => {
+    const { id } = await turnOf(send('one', [stale('a')]));
+    void send('two', [current('a')]);
+    await turnOf(send('one', [stale('a')], id));
+    expect(answered).to.deep.equal(['one', 'two', 'one']);
+  });
+
+  it("lets two holders that want each other's keys both go on at once", async () => {
+    const [ofA, ofB] = [await turnOf(send('one', [stale('a')])), await turnOf(send('two', [stale('b')]))];
+    const startMs = pair.clock.monotonicMs();
+    const both = [current('a'), current('b')];
+    await pair.clock.until(Promise.all([send('one', both, ofA.id), send('two', both.toReversed(), ofB.id)]));
+    expect(pair.clock.monotonicMs() - startMs).to.be.below(100);
+  });
+
+  it('answers without a turn if the wait gets too long', async () => {
+    const waiting = Array.from({ length: 6 }, (_, index) => send(String(index), [stale('a')]));
+    await pair.clock.advance(1_600);
+    expect(answered).to.have.length(6);
+    expect(await waiting[5]).not.to.have.property('turn');
+  });
+});
