@@ -3,8 +3,10 @@
  * because each program that exits with a lease would stall writers.
  */
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
-import type { CallOptions, ReadValue, Written } from './call-types.ts';
-import { type Call, document, getManyBytes, set } from './calls/calls.ts';
+import type { TurnRequest } from '../protocol/turn-document.ts';
+import type { BatchWritten, CallOptions, ReadValue, Written } from './call-types.ts';
+import { type Call, batch, document, getManyBytes, set } from './calls/calls.ts';
+import { askingForTurn } from './calls/turn.ts';
 import { Client, type ConnectOptions } from './client.ts';
 import { OutcomeUnknown } from './errors.ts';
 import { Nodes } from './nodes.ts';
@@ -28,6 +30,16 @@ export class BorrowingClient extends Client {
     options: CallOptions,
   ): Promise<Written> {
     return this.session.run(set(key, value, { ttl }), options);
+  }
+
+  /** Works like `batch`. If the batch asks for a turn, `turnIn` finds that in its `PreconditionFailed`. */
+  async batchInTurn(
+    operations: Parameters<typeof batch>[0],
+    turn: TurnRequest | undefined,
+    options: CallOptions,
+  ): Promise<BatchWritten> {
+    const call = batch(operations, {});
+    return this.session.run(turn === undefined ? call : askingForTurn(call, turn), options);
   }
 
   /** Works like `entriesBytes`, but also takes the answer of a node that is not in step. */

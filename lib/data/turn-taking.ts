@@ -41,8 +41,10 @@ export class TurnTaking {
     const conditional = writes.filter(
       ({ condition }) => (condition.ifMatch ?? condition.ifNoneMatch) !== undefined,
     );
-    // A key that is only checked, such as a setting, must not line up all its readers.
-    const keys = conditional.flatMap(({ operation: { kind, key } }) => (kind === 'check' ? [] : [key]));
+    // A key that a writer only checks, such as a setting, must not line up all its readers.
+    const written = conditional.filter(({ operation }) => operation.kind !== 'check');
+    const onlyChecks = writes.every(({ operation }) => operation.kind === 'check');
+    const keys = (onlyChecks ? conditional : written).map(({ operation }) => operation.key);
     const resumed = id === undefined ? undefined : turns.resume(id, keys);
     let turn = resumed ?? (await turns.take(keys));
     const endTurn = (): void => {

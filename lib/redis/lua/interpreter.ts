@@ -72,12 +72,12 @@ export async function loadInterpreter(
  */
 function replyOrEnd(run: Run, words: Words): Reply {
   const { view } = run;
-  const { guesses, removals, pageMissCount } = view;
-  const guessCount = guesses.size;
+  const { unread, removals, pageMissCount } = view;
+  const unreadCount = unread.size;
   const reply = runFromScript(view, words, run.isReadOnly);
   if (!view.isVoid) return reply;
-  run.idleCallCount = guesses.size > guessCount ? 0 : run.idleCallCount + 1;
-  const findsKeys = run.idleCallCount <= IDLE_CALLS_MAX && guesses.size - removals.size < LIMITS.readKeysMax;
+  run.idleCallCount = unread.size > unreadCount ? 0 : run.idleCallCount + 1;
+  const findsKeys = run.idleCallCount <= IDLE_CALLS_MAX && unread.size - removals.size < LIMITS.readKeysMax;
   return findsKeys && view.pageMissCount === pageMissCount ? reply : END_OF_RUN;
 }
 

@@ -10,8 +10,10 @@ import {
   PositionLost,
   isShiplogError,
 } from '../../client/index.ts';
+import type { TurnRequest } from '../../protocol/turn-document.ts';
 import type { NearCache } from '../near-cache/near-cache.ts';
 import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
+import { Guesses } from './guesses.ts';
 import { KeyLayout } from './key-layout.ts';
 import { checkKeyCount, rethrowForSplit } from './request-limits.ts';
 
@@ -30,6 +32,7 @@ export class Cluster {
   readonly writes: CircuitBreaker;
   /** This is undefined if the near cache is turned off. */
   readonly nearCache: NearCache | undefined;
+  readonly guesses = new Guesses();
   readonly #client: BorrowingClient;
   /** The gateway never stores this key, so a check for its absence passes. */
   readonly #absentKey: string;
@@ -79,9 +82,13 @@ export class Cluster {
    * Sends a batch. Shiplog's client sends it after the earlier batches of its keys have ended, or were settled.
    * @throws SplitAndRetry if the operations exceed a batch.
    */
-  async write(operations: readonly Operation[], options: CallOptions): Promise<BatchWritten> {
+  async write(
+    operations: readonly Operation[],
+    options: CallOptions,
+    turn?: TurnRequest,
+  ): Promise<BatchWritten> {
     checkKeyCount(operations.length, LIMITS.batchOperationsMax);
-    return this.writes.run(() => this.#client.batch(operations, options)).catch(rethrowForSplit);
+    return this.writes.run(() => this.#client.batchInTurn(operations, turn, options)).catch(rethrowForSplit);
   }
 
   /** Sends one set without a condition. It is ordered and settled like a batch, and costs the primary less. */

@@ -26,7 +26,7 @@ export interface Evaluation extends Pick<
 > {
   readonly results: readonly TransactionResult[];
   /** True if a row, a value or a listing was missing. */
-  readonly hasGuessed: boolean;
+  readonly isVoid: boolean;
   readonly hasWholeRead: boolean;
   readonly usesTime: boolean;
 }
@@ -58,7 +58,7 @@ export function evaluate(
   });
   view.encodeCollections();
   const { reads, writes, removals, needsValues, missingListings, missingPages, warnings, counts } = view;
-  const { guesses, hasWholeRead, usesTime } = view;
+  const { unread, hasWholeRead, usesTime } = view;
   return {
     results,
     reads,
@@ -69,7 +69,7 @@ export function evaluate(
     missingPages,
     warnings,
     counts,
-    hasGuessed: guesses.size > 0,
+    isVoid: unread.size > 0,
     hasWholeRead,
     usesTime,
   };

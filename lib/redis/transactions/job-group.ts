@@ -17,10 +17,13 @@ const DIVISIBLE_ATTEMPTS_MAX = 5;
 export class JobGroup {
   readonly #jobs: readonly Job[];
   readonly #parts: GroupParts;
+  readonly #admitFollowers: () => readonly Job[];
   readonly #stopping = new AbortController();
   readonly #options: CallOptions;
 
-  constructor(jobs: readonly Job[], parts: GroupParts) {
+  /** @param admitFollowers adds the jobs that wait only for this group to `jobs`, and returns them. */
+  constructor(jobs: readonly Job[], parts: GroupParts, admitFollowers: () => readonly Job[]) {
+    this.#admitFollowers = admitFollowers;
     this.#jobs = jobs;
     this.#parts = parts;
     const deadlineMs = (): number => Math.max(...jobs.map(({ caller }) => caller.deadlineMs));
@@ -38,7 +41,7 @@ export class JobGroup {
    */
   async tryTogether(): Promise<boolean> {
     try {
-      await this.#runOptimistically(this.#jobs, 1);
+      await new OptimisticRun(this.#jobs, this.#parts, this.#options, { attemptsMax: 1 }).run();
     } catch (error) {
       if (mayBeOneJobsFault(error)) return false;
       for (const job of this.#jobs) job.result.reject(error);
@@ -57,7 +60,7 @@ export class JobGroup {
     if (jobs.length === 0) return;
     try {
       const isBlind = jobs.every((job) => job.blindWrites !== undefined);
-      await (isBlind ? this.#runBlindly(jobs) : this.#runOptimistically(jobs));
+      await (isBlind ? this.#runBlindly(jobs) : this.#runOptimistically(jobs, given === this.#jobs));
     } catch (error) {
       if (jobs.length > 1 && mayBeOneJobsFault(error)) {
         await this.#runInHalves(jobs.slice(0, jobs.length >> 1));
@@ -68,7 +71,7 @@ export class JobGroup {
     }
   }
 
-  async #runBlindly(jobs: readonly Job[]): Promise<void> {
+  async #runBlindly(jobs: Job[]): Promise<void> {
     // These loops cost a fraction of `flat`, and every SET comes through here.
     const operations: Operation[] = [];
     for (const { blindWrites, database } of jobs) {
@@ -81,7 +84,10 @@ export class JobGroup {
     try {
       // A node refuses an oversized set in the middle of its upload, which could look like a lost connection.
       if (operations.length === 1 && 'set' in first && first.value.length <= LIMITS.valueBytesMax) {
-        await sendFor(jobs, () => cluster.set(first.set, first.value, first.ttl, this.#options));
+        const { position } = await sendFor(jobs, () =>
+          cluster.set(first.set, first.value, first.ttl, this.#options),
+        );
+        jobs[0]!.database.noteBlindWrite(jobs[0]!.blindWrites![0]![0]!, position);
         return jobs[0]!.result.resolve([OK]);
       }
       const { results } = await sendFor(jobs, () => cluster.write(operations, this.#options));
@@ -89,18 +95,29 @@ export class JobGroup {
       for (const job of jobs) {
         const replies = job.blindWrites!.map((own) => {
           end += own.length;
-          return blindReply(own, results.slice(end - own.length, end));
+          const ownResults = results.slice(end - own.length, end);
+          for (const [index, result] of ownResults.entries()) {
+            job.database.noteBlindWrite(own[index]!, result.outcome === 'written' ? result.position : null);
+          }
+          return blindReply(own, ownResults);
         });
         job.result.resolve(replies);
       }
     } catch (error) {
       if (jobs.length > 1 || !maySucceedOnView(jobs[0]!, error)) throw error;
-      await this.#runOptimistically(jobs);
+      await this.#runOptimistically(jobs, false);
     }
   }
 
-  #runOptimistically(jobs: readonly Job[], attemptsMax = attemptsMaxOf(jobs)): Promise<void> {
-    return new OptimisticRun(jobs, this.#parts, this.#options).run(attemptsMax);
+  /** Only the whole group can grow, because a follower must not overtake the jobs of a later half. */
+  #runOptimistically(jobs: Job[], isWholeGroup: boolean): Promise<void> {
+    const admitFollowers = (): void => {
+      if (isWholeGroup) jobs.push(...this.#admitFollowers());
+    };
+    return new OptimisticRun(jobs, this.#parts, this.#options, {
+      attemptsMax: attemptsMaxOf(jobs),
+      admitFollowers,
+    }).run();
   }
 }
 

@@ -92,18 +92,20 @@ export class KeyQueues<Job extends QueuedJob> {
    */
   startGroup(first: Job): Job[] {
     assert(!first.isRunning, 'a job starts once');
-    const group: Job[] = [];
+    return this.#grow([], [first]);
+  }
+
+  /** Works like `startGroup` for the jobs that wait only for a running group, and returns those. */
+  extendGroup(running: readonly Job[]): Job[] {
+    return this.#grow(running, []);
+  }
+
+  #grow(running: readonly Job[], candidates: Job[]): Job[] {
+    const added: Job[] = [];
     const takenCounts = new Map<string, number>();
     const nextFor = (key: string): Job | Reservation | undefined =>
       this.#queues.get(key)![takenCounts.get(key) ?? 0];
-    const candidates = [first];
-    for (const job of candidates) {
-      if (group.length === GROUP_JOBS_MAX) break;
-      if (job.isRunning || !job.queueKeys.every((key) => nextFor(key) === job) || this.#holdBack(job)) {
-        continue;
-      }
-      job.isRunning = true;
-      group.push(job);
+    const take = (job: Job): void => {
       for (const key of job.queueKeys) {
         // Most keys have no second job.
         if (this.#queues.get(key)!.length === 1) continue;
@@ -111,8 +113,18 @@ export class KeyQueues<Job extends QueuedJob> {
         const next = nextFor(key);
         if (next !== undefined && !(next instanceof Reservation)) candidates.push(next);
       }
+    };
+    running.forEach(take);
+    for (const job of candidates) {
+      if (running.length + added.length >= GROUP_JOBS_MAX) break;
+      if (job.isRunning || !job.queueKeys.every((key) => nextFor(key) === job) || this.#holdBack(job)) {
+        continue;
+      }
+      job.isRunning = true;
+      added.push(job);
+      take(job);
     }
-    return group;
+    return added;
   }
 
   /** Returns true, and remembers the job, if it or an earlier reservation may write any key. */

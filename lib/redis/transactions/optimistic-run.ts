@@ -1,16 +1,18 @@
 /**
- * Runs jobs that have to read: it reads their keys, evaluates their commands, and writes on the condition that the
- * keys are unchanged. If one has changed, it starts over. ../README.md explains the steps.
+ * Runs jobs that have to read: it reads or guesses their keys, evaluates their commands, and writes on the condition
+ * that the keys are unchanged. If one has changed, it starts over in its turn. ../README.md explains the steps.
  */
 import { assert } from '../../base/errors.ts';
-import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
+import { turnIn } from '../../client/calls/turn.ts';
+import { type BatchWritten, type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import type { Environment } from '../../env/environment.ts';
 import { sleep } from '../../env/time/clock.ts';
+import { turnLengthFor } from '../../protocol/turn-document.ts';
 import { isHead } from '../collections/page-refs.ts';
 import { type SizeLimit, checkDecodable } from '../collections/size-limit.ts';
 import type { ScriptThread } from '../lua/script-thread.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
-import type { Bytes } from '../resp/reply.ts';
+import { ReplyError } from '../resp/reply.ts';
 import type { Cluster, Operation } from '../store/cluster.ts';
 import { planCommit } from '../store/commit-plan.ts';
 import type { Database, FetchedRows } from '../store/database.ts';
@@ -19,7 +21,6 @@ import { type Evaluation, SplitAndRetry, evaluate } from './evaluate.ts';
 import { type Job, isAwaited, sendFor } from './job.ts';
 import { PageReplaced } from './read-pages.ts';
 import { ReadSet, type ReadSources } from './read-set.ts';
-import { Turns } from './turns.ts';
 import type { Rows } from './view.ts';
 import type { WholeReads } from './whole-reads.ts';
 
@@ -36,10 +37,22 @@ export interface GroupParts extends Pick<Environment, 'clock' | 'random'>, ReadS
   readonly warn: (message: string) => void;
 }
 
+/** Says how a group deals with others that write its keys. */
+export interface Contention {
+  readonly attemptsMax: number;
+  /**
+   * Adds the jobs that have queued behind the group to its jobs. Without this function, the group neither guesses nor
+   * takes turns, because a single busy key would delay all its jobs.
+   */
+  readonly admitFollowers?: (() => void) | undefined;
+}
+
+/** A `void` attempt has missed rows, and a `doubtful` one needs more than a guess. */
+type Outcome = 'done' | 'void' | 'doubtful' | 'conflict' | 'whole-read';
+
 const PAUSE_MS_MAX = 10;
-/** A group asks for its turn after this many conflicts, or after one that has cost it this much time. */
-const CONFLICTS_BEFORE_TURN = 3;
-const COSTLY_ATTEMPT_MS = 100;
+/** The pages of a large collection take about this long to fetch and to rewrite. */
+const PAGES_MS = 50;
 
 export class OptimisticRun {
   readonly #jobs: readonly Job[];
@@ -47,38 +60,41 @@ export class OptimisticRun {
   readonly #options: CallOptions;
   readonly #database: Database;
   readonly #readSet: ReadSet;
-  readonly #turns: Turns;
+  readonly #contention: Contention;
+  /** The primary keeps the group's keys for the batch that names this turn. */
+  #turnId: string | undefined;
+  #mayGuess: boolean;
+  #attemptStartMs = 0;
   /** The time of the first evaluation since the last conflict. */
   #firstUs: number | undefined;
   #isWholeRead = false;
 
   /** All jobs have to use one database. */
-  constructor(jobs: readonly Job[], parts: GroupParts, options: CallOptions) {
+  constructor(jobs: readonly Job[], parts: GroupParts, options: CallOptions, contention: Contention) {
     this.#jobs = jobs;
     this.#parts = parts;
     this.#options = options;
+    this.#contention = contention;
     this.#database = jobs[0]!.database;
     this.#readSet = new ReadSet(jobs, parts, options);
-    this.#turns = new Turns(this.#database, parts);
+    this.#mayGuess = this.#takesTurns;
   }
 
   /** Gives each job its result. @throws SplitAndRetry; the errors of Shiplog's client. */
-  run(attemptsMax: number): Promise<void> {
-    return this.#attemptUpTo(attemptsMax).finally(() => this.#turns.release());
-  }
-
-  async #attemptUpTo(attemptsMax: number): Promise<void> {
+  async run(): Promise<void> {
     const { clock, random, wholeReads } = this.#parts;
+    const { attemptsMax, admitFollowers } = this.#contention;
     for (let conflictCount = 0; this.#jobs.some(isAwaited);) {
-      const startMs = clock.monotonicMs();
+      this.#attemptStartMs = clock.monotonicMs();
       const rows = await this.#read();
-      const outcome = await this.#attempt(rows).catch(conflictOf);
+      const outcome = await this.#attempt(rows).catch((error: unknown) => this.#outcomeOf(error, rows));
       if (outcome === 'done') return;
-      if (outcome === 'void') continue;
+      if (outcome === 'doubtful') this.#mayGuess = false;
       if (outcome === 'whole-read') {
         this.#isWholeRead = true;
-        return wholeReads.run(this.#jobs, this.#options.signal!, () => this.#attemptUpTo(attemptsMax));
+        return wholeReads.run(this.#jobs, this.#options.signal!, () => this.run());
       }
+      if (outcome !== 'conflict') continue;
       this.#firstUs = undefined;
       conflictCount += 1;
       if (conflictCount === attemptsMax) {
@@ -86,26 +102,50 @@ export class OptimisticRun {
           `TRYAGAIN nothing was written: the keys changed during each of ${attemptsMax} attempts`,
         );
       }
-      const attemptMs = clock.monotonicMs() - startMs;
-      const hasLostMuch = conflictCount >= CONFLICTS_BEFORE_TURN || attemptMs >= COSTLY_ATTEMPT_MS;
-      if (hasLostMuch && this.#jobs[0]!.mayWrite) {
-        await this.#turns.take(headsAmong(rows.items.keys(), rows), attemptMs, this.#options);
-      }
-      await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
+      this.#mayGuess = this.#turnId !== undefined;
+      if (this.#turnId !== undefined) admitFollowers?.();
+      else if (!rows.isGuess) await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
     }
+  }
+
+  get #takesTurns(): boolean {
+    return this.#jobs[0]!.mayWrite && this.#contention.admitFollowers !== undefined;
+  }
+
+  async #outcomeOf(error: unknown, rows: FetchedRows): Promise<Outcome> {
+    if (error instanceof PreconditionFailed) return 'conflict';
+    if (error instanceof ReplyError && rows.isGuess && !this.#jobs.some((job) => job.mayHaveWritten)) {
+      return 'doubtful';
+    }
+    if (!(error instanceof PageReplaced)) throw error;
+    // Without a turn, a gateway that lacks the pages could lose each race before it has a batch to send.
+    if (this.#takesTurns) await this.#askForTurn(rows);
+    return 'conflict';
+  }
+
+  async #askForTurn(rows: FetchedRows): Promise<void> {
+    const heads = [...rows.items].filter(([, item]) => isHead(item?.value ?? ''));
+    const checks = heads.map(([key, item]) => ({
+      check: this.#database.layout.storedKey(key),
+      ifMatch: item!.position,
+    }));
+    if (checks.length === 0) return;
+    await this.#send(checks, rows).catch((error: unknown) => {
+      if (!(error instanceof PreconditionFailed)) throw error;
+    });
   }
 
   async #read(): Promise<FetchedRows> {
     const { cluster, leafBytes } = this.#parts;
-    const rows = await this.#readSet.read();
-    checkDecodable(rows);
+    const rows = await this.#readSet.read(this.#mayGuess);
     const { prefix } = this.#database.layout;
     return { ...rows, paging: { isAllowed: await cluster.allowsPages(), leafBytes, prefix } };
   }
 
   /** @throws PreconditionFailed or PageReplaced after a conflict. */
-  async #attempt(rows: FetchedRows): Promise<'done' | 'void' | 'whole-read'> {
+  async #attempt(rows: FetchedRows): Promise<Outcome> {
     const readSet = this.#readSet;
+    checkDecodable(rows);
     const commandCount = this.#jobs.reduce((count, job) => count + job.transaction.commands.length, 0);
     let nowUs = this.#parts.commandClock.reserve(rows.nowMs, commandCount);
     const firstUs = (this.#firstUs ??= nowUs);
@@ -117,7 +157,10 @@ export class OptimisticRun {
       else if (readSet.growFor(evaluation)) return 'void';
       else if (evaluation.hasWholeRead) return 'whole-read';
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
-      else if (await this.#commit(jobs, rows, evaluation)) return 'done';
+      else {
+        const outcome = await this.#commit(jobs, rows, evaluation);
+        if (outcome !== undefined) return outcome;
+      }
     }
   }
 
@@ -135,28 +178,75 @@ export class OptimisticRun {
     return longScriptThread.evaluate(transactions, rows, { signal, fetch: readSet.fetcher(rows) });
   }
 
-  /** Returns false if a job was abandoned before its writes left. The others then have to be evaluated again. */
-  async #commit(jobs: readonly Job[], rows: FetchedRows, evaluation: Evaluation): Promise<boolean> {
+  /** Returns undefined if a job was abandoned before its writes left. The others then have to be evaluated again. */
+  async #commit(
+    jobs: readonly Job[],
+    rows: FetchedRows,
+    evaluation: Evaluation,
+  ): Promise<Outcome | undefined> {
     const { cluster, sizeLimit } = this.#parts;
     const { reads, writes } = evaluation;
-    assert(!evaluation.hasGuessed, 'a void evaluation is never committed');
-    if (!jobs.every(isAwaited)) return false;
-    if (writes.size > 0 || (!rows.isSnapshot && reads.size > 0)) {
+    assert(!evaluation.isVoid, 'a void evaluation is never committed');
+    if (!jobs.every(isAwaited)) return undefined;
+    // A batch of checks confirms rows of several moments, and ends a turn that others wait for.
+    const needsBatch =
+      writes.size > 0 || (reads.size > 0 && (!rows.isSnapshot || this.#turnId !== undefined));
+    if (rows.isGuess && !needsBatch) return 'doubtful';
+    if (needsBatch) {
       sizeLimit.check(rows, evaluation);
       const isLoneScript = jobs.length === 1 && jobs[0]!.hasScript;
-      const plan = planCommit(this.#database.layout, rows, evaluation, isLoneScript);
-      for (const batch of plan.pagesAhead) await cluster.write(batch, this.#options);
-      await this.#removeInParts(jobs[0]!, plan.removalsBefore);
-      if (!jobs.every(isAwaited)) return false;
-      const guarded = [...plan.guarded, ...this.#turns.operationsFor(headsAmong(writes.keys(), rows))];
+      const { pagesAhead, removalsBefore, guarded, removalsAfter } = planCommit(
+        this.#database.layout,
+        rows,
+        evaluation,
+        isLoneScript,
+      );
+      if (rows.isGuess && pagesAhead.length + removalsBefore.length > 0) return 'doubtful';
+      for (const batch of pagesAhead) await cluster.write(batch, this.#options);
+      await this.#removeInParts(jobs[0]!, removalsBefore);
+      if (!jobs.every(isAwaited)) return undefined;
       if (guarded.length > 0) {
-        await sendFor(writes.size > 0 ? jobs : [], () => cluster.write(guarded, this.#options));
+        const sentMs = this.#parts.clock.monotonicMs();
+        const { results } = await sendFor(writes.size > 0 ? jobs : [], () => this.#send(guarded, rows));
+        this.#noteWritten(rows, evaluation, positionsOf(guarded, results), sentMs);
       }
-      this.#turns.noteEnded();
-      await this.#removeInParts(jobs[0]!, plan.removalsAfter);
+      await this.#removeInParts(jobs[0]!, removalsAfter);
     }
     this.#finish(jobs, rows, evaluation);
-    return true;
+    return 'done';
+  }
+
+  /** Sends a batch with conditions on these rows, and takes the turn that its failure brings. */
+  async #send(operations: readonly Operation[], rows: FetchedRows): Promise<BatchWritten> {
+    const { cluster, clock } = this.#parts;
+    const hasPages = rows.items.values().some((item) => isHead(item?.value ?? ''));
+    const workedMs = clock.monotonicMs() - this.#attemptStartMs + (hasPages ? PAGES_MS : 0);
+    const isAsking = this.#takesTurns && rows.items.size > 0;
+    const request = isAsking ? { lengthMs: turnLengthFor(workedMs), id: this.#turnId } : undefined;
+    this.#turnId = undefined;
+    try {
+      return await cluster.write(operations, this.#options, request);
+    } catch (error) {
+      const turn = error instanceof PreconditionFailed ? turnIn(error) : undefined;
+      if (turn !== undefined) this.#database.noteTurn(rows.items.keys(), turn);
+      this.#turnId = turn?.id;
+      throw error;
+    }
+  }
+
+  #noteWritten(
+    { lacksValues }: Rows,
+    { writes }: Evaluation,
+    positions: ReadonlyMap<string, string | null>,
+    sentMs: number,
+  ): void {
+    const { cluster, clock } = this.#parts;
+    const delayMs = clock.monotonicMs() - sentMs;
+    for (const [key, item] of writes) {
+      const storedKey = this.#database.layout.storedKey(key);
+      if (item?.keepsValue === true && lacksValues === true) cluster.guesses.forget(storedKey);
+      else cluster.guesses.noteWritten(storedKey, item, positions.get(storedKey), delayMs);
+    }
   }
 
   async #removeInParts(job: Job, batches: readonly (readonly Operation[])[]): Promise<void> {
@@ -175,6 +265,10 @@ export class OptimisticRun {
       item?.pages?.forEach((value, id) => pageCache.add(id, value));
       if (item?.replacedIds !== undefined) pageCache.noteReplaced(item.replacedIds);
     }
+    // The next such script will probably write nothing either, and would run twice after a guess.
+    if (writes.size === 0 && jobs[0]!.hasScript) {
+      for (const key of rows.items.keys()) cluster.guesses.forget(this.#database.layout.storedKey(key));
+    }
     sizeLimit.noteWritten(rows, evaluation);
     stats.counts.hits += counts.hits;
     stats.counts.misses += counts.misses;
@@ -183,11 +277,17 @@ export class OptimisticRun {
   }
 }
 
-function headsAmong(keys: Iterable<Bytes>, { items }: Rows): Bytes[] {
-  return [...keys].filter((key) => isHead(items.get(key)?.value ?? ''));
-}
-
-function conflictOf(error: unknown): 'conflict' {
-  if (error instanceof PreconditionFailed || error instanceof PageReplaced) return 'conflict';
-  throw error;
+/** Returns the position of each set and touch of a batch, by its stored key. */
+function positionsOf(
+  operations: readonly Operation[],
+  results: BatchWritten['results'],
+): ReadonlyMap<string, string | null> {
+  const positions = new Map<string, string | null>();
+  for (const [index, operation] of operations.entries()) {
+    const result = results[index]!;
+    if (result.outcome !== 'written') continue;
+    if ('set' in operation) positions.set(operation.set, result.position);
+    else if ('touch' in operation) positions.set(operation.touch, result.position);
+  }
+  return positions;
 }

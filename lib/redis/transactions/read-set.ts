@@ -6,7 +6,7 @@ import type { Fetch } from '../lua/script-messages.ts';
 import { sizeOfWords } from '../resp/command-parser.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import { isOnlyRemoved } from '../store/commit-plan.ts';
-import type { Database, FetchedRows } from '../store/database.ts';
+import type { Database, FetchedRows, ReadRequest } from '../store/database.ts';
 import type { KeyScans } from '../store/key-scans.ts';
 import type { PageCache } from '../store/page-cache.ts';
 import { checkKeyCount, checkReadBytes } from '../store/request-limits.ts';
@@ -72,8 +72,8 @@ export class ReadSet {
     );
   }
 
-  /** Reads all rows anew, and each listing once. @throws SplitAndRetry. */
-  async read(): Promise<FetchedRows> {
+  /** Reads or guesses all rows anew, and reads each listing once. @throws SplitAndRetry. */
+  async read(mayGuess: boolean): Promise<FetchedRows> {
     const { transaction, hasScript } = this.#jobs[0]!;
     for (const [name, request] of this.#missingListings) await this.#list(name, request);
     this.#pageMissCount = 0;
@@ -83,8 +83,13 @@ export class ReadSet {
     const removedKeysMax = allowsParts && hasScript ? GATEWAY_LIMITS.removedKeysMax : keysMax;
     // The other keys come last, so that they have the least time to change.
     const removed =
-      this.#removedKeys.size > 0 && (await this.#read(this.#removedKeys, false, removedKeysMax));
-    const kept = await this.#read(this.#keys, this.#needsValues, keysMax);
+      this.#removedKeys.size > 0 &&
+      (await this.#read(this.#removedKeys, { needsValues: false, keysMax: removedKeysMax }));
+    const kept = await this.#read(this.#keys, {
+      needsValues: this.#needsValues,
+      keysMax,
+      mayGuess: mayGuess && !removed,
+    });
     const rows = { ...kept, listings: this.#listings, lacksValues: !this.#needsValues };
     if (removed === false) return rows;
     const items = new Map([...removed.items, ...rows.items]);
@@ -92,8 +97,8 @@ export class ReadSet {
   }
 
   /** Returns true if the latest evaluation has needed more than the rows and listings that were read. */
-  fallsShortOf({ hasGuessed }: Evaluation): boolean {
-    return hasGuessed || this.#hasFetched;
+  fallsShortOf({ isVoid }: Evaluation): boolean {
+    return isVoid || this.#hasFetched;
   }
 
   /** Adds the rows and listings that an evaluation has asked for. Returns true if it has missed one, and so is void. */
@@ -124,7 +129,7 @@ export class ReadSet {
   fetcher(rows: Rows): Fetch {
     const fetched = new Map<Bytes, StoredItem | undefined>();
     this.#hasFetched = false;
-    let guessedCount = 0;
+    let aheadCount = 0;
     let bytes = 0;
     return async (miss) => {
       if ('pageIds' in miss) {
@@ -137,12 +142,12 @@ export class ReadSet {
         return { listing: await this.#list(miss.listing, JSON.parse(miss.listing) as ListingRequest) };
       }
       // A script that has listed keys probably goes through all of them.
-      const guesses = this.#listedKeys.slice(guessedCount, guessedCount + LIMITS.readKeysMax - 1);
-      guessedCount += guesses.length;
-      const keys = [...new Set([miss.key, ...guesses])].filter(
+      const ahead = this.#listedKeys.slice(aheadCount, aheadCount + LIMITS.readKeysMax - 1);
+      aheadCount += ahead.length;
+      const keys = [...new Set([miss.key, ...ahead])].filter(
         (key) => !rows.items.has(key) && !fetched.has(key),
       );
-      checkKeyCount(fetched.size - guessedCount, LIMITS.batchOperationsMax);
+      checkKeyCount(fetched.size - aheadCount, LIMITS.batchOperationsMax);
       const request = { keys, needsValues: this.#needsValues, keysMax: LIMITS.batchOperationsMax };
       const { items } = await this.#database.read(request, this.#options);
       items.forEach((item, key) => fetched.set(key, item));
@@ -153,11 +158,11 @@ export class ReadSet {
     };
   }
 
-  async #read(keySet: ReadonlySet<Bytes>, needsValues: boolean, keysMax: number): Promise<FetchedRows> {
+  async #read(keySet: ReadonlySet<Bytes>, request: Omit<ReadRequest, 'keys'>): Promise<FetchedRows> {
     const keys = [...keySet];
     // A DEL that finds no key writes nothing. A SET that was given up earlier must not land after it.
     if (this.#jobs[0]!.mayWrite && keys.length > 0) await this.#database.settle(keys, this.#options);
-    return this.#database.read({ keys, needsValues, keysMax, hold: this.#hold }, this.#options);
+    return this.#database.read({ ...request, keys, hold: this.#hold }, this.#options);
   }
 
   async #list(name: string, request: ListingRequest): Promise<ListingResult> {

@@ -107,7 +107,7 @@ export class TransactionQueue {
   }
 
   /** Tries the jobs as one batch. After a conflict or a refusal each runs alone, so that a busy key delays no other. */
-  async #runUnrelated(jobs: readonly Job[]): Promise<void> {
+  async #runUnrelated(jobs: Job[]): Promise<void> {
     const isDone = jobs.length > 1 && (await this.#groupOf(jobs).tryTogether());
     for (const job of jobs) {
       if (isDone) this.#remove(job);
@@ -115,13 +115,21 @@ export class TransactionQueue {
     }
   }
 
-  async #run(jobs: readonly Job[]): Promise<void> {
+  async #run(jobs: Job[]): Promise<void> {
     await this.#groupOf(jobs).run();
     for (const job of jobs) this.#remove(job);
   }
 
-  #groupOf(jobs: readonly Job[]): JobGroup {
-    const group = new JobGroup(jobs, this.#parts);
+  #groupOf(jobs: Job[]): JobGroup {
+    const group = new JobGroup(jobs, this.#parts, () => {
+      const followers = this.#keyQueues.extendGroup(jobs);
+      for (const job of followers) {
+        this.#candidates.delete(job);
+        this.#running.set(job, group);
+      }
+      jobs.push(...followers);
+      return followers;
+    });
     for (const job of jobs) this.#running.set(job, group);
     return group;
   }

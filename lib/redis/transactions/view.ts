@@ -107,7 +107,7 @@ export class View {
   /** The ids of the pages that were not at hand, by the keys of their heads. */
   readonly missingPages = new Map<Bytes, Set<string>>();
   /** The keys and listings for which the view had no real answer. */
-  readonly guesses = new Set<string>();
+  readonly unread = new Set<string>();
   /** The keys that a command has deleted, or would have deleted if they existed. */
   readonly removals = new Set<Bytes>();
   /** What the gateway should log, such as a script's call of a command that it lacks. */
@@ -140,7 +140,7 @@ export class View {
 
   /** True once something was missing, so that neither the replies nor the writes count. */
   get isVoid(): boolean {
-    return this.guesses.size > 0 || this.pageMissCount > 0;
+    return this.unread.size > 0 || this.pageMissCount > 0;
   }
 
   /** Returns the reply of TIME. */
@@ -247,7 +247,7 @@ export class View {
     // A script does not wait for this row, because one that deletes thousands of keys would wait for each.
     if (!this.writes.has(key) && !this.#rows.items.has(key)) {
       if (!this.reads.has(key)) this.reads.set(key, 'existence');
-      this.guesses.add(key);
+      this.unread.add(key);
       return false;
     }
     if (!this.has(key)) return false;
@@ -269,7 +269,7 @@ export class View {
     const listing = this.#rows.listings?.get(name);
     if (listing === undefined) {
       this.missingListings.set(name, request);
-      this.guesses.add(name);
+      this.unread.add(name);
       return { cursor: '0', keys: [] };
     }
     if ('error' in listing) throw new ReplyError(listing.error);
@@ -295,7 +295,7 @@ export class View {
     if (this.#showsStoredValue(key)) {
       this.reads.set(key, 'row');
       this.needsValues = true;
-      if (this.#rows.lacksValues === true) this.guesses.add(key);
+      if (this.#rows.lacksValues === true) this.unread.add(key);
     }
     return this.#peek(key);
   }
@@ -335,7 +335,7 @@ export class View {
   #peek(key: Bytes): Item | undefined {
     if (this.writes.has(key)) return this.writes.get(key);
     const item = this.#rows.items.get(key);
-    if (item === undefined && !this.#rows.items.has(key)) this.guesses.add(key);
+    if (item === undefined && !this.#rows.items.has(key)) this.unread.add(key);
     return item;
   }
 

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { type Client, connect } from '../../../lib/client/index.ts';
 import { PAGE_MARK, isPageKey } from '../../../lib/protocol/pages.ts';
-import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
+import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { damageRow } from '../../support/damage-row.ts';
 import { GatewayRig, WRITES } from '../gateway-rig.ts';
 import { itemsOf } from '../wire.ts';
@@ -10,7 +10,6 @@ import { itemsOf } from '../wire.ts';
 const LEAF_BYTES = 100;
 const NAMES = Array.from({ length: 100 }, (_, index) => `member${index}`);
 const PAGE_READS = /^(GET|POST \/mget).*-page-/;
-const TURN = /-page-0{32}/;
 
 describe('large collections in the gateway', () => {
   let cluster: TestCluster;
@@ -206,31 +205,14 @@ describe('large collections in the gateway', () => {
     expect(await other.wire.call('sismember', 'large', long[0]!)).to.equal(':1');
   });
 
-  it('gives its turn to a gateway that keeps losing', async () => {
-    const headWrites = /"set":"[^"]*\/k"/;
-    other.link.holds = headWrites;
-    const loser = other.wire.call('sadd', 'k', 'loser');
-    const hasTurn = async (): Promise<boolean> =>
-      [...(await storedRows()).keys()].some((key) => TURN.test(key));
-    for (let count = 0; count < 3; count += 1) {
-      await other.clock.stepUntil(other.link.untilHolding(), 0.01);
-      await rig.wire.call('sadd', 'k', `winner${count}`);
-      await other.link.deliver(headWrites);
-      other.clock.advanceSync(10);
-    }
-    // The node would end the turn in real time, so the test keeps it.
-    await eventually(() => other.countRequests(/"set":"[^"]*-page-0{32}/) > 0);
-    await db.set(`${rig.prefix}0/k${PAGE_MARK}${'0'.repeat(32)}`, '', { ttl: '1m' });
-    const writeCount = rig.countRequests(WRITES);
-    const winner = rig.wire.call('sadd', 'k', 'later');
-    await rig.clock.stepUntil(
-      eventually(() => rig.countRequests(WRITES) > writeCount + 1),
-      1,
-    );
-    await other.link.deliver();
-    expect(await other.clock.stepUntil(loser, 0.1)).to.equal(':1');
-    expect(await rig.clock.stepUntil(winner, 1)).to.equal(':1');
-    expect(await hasTurn()).to.equal(false);
+  it('asks for a turn if the pages of its guess are gone', async () => {
+    await other.wire.call('scard', 'k');
+    await rig.wire.call('srem', 'k', ...NAMES.slice(50));
+    other.link.requests.length = 0;
+    expect(await other.wire.call('sadd', 'k', 'member99')).to.equal(':1');
+    const [question, write] = other.link.requests.filter((request) => WRITES.test(request));
+    expect(question).to.match(/"operations":\[\{"check":[^}]*\}\]/);
+    expect(write).to.include('"set"');
   });
 
   describe('of format 2', () => {
