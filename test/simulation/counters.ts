@@ -65,6 +65,7 @@ export const ALSO_COUNTED = [
   'renewals',
   'nearCacheHits',
   'recalls',
+  'turns',
   'slowStarts',
 ] as const;
 

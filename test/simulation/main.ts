@@ -162,6 +162,7 @@ function countedIn({ profile, plan }: Order): readonly CounterName[] {
   if ((plan.renewingClients ?? 0) > 0) counted.push('renewals');
   if ((plan.slowStarts ?? 0) > 0) counted.push('slowStarts');
   if ((plan.borrowers ?? 0) > 0) counted.push('nearCacheHits', 'recalls');
+  if ((plan.turnTakers ?? 0) > 0) counted.push('turns');
   return plan.archive === undefined ? counted : [...counted, ...COUNTED_WITH_ARCHIVE];
 }
 
@@ -241,7 +242,9 @@ function readOrder(): Order | undefined {
     plan: {
       // Only a search adds these clients and faults, so that recorded seeds keep their runs. A failure prints the plan.
       ...(values.seeds !== undefined && !isForMutants && { renewingClients: 1, slowStarts: 0.2 }),
-      ...(values.seeds !== undefined && !isForMutants && values.failover === true && { borrowers: 2 }),
+      ...(values.seeds !== undefined &&
+        !isForMutants &&
+        values.failover === true && { borrowers: 2, turnTakers: 3 }),
       ...(values.archive === true && { archive: {} }),
       ...(JSON.parse(values.plan ?? '{}') as Partial<SimulationPlan>),
     },

@@ -138,6 +138,10 @@ export interface SimulationPlan {
   readonly renewingClients?: number;
   /** The number of gateways with a near cache, at most two. Only a world with an arbiter has them. */
   readonly borrowers?: number;
+  /** The number of gateways that count on shared keys, at most three. Only a world with an arbiter has them. */
+  readonly turnTakers?: number;
+  /** No batch of those gateways may take longer. Only a world without faults can promise that. */
+  readonly turnWaitMsMax?: number;
   /** The share of starts in which each step takes long: see `SlowStarts`. */
   readonly slowStarts?: number;
   /** If true, the first fault is a failover that an idle primary does not notice. */

@@ -6,6 +6,7 @@
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { MIB } from '../../lib/base/limits.ts';
+import type { CallRequest } from '../../lib/client/calls/calls.ts';
 import { textOf } from '../../lib/protocol/operation-codec.ts';
 import { type Position, parsePosition } from '../../lib/protocol/position.ts';
 import type { Clock } from '../../lib/env/time/clock.ts';
@@ -78,6 +79,12 @@ export class StampedCalls {
     this.#refuseUnlessPrimary();
     const operations = keys.map((key) => ({ set: key, value: String(value), ttl }));
     return this.#call('POST', '/batch', [200], JSON.stringify({ operations }));
+  }
+
+  /** Answers a call of the product's client, with any status. */
+  send({ method, target, headers, body, isWrite }: CallRequest): Promise<HttpAnswer> {
+    if (isWrite) this.#refuseUnlessPrimary();
+    return this.#answerTo(method, target, String(body ?? ''), headers);
   }
 
   async import(key: string, value: number): Promise<StampedAnswer> {
@@ -214,13 +221,19 @@ export class StampedCalls {
     body = '',
     accept = 'text/plain',
   ): Promise<HttpAnswer> {
+    const answer = await this.#answerTo(method, target, body, { accept });
+    if (!expected.includes(answer.status)) throw new Error(`${method} ${target}: ${answer.body}`);
+    return answer;
+  }
+
+  #answerTo(method: string, target: string, body: string, sent: CallRequest['headers']): Promise<HttpAnswer> {
     const { route, rawKey = '', search } = parseRequestTarget(target);
     const call = DATA_CALLS.find((each) => each.route === route)!;
-    const head = new RequestHead(method, call, search, { accept, 'content-length': String(body.length) });
+    const head = new RequestHead(method, call, search, { ...sent, 'content-length': String(body.length) });
     const bytes = Buffer.from(rawKey + body);
-    const answer = await new Promise<HttpAnswer>((resolve) => {
-      const onAnswer: DataRequest['requester']['onAnswer'] = (_request, sent) => {
-        const { status, headers, body } = sent!;
+    return new Promise<HttpAnswer>((resolve) => {
+      const onAnswer: DataRequest['requester']['onAnswer'] = (_request, answer) => {
+        const { status, headers, body } = answer!;
         const position = parsePosition(headers[POSITION_HEADER]!)!;
         resolve({ status, position, stamp: headers[STEP_HEADER], body: textOf(body) });
       };
@@ -238,8 +251,6 @@ export class StampedCalls {
         ),
       );
     });
-    if (!expected.includes(answer.status)) throw new Error(`${method} ${target}: ${answer.body}`);
-    return answer;
   }
 }
 

@@ -5,6 +5,7 @@ import { checkProtectedWrites } from '../checkers/protected-writes.ts';
 import { checkUndos } from '../checkers/undos.ts';
 import type { HistoryTruth, Violation } from '../history-record.ts';
 import { Borrowers } from '../loans/borrowers.ts';
+import { TurnTakers } from '../turns/turn-takers.ts';
 import type { World } from '../world.ts';
 import { LockClient } from './lock-client.ts';
 import { StampedReader } from './stamped-reader.ts';
@@ -30,9 +31,14 @@ export class FailoverClients {
   }
 
   start(): void {
-    const { borrowers: count = 0 } = this.#world.plan;
-    const borrowers = count > 0 ? [new Borrowers(this.#world, count)] : [];
-    const clients = [...this.#readers, ...this.#lockClients, ...this.#undoClients, ...borrowers];
+    const { borrowers = 0, turnTakers = 0 } = this.#world.plan;
+    const clients = [
+      ...this.#readers,
+      ...this.#lockClients,
+      ...this.#undoClients,
+      ...(borrowers > 0 ? [new Borrowers(this.#world, borrowers)] : []),
+      ...(turnTakers > 0 ? [new TurnTakers(this.#world, turnTakers)] : []),
+    ];
     this.#running = Promise.all(clients.map((client) => client.run(() => !this.#isStopping)));
   }
 

@@ -7,6 +7,7 @@ import { ARCHIVE_MUTANTS } from './archive-mutants.ts';
 import { DRILL_MUTANTS } from './drill-mutants.ts';
 import { EARLY_MUTANTS } from './early-mutants.ts';
 import { LOAN_MUTANTS } from './loan-mutants.ts';
+import { TURN_MUTANTS } from './turn-mutants.ts';
 import { FAILOVER_MUTANTS } from './failover-mutants.ts';
 import type { Mutant } from './mutant.ts';
 import {
@@ -1103,6 +1104,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DRILL_MUTANTS,
   ...EARLY_MUTANTS,
   ...LOAN_MUTANTS,
+  ...TURN_MUTANTS,
   ...ARCHIVE_MUTANTS,
 ];
 

@@ -165,6 +165,16 @@ export const WITH_ARBITER = {
   actions: [],
 } as const satisfies Partial<SimulationPlan>;
 
+/** Three gateways compete for two keys, and nothing else goes wrong. So no turn is far away. */
+export const TAKING_TURNS = {
+  ...WITH_ARBITER,
+  arbiter: {},
+  thinkMs: 1_000,
+  faults: [],
+  turnTakers: 3,
+  turnWaitMsMax: 1_000,
+} as const satisfies Partial<SimulationPlan>;
+
 /** Returns the plan of a world in which nothing happens but one drill. */
 export function drillPlan(drill: DrillName, more: ArbiterPlan = {}): Partial<SimulationPlan> {
   const { failoverAfterMs = 2_000, ...needs } = DRILL_NEEDS[drill] ?? {};

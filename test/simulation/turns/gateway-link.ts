@@ -1,0 +1,99 @@
+/**
+ * Stands in for the client of a gateway. It sends the product's calls to the simulated nodes, and makes one attempt
+ * for each. Only the calls of commands that read and write are there.
+ */
+import { ShiplogError } from '../../../lib/base/errors.ts';
+import type { BatchWritten, ReadValue } from '../../../lib/client/call-types.ts';
+import { type Call, batch, getManyBytes } from '../../../lib/client/calls/calls.ts';
+import { askingForTurn, turnIn } from '../../../lib/client/calls/turn.ts';
+import { PreconditionFailed, outcomeUnknown, refusalOf } from '../../../lib/client/errors.ts';
+import type { TurnRequest } from '../../../lib/protocol/turn-document.ts';
+import type { Operation } from '../../../lib/redis/store/cluster.ts';
+import type { SeededRandom } from '../../support/seeded-random.ts';
+import { Connection } from '../connection.ts';
+import { StampedCalls } from '../stamped-calls.ts';
+import type { World } from '../world.ts';
+
+type Entry = ReadValue<Uint8Array> | undefined;
+
+const TIMEOUT_MS = 2_000;
+/** The share of the turns that a gateway never uses, as if it had died with them. */
+const LOST_TURNS = 0.03;
+
+export class GatewayLink {
+  readonly #world: World;
+  readonly #random: SeededRandom;
+  readonly #connection: Connection;
+
+  constructor(world: World, name: string) {
+    this.#world = world;
+    this.#random = world.countRandom.fork();
+    this.#connection = new Connection(world, `http://${name}`);
+  }
+
+  now(): Promise<number> {
+    return Promise.resolve(this.#world.clock.wallMs());
+  }
+
+  allowsFormat(): Promise<boolean> {
+    return Promise.resolve(false);
+  }
+
+  /** All batches here have conditions, so one that lands late does no harm. */
+  settle(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  entriesBytes(keys: readonly string[]): Promise<readonly Entry[]> {
+    return this.#send(getManyBytes(keys, 'base64'));
+  }
+
+  async entryBytes(key: string): Promise<Entry> {
+    return (await this.entriesBytes([key]))[0];
+  }
+
+  async getBytes(key: string): Promise<Uint8Array | undefined> {
+    return (await this.entryBytes(key))?.value;
+  }
+
+  batch(operations: readonly Operation[]): Promise<BatchWritten> {
+    return this.#send(batch(operations, {}));
+  }
+
+  async batchInTurn(operations: readonly Operation[], turn: TurnRequest | undefined): Promise<BatchWritten> {
+    const { clock, counters } = this.#world;
+    const call = batch(operations, {});
+    const sentMs = clock.monotonicMs();
+    try {
+      return await this.#send(turn === undefined ? call : askingForTurn(call, turn));
+    } catch (error) {
+      if (!(error instanceof PreconditionFailed) || turnIn(error) === undefined) throw error;
+      counters.turns += 1;
+      throw this.#random.chance(LOST_TURNS) ? outcomeUnknown('the gateway has died') : error;
+    } finally {
+      this.#judgeWait(clock.monotonicMs() - sentMs);
+    }
+  }
+
+  #judgeWait(waitedMs: number): void {
+    const { turnWaitMsMax = Infinity } = this.#world.plan;
+    if (waitedMs <= turnWaitMsMax) return;
+    this.#world.violate('slow-turn', `a batch has waited for ${waitedMs.toFixed(0)} ms, without any fault`);
+  }
+
+  async #send<Result>(call: Call<Result>): Promise<Result> {
+    const { machines, clock } = this.#world;
+    const candidates = call.isWrite ? machines.filter(({ node }) => node?.role === 'primary') : machines;
+    const outcome = await this.#connection.call(
+      this.#random.pick(candidates.length > 0 ? candidates : machines),
+      (node) => new StampedCalls(node, clock).send(call),
+      TIMEOUT_MS,
+    );
+    if (outcome.kind === 'refused' && outcome.error instanceof ShiplogError) throw outcome.error;
+    if (outcome.kind !== 'answered') throw outcomeUnknown(outcome.kind);
+    const { status, body, stamp } = outcome.value;
+    if (stamp !== undefined) throw outcomeUnknown(`the node was not in step: ${stamp}`);
+    if (status !== 200) throw refusalOf(status, body);
+    return call.read(Buffer.from(body), new Headers());
+  }
+}
