@@ -10,6 +10,7 @@ import { restore } from './restore.ts';
 import { Rig } from './rig.ts';
 import type { Row, RowReport, RowsOptions } from './row.ts';
 import { sessions } from './sessions.ts';
+import { sharedKey } from './shared-key.ts';
 import { singleNode } from './single-node.ts';
 import { undo } from './undo.ts';
 import { webPages } from './web-pages.ts';
@@ -19,6 +20,7 @@ export const ROWS: readonly Row[] = [
   deployedPair,
   failover,
   redisGateway,
+  sharedKey,
   collections,
   largeCollections,
   singleNode,
