@@ -1410,6 +1410,7 @@ components:
         uncertainThroughLine: { $ref: '#/components/schemas/UncertainLine' }
         outcome: { $ref: '#/components/schemas/WriteOutcome' }
         prefixes: { $ref: '#/components/schemas/TokenPrefixes' }
+        damaged: { type: array, items: { type: string }, description: The first of the damaged collections that the import has skipped. }
     ImportState:
       type: object
       required: [state, lines, position]

@@ -77,6 +77,8 @@ async function run(rig: Rig): Promise<RowReport> {
         'The column "least share" shows the calls of the gateway that made the fewest, where 1 means an equal share. No change was lost or applied twice.',
         '',
         ...table(['', 'gateways', 'calls/s', '× one gateway', 'least share', 'longest wait'], rows),
+        '',
+        "Each turn of a gateway costs one fsync, and carries only that gateway's callers. So the rate falls when the same callers are spread over more gateways.",
       ],
     };
   } finally {
