@@ -77,6 +77,16 @@ describe('a shared key', () => {
     expect([replies, rig.countRequests(WRITES)]).to.deep.equal([[':3', ':4'], 2]);
   });
 
+  it('serves a command that has waited behind one whose client has left', async () => {
+    await rig.wire.call('hincrby', 'h', 'n', '1');
+    await other.wire.call('hincrby', 'h', 'n', '1');
+    const leaving = await rig.sendAndHold('hincrby h n 100\r\n');
+    const staying = await rig.send('hincrby h n 1\r\n');
+    await rig.giveUp(leaving);
+    await rig.link.deliver();
+    expect(await staying.call('hget', 'h', 'n')).to.equal(':3');
+  });
+
   it('reads again if a node grants no turn', async () => {
     await rig.wire.call('hset', 'h', 'a', '1');
     rig.link.answers = () => {

@@ -109,10 +109,13 @@ export class JobGroup {
     }
   }
 
-  /** Only the whole group can grow, because a follower must not overtake the jobs of a later half. */
+  /**
+   * Only the whole group can grow, because a follower must not overtake the jobs of a later half. A group that all its
+   * callers have left sends no further request, so it takes no follower either.
+   */
   #runOptimistically(jobs: Job[], isWholeGroup: boolean): Promise<void> {
     const admitFollowers = (): void => {
-      if (isWholeGroup) jobs.push(...this.#admitFollowers());
+      if (isWholeGroup && !this.#stopping.signal.aborted) jobs.push(...this.#admitFollowers());
     };
     return new OptimisticRun(jobs, this.#parts, this.#options, {
       attemptsMax: attemptsMaxOf(jobs),
