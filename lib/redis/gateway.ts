@@ -8,6 +8,7 @@ import type { ConnectOptions } from '../client/index.ts';
 import type { Environment } from '../env/environment.ts';
 import { randomId } from '../env/random.ts';
 import { nextTurn } from '../env/time/clock.ts';
+import { DecodeCache } from './collections/decode-cache.ts';
 import { SizeLimit } from './collections/size-limit.ts';
 import { COMMANDS } from './command-table.ts';
 import { Connection, type ConnectionParts } from './connection/connection.ts';
@@ -63,6 +64,8 @@ const DRAIN_MS = 3_000;
 const ABORT_GRACE = '1s';
 /** Cached pages may take this share of the memory that commands and replies leave free, and so may the near cache. */
 const CACHE_SHARE = 0.25;
+/** The decoded form of collections in the near cache may take this much, compared with the near cache itself. */
+const DECODED_SHARE = 0.25;
 
 export class Gateway {
   readonly #client: BorrowingClient;
@@ -212,6 +215,7 @@ export class Gateway {
       cursors,
       queue: new TransactionQueue(groupParts),
       commands: COMMANDS,
+      decodeCache: new DecodeCache(() => DECODED_SHARE * cacheBytesMax()),
       scripts: new ScriptCache(),
       census: new KeyspaceCensus(clock, databases),
       budget,

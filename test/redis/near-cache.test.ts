@@ -133,6 +133,33 @@ describe('the near cache', () => {
     expect(figures().recalls).to.equal(writes.length);
   });
 
+  it('answers a pipeline of hits like single commands, and shows a write between its reads', async () => {
+    await start({ leafBytes: 32 });
+    await wire.call('set', 'a', '1');
+    await wire.call('hset', 'h', ...Array.from({ length: 80 }, (_, index) => `text${index}`));
+    const reads = [
+      ['get', 'a'],
+      ['hget', 'h', 'text0'],
+      ['get', 'h'],
+      ['mget', 'a', 'h', 'missing'],
+      ['hlen', 'h'],
+    ];
+    const expected = [];
+    for (const words of reads) expected.push(await untilHit(...words));
+    const replies = await wire.pipeline(reads);
+    expect(replies.map((reply) => reply.replaceAll('\r\n', ' ').trimEnd())).to.deep.equal(expected);
+    const hget = ['hget', 'h', 'text0'];
+    expect(await wire.pipeline([hget, ['hset', 'h', 'text0', 'new'], hget])).to.deep.equal([
+      '$5\r\ntext1\r\n',
+      ':0\r\n',
+      '$3\r\nnew\r\n',
+    ]);
+    expect(await untilHit(...hget)).to.equal('$3 new');
+    // The first page comes back, and has to be decoded as it was stored.
+    await wire.call('hset', 'h', 'text0', 'text1');
+    expect(await untilHit(...hget)).to.equal('$5 text1');
+  });
+
   it('takes all keys of a read from a node if it lacks one of them', async () => {
     await start();
     await untilHit('get', 'a');

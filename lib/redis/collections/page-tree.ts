@@ -6,11 +6,19 @@
  */
 import type { CollectionType } from '../../protocol/collection-mark.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
-import { type PageRef, decodeIndex, isHead } from './page-refs.ts';
+import { type Index, type PageRef, decodeIndex, isHead } from './page-refs.ts';
 import { type Members, damageMessage, decodeMembers, expectForm } from './stored-value.ts';
 
 /** Returns the values of all these pages, or undefined if it lacks one of them. */
 export type PageSource = (ids: readonly string[]) => readonly Bytes[] | undefined;
+
+/** Both methods throw a SyntaxError for a damaged value. */
+export interface Decoder {
+  decodeMembers(type: CollectionType, stored: Bytes): Members;
+  decodeIndex(stored: Bytes): Index;
+}
+
+const PLAIN_DECODER: Decoder = { decodeMembers, decodeIndex };
 
 /** A page, or the collection's own value. */
 export interface Branch {
@@ -31,14 +39,22 @@ export class PageTree {
   readonly root: Branch;
   readonly #key: Bytes;
   readonly #source: PageSource;
+  readonly #decoder: Decoder;
 
   /** @throws ReplyError if the stored value is damaged. So do the methods, for a page. */
-  constructor(key: Bytes, type: CollectionType, content: Bytes | Members, source: PageSource) {
+  constructor(
+    key: Bytes,
+    type: CollectionType,
+    content: Bytes | Members,
+    source: PageSource,
+    decoder = PLAIN_DECODER,
+  ) {
     this.type = type;
     this.#key = key;
     this.#source = source;
+    this.#decoder = decoder;
     if (typeof content === 'string' && isHead(content)) {
-      const { height, refs } = this.#decoding(() => decodeIndex(content));
+      const { height, refs } = this.#decoding(() => decoder.decodeIndex(content));
       const count = refs.reduce((sum, ref) => sum + ref.count, 0);
       this.root = { height, ref: undefined, count, isChanged: false, children: branchesOf(refs, height - 1) };
     } else {
@@ -92,14 +108,14 @@ export class PageTree {
       return;
     }
     this.#decoding(() => {
-      const { height, refs } = decodeIndex(value);
+      const { height, refs } = this.#decoder.decodeIndex(value);
       expectForm(height === branch.height);
       branch.children = branchesOf(refs, height - 1);
     });
   }
 
   #decodeLeaf(value: Bytes): Members {
-    return this.#decoding(() => decodeMembers(this.type, value));
+    return this.#decoding(() => this.#decoder.decodeMembers(this.type, value));
   }
 
   #decoding<Result>(decode: () => Result): Result {

@@ -1,11 +1,13 @@
 /** Decides how a command runs: on the session, as a transaction, with its neighbours, or later with EXEC. */
+import { checkDecodable } from '../collections/size-limit.ts';
 import { decodeString } from '../collections/stored-value.ts';
-import { argumentsOf, fitsArity, nameOf, wrongArity } from '../commands/command.ts';
+import { argumentsOf, fitsArity, keysOf, nameOf, wrongArity } from '../commands/command.ts';
+import { dataCommandOf } from '../commands/data-commands.ts';
 import { isFeatureProbe, unknownCommand } from '../commands/unsupported.ts';
 import type { Words } from '../resp/command-parser.ts';
-import { type Reply, ReplyError } from '../resp/reply.ts';
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import { evaluate } from '../transactions/evaluate.ts';
-import type { StoredItem } from '../transactions/view.ts';
+import type { Rows, StoredItem } from '../transactions/view.ts';
 import { executeInParts } from './bulk-commands.ts';
 import { errorReply, isUnknownOutcome } from './error-reply.ts';
 import type { Session } from './session.ts';
@@ -37,6 +39,15 @@ export async function executePipeline(
   pipeline: readonly Words[],
 ): Promise<Reply[] | undefined> {
   try {
+    if (pipeline.every(readsOnlyValues)) {
+      // Hits wait for nothing, so a long stream of them would keep other connections waiting.
+      if (session.connection.hasMoreInput) await session.context.untilTurnEnds();
+      const replies = repliesFromCopies(session, pipeline);
+      if (replies !== undefined) {
+        session.caller.noteProgress();
+        return replies;
+      }
+    }
     const commands = pipeline.map((words) => session.context.scripts.resolve(words));
     return await session.execute({ commands, isDivisible: true });
   } catch (error) {
@@ -66,7 +77,9 @@ function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
   }
   if (command.serve !== undefined) return command.serve(session, argumentsOf(words));
   if ('readsOneValue' in command) return readOneValue(session, words);
-  if (name === 'mget') return mgetFromCopies(session, words) ?? executeInParts(session, command, words);
+  if (name === 'mget') {
+    return repliesFromCopies(session, [words])?.[0] ?? executeInParts(session, command, words);
+  }
   if (command.flags.includes('divisible')) return executeInParts(session, command, words);
   return session.execute({ commands: [context.scripts.resolve(words)] }).then((replies) => replies![0]!);
 }
@@ -76,37 +89,60 @@ function readOneValue(session: Session, words: Words): Reply | Promise<Reply> {
   const { context, caller, database } = session;
   const key = words[1]!;
   const copy = database.peek([key])?.[0];
-  if (copy !== undefined) return replyFrom(copy.item, session, words);
+  if (copy !== undefined) return replyFrom(copy.item, session, words, context.decodeCache);
   return context
     .untilTurnEnds()
     .then(() => caller.wait(() => database.get(key)))
     .then((item) => replyFrom(item, session, words));
 }
 
-/** Pages send many MGETs, so one that finds all its keys in the near cache skips the queue too. */
-function mgetFromCopies({ context, database }: Session, words: Words): Reply | undefined {
-  const keys = words.slice(1);
-  const copies = database.peek(keys);
-  if (copies === undefined) return undefined;
-  const items = new Map(keys.map((key, index) => [key, copies[index]!.item]));
-  const { results, counts } = evaluate([{ commands: [words] }], { items, nowMs: 0 });
-  context.stats.counts.hits += counts.hits;
-  context.stats.counts.misses += counts.misses;
-  return results[0]![0];
-}
-
 /** A GET also skips the view. */
-function replyFrom(item: StoredItem | undefined, session: Session, words: Words): Reply | Promise<Reply> {
-  const { stats, pageCache } = session.context;
-  const outcome = item === undefined ? 'misses' : 'hits';
+function replyFrom(
+  item: StoredItem | undefined,
+  session: Session,
+  words: Words,
+  decoder?: Rows['decoder'],
+): Reply | Promise<Reply> {
   if (nameOf(words) === 'get') {
-    stats.counts[outcome] += 1;
+    session.context.stats.counts[item === undefined ? 'misses' : 'hits'] += 1;
     return item === undefined ? null : decodeString(item.value);
   }
-  const rows = { items: new Map([[words[1]!, item]]), nowMs: 0, pages: pageCache, isMainThread: true };
-  const { results, missingPages } = evaluate([{ commands: [words] }], rows);
-  // The queue runs whole reads, fetches pages, and deals with those that another writer replaces meanwhile.
-  if (missingPages.size > 0) return session.execute({ commands: [words] }).then((replies) => replies![0]!);
-  stats.counts[outcome] += 1;
-  return results[0]![0]!;
+  const replies = repliesFrom(new Map([[words[1]!, item]]), session, [words], decoder);
+  if (replies !== undefined) return replies[0]!;
+  return session.execute({ commands: [words] }).then((queued) => queued![0]!);
+}
+
+function readsOnlyValues(words: Words): boolean {
+  return dataCommandOf(words).readsOneValue === true || nameOf(words) === 'mget';
+}
+
+/** Pages send many MGETs and pipelines of reads. Those that find all their keys in the near cache skip the queue too. */
+function repliesFromCopies(session: Session, commands: readonly Words[]): Reply[] | undefined {
+  const { context, database } = session;
+  const keys: Bytes[] = [];
+  for (const words of commands) for (const key of keysOf(dataCommandOf(words), words)) keys.push(key);
+  const copies = database.peek(keys);
+  if (copies === undefined) return undefined;
+  const items = new Map<Bytes, StoredItem | undefined>();
+  keys.forEach((key, index) => items.set(key, copies[index]!.item));
+  if (commands.length > 1) checkDecodable({ items, nowMs: 0 });
+  return repliesFrom(items, session, commands, context.decodeCache);
+}
+
+/**
+ * Returns undefined if a page is not at hand. The queue runs whole reads, fetches pages, and deals with those that
+ * another writer replaces meanwhile.
+ */
+function repliesFrom(
+  items: Rows['items'],
+  { context }: Session,
+  commands: readonly Words[],
+  decoder: Rows['decoder'],
+): Reply[] | undefined {
+  const rows = { items, nowMs: 0, pages: context.pageCache, isMainThread: true, decoder };
+  const { results, missingPages, counts } = evaluate([{ commands }], rows);
+  if (missingPages.size > 0) return undefined;
+  context.stats.counts.hits += counts.hits;
+  context.stats.counts.misses += counts.misses;
+  return results[0];
 }

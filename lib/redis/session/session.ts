@@ -1,5 +1,6 @@
 import type { Clock } from '../../env/time/clock.ts';
 import type { Caller } from '../caller.ts';
+import type { DecodeCache } from '../collections/decode-cache.ts';
 import type { SizeLimit } from '../collections/size-limit.ts';
 import { type Arguments, type CommandFlag, type CommandSpec, NO_KEYS } from '../commands/command.ts';
 import { isFeatureProbe } from '../commands/unsupported.ts';
@@ -29,6 +30,7 @@ export interface GatewayContext {
   readonly queue: TransactionQueue;
   readonly scans: KeyScans;
   readonly pageCache: PageCache;
+  readonly decodeCache: DecodeCache;
   readonly cursors: ScanCursors;
   readonly scripts: ScriptCache;
   readonly scriptThread: ScriptThread;

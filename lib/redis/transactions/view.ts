@@ -8,7 +8,7 @@ import { hash } from 'node:crypto';
 import type { CollectionType } from '../../protocol/collection-mark.ts';
 import { MemberMap } from '../collections/member-map.ts';
 import { isHead } from '../collections/page-refs.ts';
-import { PageTree } from '../collections/page-tree.ts';
+import { type Decoder, PageTree } from '../collections/page-tree.ts';
 import { type Members, decodeString, encodeString, typeOf, wrongType } from '../collections/stored-value.ts';
 import { type WrittenCollection, writeTree } from '../collections/tree-writer.ts';
 import type { Words } from '../resp/command-parser.ts';
@@ -72,6 +72,8 @@ export interface Rows {
   readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
   /** True in the thread that serves the connections. A whole read gets no pages there. */
   readonly isMainThread?: boolean;
+  /** Decodes the collections. It may share its results between views, so it is only for commands that read. */
+  readonly decoder?: Decoder | undefined;
   /** Commands that write collections need this. */
   readonly paging?: Paging;
 }
@@ -301,7 +303,9 @@ export class View {
   }
 
   #open<Type extends CollectionType>(key: Bytes, type: Type, content: Bytes | Members): MemberMap<Type> {
-    return new MemberMap(new PageTree(key, type, content, (ids) => this.#pagesOf(key, ids)));
+    return new MemberMap(
+      new PageTree(key, type, content, (ids) => this.#pagesOf(key, ids), this.#rows.decoder),
+    );
   }
 
   #pagesOf(key: Bytes, ids: readonly string[]): Bytes[] | undefined {
