@@ -26,6 +26,7 @@ import type { EpochClaims } from './epoch-claims.ts';
 import { FailoverRequests } from './failover-requests.ts';
 import type { FenceKind, Fencing } from './fencing.ts';
 import { isPrimary, isClone, mayGiveWay } from './find-clone.ts';
+import { mayFollow } from './following-plan.ts';
 import type { Following } from './following.ts';
 import { judgePeer } from './judge-peer.ts';
 import type { NodeFacts } from './node-facts.ts';
@@ -203,8 +204,14 @@ export class Failover {
     if (this.#parts.claims() === undefined) return false;
     const own = this.#facts.peerState();
     return [...this.#reported.values()].some(
-      (peer) => peer.state === 'primary' && judgePeer(own, peer).kind === 'superseded',
+      (peer) => this.#endsPoll(peer) && judgePeer(own, peer).kind === 'superseded',
     );
+  }
+
+  /** A primary's report ends a poll, unless a vote bars this node from following it. Only an answer can release that vote. */
+  #endsPoll({ state, history }: PeerState): boolean {
+    const epoch = history.current;
+    return state === 'primary' && epoch !== undefined && mayFollow(this.#facts.peerState(), epoch);
   }
 
   /**
@@ -291,10 +298,8 @@ export class Failover {
       this.#judgeAsPrimary([peer]);
       // Poll at once, but only if the sender is a primary. Each poll sends this node's state to its peers. If
       // every received state triggered a poll, two nodes would poll each other without end.
-      if (peer.state === 'primary') {
-        this.#stopAsking();
-        this.wake();
-      }
+      if (this.#endsPoll(peer)) this.#stopAsking();
+      if (peer.state === 'primary') this.wake();
     }
   }
 

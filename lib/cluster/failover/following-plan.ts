@@ -48,7 +48,7 @@ export function choosePrimary(own: PeerState, peers: readonly PeerState[]): Peer
   return found;
 }
 
-function mayFollow({ promises }: PeerState, epoch: EpochRef): boolean {
+export function mayFollow({ promises }: PeerState, epoch: EpochRef): boolean {
   return promises.every(
     (vote) => vote.kind === 'switchover' || epoch.id === vote.epoch.id || epoch.number > vote.epoch.number,
   );
