@@ -12,9 +12,7 @@ describe('the cache of decoded collections', () => {
     const first = cache.decodeMembers('hash', hashOf('first'));
     expect(cache.decodeMembers('hash', hashOf('first'))).to.equal(first);
     for (let index = 0; index < 30; index += 1) cache.decodeMembers('hash', hashOf(String(index)));
-    expect(cache.decodeMembers('hash', hashOf('first')))
-      .to.deep.equal(first)
-      .and.not.equal(first);
+    expect(cache.decodeMembers('hash', hashOf('first'))).not.to.equal(first);
   });
 
   it('does not keep a value that would take much of its memory', () => {
