@@ -7,7 +7,7 @@ import type { TurnRequest, TurnRow } from '../protocol/turn-document.ts';
 import { valueDocumentOf } from '../protocol/value.ts';
 import { Turns } from '../write/turns/turns.ts';
 import type { ReadResult, Reads } from './read-api.ts';
-import type { BatchResult, BatchWrite } from './write-api.ts';
+import type { Batch, BatchResult, BatchWrite } from './write-api.ts';
 
 export interface TurnHost extends Pick<Environment, 'clock' | 'random'> {
   /** Waits until reads may show the write at `lsn`, or that the key is missing. */
@@ -35,9 +35,15 @@ export class TurnTaking {
   async execute(
     writes: readonly BatchWrite[],
     { id, lengthMs }: TurnRequest,
+    caller: Batch['caller'],
     execute: ExecuteBatch,
   ): Promise<BatchResult> {
     const turns = this.#turns;
+    if (lengthMs === 0) {
+      const unused = id === undefined ? undefined : turns.resume(id, []);
+      if (unused !== undefined) turns.end(unused);
+      return execute(() => {});
+    }
     const conditional = writes.filter(
       ({ condition }) => (condition.ifMatch ?? condition.ifNoneMatch) !== undefined,
     );
@@ -60,6 +66,7 @@ export class TurnTaking {
       }
       if (turn === undefined) return result;
       const rows = await this.#rowsOf(new Set(conditional.map(({ operation }) => operation.key)));
+      if (caller?.isGone === true) return result;
       const keptId = turns.keep(turn, lengthMs);
       turn = undefined;
       return { ...result, turn: { id: keptId, ...(rows && { rows }) } };

@@ -143,6 +143,8 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
   readonly awaitsSync?: boolean | undefined;
   /** If present, the batch waits for its turn, and a failed condition grants one. */
   readonly turn?: TurnRequest | undefined;
+  /** A caller that has hung up gets no turn. */
+  readonly caller?: { readonly isGone: boolean } | undefined;
 }
 
 export interface UnderQuota {
@@ -273,7 +275,7 @@ export function executeBatch(
   writes: Pick<Writes, 'execute'>,
   batch: Batch['writes'],
   durability: WriteDurability = {},
-  options: Pick<Batch, 'awaitsSync' | 'request' | 'quotaName' | 'turn'> = {},
+  options: Pick<Batch, 'awaitsSync' | 'request' | 'quotaName' | 'turn' | 'caller'> = {},
 ): Promise<BatchResult> {
   return new Promise((onResult, onFailed) =>
     writes.execute({ kind: 'batch', writes: batch, durability, ...options, onResult, onFailed }),

@@ -246,9 +246,11 @@ export class WriteService implements Writes {
   }
 
   #executeInTurn(batch: Batch): Promise<BatchResult> {
-    const { writes, turn } = batch;
+    const { writes, turn, caller } = batch;
     if (turn === undefined || 'payload' in writes) return this.#executeBatch(batch);
-    return this.#turnTaking.execute(writes, turn, (onWritten) => this.#executeBatch(batch, onWritten));
+    return this.#turnTaking.execute(writes, turn, caller, (onWritten) =>
+      this.#executeBatch(batch, onWritten),
+    );
   }
 
   async #executeBatch(

@@ -9,7 +9,7 @@ export const TURN_MS_MAX = 1_000;
 const TURN_MS_MIN = 50;
 
 export interface TurnRequest {
-  /** The caller needs at most this long from the answer to its next batch. */
+  /** The caller needs at most this long from the answer to its next batch. With 0, it gives its turn back. */
   readonly lengthMs: number;
   /** Names the turn that the caller's previous answer has granted. */
   readonly id?: string | undefined;

@@ -98,6 +98,25 @@ describe('turns on the primary', () => {
     expect(await next).to.include({ outcome: 'written' });
   });
 
+  it('goes on at once if the holder gives its turn back', async () => {
+    const { id } = await turnOf(send('one', [stale('a')]));
+    const next = send('next', [current('a')]);
+    const giving = executeBatch(pair.primary.node.writes, [stale('a')], {}, { turn: { lengthMs: 0, id } });
+    await pair.clock.advance(100);
+    expect(answered).to.deep.equal(['one', 'next']);
+    expect(await next).to.include({ outcome: 'written' });
+    expect(await giving).not.to.have.property('turn');
+  });
+
+  it('keeps no turn for a caller that has hung up', async () => {
+    const options = { turn: { lengthMs: 500 }, caller: { isGone: true } };
+    const result = await pair.clock.until(executeBatch(pair.primary.node.writes, [stale('a')], {}, options));
+    expect(result).not.to.have.property('turn');
+    void send('next', [current('a')]);
+    await pair.clock.advance(100);
+    expect(answered).to.deep.equal(['next']);
+  });
+
   it('holds up neither a write without a turn, nor a batch that only checks the key', async () => {
     await turnOf(send('one', [stale('a')]));
     const startMs = pair.clock.monotonicMs();

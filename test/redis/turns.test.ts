@@ -1,7 +1,7 @@
 /** Guesses and turns, as two gateways on one node show them. */
 import { expect } from 'chai';
 import { connect } from '../../lib/client/index.ts';
-import { type NodeProcess, TestCluster } from '../support/cluster.ts';
+import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { problem } from './faulty-link.ts';
 import { GatewayRig, READS, WRITES } from './gateway-rig.ts';
 
@@ -85,6 +85,15 @@ describe('a shared key', () => {
     await rig.giveUp(leaving);
     await rig.link.deliver();
     expect(await staying.call('hget', 'h', 'n')).to.equal(':3');
+  });
+
+  it('gives a turn back if its client has left', async () => {
+    await rig.wire.call('hincrby', 'h', 'n', '1');
+    await other.wire.call('hincrby', 'h', 'n', '1');
+    await rig.giveUp(await rig.sendAndHold('hincrby h n 100\r\n'));
+    await rig.link.deliver();
+    await eventually(async () => rig.link.requests.at(-1)!.includes('"check"'));
+    expect(await other.wire.call('hincrby', 'h', 'n', '1')).to.equal(':3');
   });
 
   it('reads again if a node grants no turn', async () => {

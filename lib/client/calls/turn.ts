@@ -12,6 +12,8 @@ import type { Call } from './calls.ts';
 
 export interface GrantedTurn {
   readonly id: string;
+  /** The key whose condition has failed. */
+  readonly key: string;
   /** The rows that came with the turn, by their keys. A missing key maps to undefined. */
   readonly rows: ReadonlyMap<string, ReadValue<Uint8Array> | undefined>;
 }
@@ -35,5 +37,5 @@ export function turnIn({ extra }: PreconditionFailed): GrantedTurn | undefined {
       });
     }
   }
-  return { id: turn.id, rows };
+  return { id: turn.id, key: extra['key'] as string, rows };
 }

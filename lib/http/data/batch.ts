@@ -66,6 +66,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     durability: request.head.writing.durability,
     quotaName: request.grant.quotaName,
     turn: request.head.turn,
+    caller: request.requester,
     request: call.idempotentRequestOf([body!]),
     onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),
     onFailed: (error) => call.onFailed(error),

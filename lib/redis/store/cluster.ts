@@ -1,6 +1,7 @@
 /** The gateway's only way to the nodes. It fails at once in an outage, and otherwise calls Shiplog's client. */
 import { LIMITS } from '../../base/limits.ts';
 import type { BorrowingClient } from '../../client/borrowing-client.ts';
+import type { GrantedTurn } from '../../client/calls/turn.ts';
 import {
   type BatchCheck,
   type BatchOperation,
@@ -89,6 +90,12 @@ export class Cluster {
   ): Promise<BatchWritten> {
     checkKeyCount(operations.length, LIMITS.batchOperationsMax);
     return this.writes.run(() => this.#client.batchInTurn(operations, turn, options)).catch(rethrowForSplit);
+  }
+
+  /** Ends a turn with a batch that writes nothing. Its answer does not matter, because the turn lapses anyway. */
+  giveTurnBack({ id, key }: GrantedTurn): void {
+    const options = { timeout: PROBE_TIMEOUT, signal: this.#parts.closed };
+    this.#client.batchInTurn([{ check: key, ifAbsent: true }], { lengthMs: 0, id }, options).catch(() => {});
   }
 
   /** Sends one set without a condition. It is ordered and settled like a batch, and costs the primary less. */

@@ -3,7 +3,7 @@
  * that the keys are unchanged. If one has changed, it starts over in its turn. ../README.md explains the steps.
  */
 import { assert } from '../../base/errors.ts';
-import { turnIn } from '../../client/calls/turn.ts';
+import { type GrantedTurn, turnIn } from '../../client/calls/turn.ts';
 import { type BatchWritten, type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import type { Environment } from '../../env/environment.ts';
 import { sleep } from '../../env/time/clock.ts';
@@ -62,7 +62,7 @@ export class OptimisticRun {
   readonly #readSet: ReadSet;
   readonly #contention: Contention;
   /** The primary keeps the group's keys for the batch that names this turn. */
-  #turnId: string | undefined;
+  #turn: GrantedTurn | undefined;
   #mayGuess: boolean;
   #attemptStartMs = 0;
   /** The time of the first evaluation since the last conflict. */
@@ -82,6 +82,14 @@ export class OptimisticRun {
 
   /** Gives each job its result. @throws SplitAndRetry; the errors of Shiplog's client. */
   async run(): Promise<void> {
+    try {
+      await this.#runAttempts();
+    } finally {
+      this.#giveTurnBack();
+    }
+  }
+
+  async #runAttempts(): Promise<void> {
     const { clock, random, wholeReads } = this.#parts;
     const { attemptsMax, admitFollowers } = this.#contention;
     for (let conflictCount = 0; this.#jobs.some(isAwaited);) {
@@ -92,6 +100,7 @@ export class OptimisticRun {
       if (outcome === 'doubtful') this.#mayGuess = false;
       if (outcome === 'whole-read') {
         this.#isWholeRead = true;
+        this.#giveTurnBack();
         return wholeReads.run(this.#jobs, this.#options.signal!, () => this.run());
       }
       if (outcome !== 'conflict') continue;
@@ -102,10 +111,16 @@ export class OptimisticRun {
           `TRYAGAIN nothing was written: the keys changed during each of ${attemptsMax} attempts`,
         );
       }
-      this.#mayGuess = this.#turnId !== undefined;
-      if (this.#turnId !== undefined) admitFollowers?.();
+      this.#mayGuess = this.#turn !== undefined;
+      if (this.#turn !== undefined) admitFollowers?.();
       else if (!rows.isGuess) await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
     }
+  }
+
+  /** Other gateways would wait until an unused turn lapses. Impatient clients would then cause more such turns. */
+  #giveTurnBack(): void {
+    if (this.#turn !== undefined) this.#parts.cluster.giveTurnBack(this.#turn);
+    this.#turn = undefined;
   }
 
   get #takesTurns(): boolean {
@@ -189,8 +204,7 @@ export class OptimisticRun {
     assert(!evaluation.isVoid, 'a void evaluation is never committed');
     if (!jobs.every(isAwaited)) return undefined;
     // A batch of checks confirms rows of several moments, and ends a turn that others wait for.
-    const needsBatch =
-      writes.size > 0 || (reads.size > 0 && (!rows.isSnapshot || this.#turnId !== undefined));
+    const needsBatch = writes.size > 0 || (reads.size > 0 && (!rows.isSnapshot || this.#turn !== undefined));
     if (rows.isGuess && !needsBatch) return 'doubtful';
     if (needsBatch) {
       sizeLimit.check(rows, evaluation);
@@ -222,14 +236,14 @@ export class OptimisticRun {
     const hasPages = rows.items.values().some((item) => isHead(item?.value ?? ''));
     const workedMs = clock.monotonicMs() - this.#attemptStartMs + (hasPages ? PAGES_MS : 0);
     const isAsking = this.#takesTurns && rows.items.size > 0;
-    const request = isAsking ? { lengthMs: turnLengthFor(workedMs), id: this.#turnId } : undefined;
-    this.#turnId = undefined;
+    const request = isAsking ? { lengthMs: turnLengthFor(workedMs), id: this.#turn?.id } : undefined;
+    this.#turn = undefined;
     try {
       return await cluster.write(operations, this.#options, request);
     } catch (error) {
       const turn = error instanceof PreconditionFailed ? turnIn(error) : undefined;
       if (turn !== undefined) this.#database.noteTurn(rows.items.keys(), turn);
-      this.#turnId = turn?.id;
+      this.#turn = turn;
       throw error;
     }
   }
