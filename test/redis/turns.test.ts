@@ -96,6 +96,19 @@ describe('a shared key', () => {
     expect(await other.wire.call('hincrby', 'h', 'n', '1')).to.equal(':3');
   });
 
+  it('lets no other command come between the turn of a script with undeclared keys and its batch', async () => {
+    const script = "return redis.call('INCRBY', 'n', 100)";
+    await rig.wire.call('eval', script, '0');
+    await other.wire.call('set', 'n', '1');
+    rig.link.requests.length = 0;
+    const holder = await rig.sendAndHold(`eval "${script}" 0\r\n`);
+    const waiter = await rig.send('incrbyfloat n 10\r\n');
+    await rig.wire.call('get', 'another');
+    await rig.link.deliver();
+    expect([await holder.call('ping'), await waiter.call('ping')]).to.deep.equal([':101', '$3 111']);
+    expect(rig.link.requests.filter((request) => WRITES.test(request))[1]).to.include('"101"');
+  });
+
   it('reads again if a node grants no turn', async () => {
     await rig.wire.call('hset', 'h', 'a', '1');
     rig.link.answers = () => {

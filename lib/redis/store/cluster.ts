@@ -15,6 +15,7 @@ import type { TurnRequest } from '../../protocol/turn-document.ts';
 import type { NearCache } from '../near-cache/near-cache.ts';
 import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
 import { Guesses } from './guesses.ts';
+import { KeyClaims } from './key-claims.ts';
 import { KeyLayout } from './key-layout.ts';
 import { checkKeyCount, rethrowForSplit } from './request-limits.ts';
 
@@ -34,6 +35,7 @@ export class Cluster {
   /** This is undefined if the near cache is turned off. */
   readonly nearCache: NearCache | undefined;
   readonly guesses = new Guesses();
+  readonly claims = new KeyClaims();
   readonly #client: BorrowingClient;
   /** The gateway never stores this key, so a check for its absence passes. */
   readonly #absentKey: string;

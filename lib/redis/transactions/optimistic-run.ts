@@ -16,6 +16,7 @@ import { ReplyError } from '../resp/reply.ts';
 import type { Cluster, Operation } from '../store/cluster.ts';
 import { planCommit } from '../store/commit-plan.ts';
 import type { Database, FetchedRows } from '../store/database.ts';
+import type { Claim } from '../store/key-claims.ts';
 import type { CommandClock } from './command-clock.ts';
 import { type Evaluation, SplitAndRetry, evaluate } from './evaluate.ts';
 import { type Job, isAwaited, sendFor } from './job.ts';
@@ -47,7 +48,7 @@ export interface Contention {
   readonly admitFollowers?: (() => void) | undefined;
 }
 
-/** A `void` attempt has missed rows, and a `doubtful` one needs more than a guess. */
+/** A `void` attempt has missed rows or has waited, and a `doubtful` one needs more than a guess. */
 type Outcome = 'done' | 'void' | 'doubtful' | 'conflict' | 'whole-read';
 
 const PAUSE_MS_MAX = 10;
@@ -63,6 +64,8 @@ export class OptimisticRun {
   readonly #contention: Contention;
   /** The primary keeps the group's keys for the batch that names this turn. */
   #turn: GrantedTurn | undefined;
+  /** The claims that the group holds in this gateway, by their stored keys. */
+  readonly #claims = new Map<string, Claim>();
   #mayGuess: boolean;
   #attemptStartMs = 0;
   /** The time of the first evaluation since the last conflict. */
@@ -121,6 +124,20 @@ export class OptimisticRun {
   #giveTurnBack(): void {
     if (this.#turn !== undefined) this.#parts.cluster.giveTurnBack(this.#turn);
     this.#turn = undefined;
+    for (const { release } of new Set(this.#claims.values())) release();
+    this.#claims.clear();
+  }
+
+  /** Returns undefined unless the group has to wait for another group of this gateway that writes one of these keys. */
+  #claim({ writes }: Evaluation): Promise<unknown> | undefined {
+    const { claims } = this.#parts.cluster;
+    const written = Array.from(writes.keys(), (key) => this.#database.layout.storedKey(key));
+    const further = (): string[] => written.filter((key) => !this.#claims.has(key));
+    if (claims.hasAny(further())) this.#giveTurnBack();
+    const keys = further();
+    const claim = claims.claim(keys);
+    for (const key of keys) this.#claims.set(key, claim);
+    return claim.granted;
   }
 
   get #takesTurns(): boolean {
@@ -216,6 +233,12 @@ export class OptimisticRun {
         isLoneScript,
       );
       if (rows.isGuess && pagesAhead.length + removalsBefore.length > 0) return 'doubtful';
+      const claiming = this.#takesTurns ? this.#claim(evaluation) : undefined;
+      if (claiming !== undefined) {
+        await claiming;
+        // The other group has probably changed the rows. The wait is no work, so it must not lengthen the turn.
+        return 'void';
+      }
       for (const batch of pagesAhead) await cluster.write(batch, this.#options);
       await this.#removeInParts(jobs[0]!, removalsBefore);
       if (!jobs.every(isAwaited)) return undefined;
