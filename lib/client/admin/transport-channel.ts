@@ -7,7 +7,7 @@ export function transportChannel(transport: Transport, clock: Clock): Channel {
   return {
     timers: clock,
     addsNoToken: () => transport.addsNoToken?.() === true,
-    async send(url, { method, target, headers = {}, body }, signal) {
+    async send(url, { method, target, headers = {}, body }, { signal }) {
       const response = await transport.request(url, {
         method,
         target,

@@ -1,5 +1,6 @@
 /** The interface between the client's request layer and an HTTP implementation, such as `fetch`. */
 import type { Timers } from '../time/timers.ts';
+import type { RequestAbort } from './request-abort.ts';
 
 export interface HttpRequest {
   readonly method: string;
@@ -33,8 +34,8 @@ export interface Channel {
   addsNoToken?(): boolean;
   /**
    * Sends one request, without following redirects, and resolves when the response's headers have arrived.
-   * @param signal ends the request, also while the response's body is being read.
+   * @param abort ends the request, also while the response's body is being read.
    * @throws TransportError if no response arrives.
    */
-  send(url: string, request: HttpRequest, signal: AbortSignal): Promise<HttpResponse>;
+  send(url: string, request: HttpRequest, abort: RequestAbort): Promise<HttpResponse>;
 }

@@ -9,6 +9,7 @@ import { refusalOf } from '../errors.ts';
 import { Countdown } from '../time/countdown.ts';
 import type { Channel, HttpRequest, HttpResponse, ResponseHeaders } from './channel.ts';
 import { REDIRECTS_MAX, REDIRECT_STATUS, redirectTargetOf } from './redirect.ts';
+import { RequestAbort } from './request-abort.ts';
 import { withoutSecrets } from './secrets.ts';
 
 export interface ExchangeOptions {
@@ -39,7 +40,7 @@ const UTF8 = new TextDecoder();
 export class Exchange {
   readonly #channel: Channel;
   readonly #options: ExchangeOptions;
-  readonly #controller = new AbortController();
+  readonly #abort = new RequestAbort();
   readonly #silence: Countdown;
   #silenceMs = 0;
   #total: Countdown | undefined;
@@ -82,7 +83,7 @@ export class Exchange {
     try {
       for (let redirects = 0; ; redirects += 1) {
         this.#tolerateSilence(headMs);
-        this.#response = await this.#channel.send(this.#url, authorized, this.#controller.signal);
+        this.#response = await this.#channel.send(this.#url, authorized, this.#abort);
         const target = this.#redirectTarget();
         if (target === undefined) return;
         // Read the redirect's body to its end, so that the connection can be used again.
@@ -160,7 +161,7 @@ export class Exchange {
   /** Drops the connection. A pending `send` or read of the body fails with a TransportError. */
   abort(reason: unknown): void {
     this.#end();
-    this.#controller.abort(reason);
+    this.#abort.abort(reason);
   }
 
   #begin(): void {

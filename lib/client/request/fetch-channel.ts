@@ -9,7 +9,7 @@ export function fetchChannel(ownFetch: Fetch | undefined): Channel {
   const chosenFetch = ownFetch ?? globalFetch();
   return {
     timers: RUNTIME_TIMERS,
-    async send(url, { method, target, headers = {}, body }, signal) {
+    async send(url, { method, target, headers = {}, body }, { signal }) {
       try {
         const response = await chosenFetch(url + target, {
           method,

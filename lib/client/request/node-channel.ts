@@ -48,8 +48,9 @@ function channelOf(scheme: 'http:' | 'https:', plain: Channel, ca?: string[]): C
   const agent = new Agent(options);
   return {
     timers: plain.timers,
-    send(url, request, signal) {
-      if (!url.startsWith(scheme)) return plain.send(url, request, signal);
+    send(url, request, abort) {
+      if (!url.startsWith(scheme)) return plain.send(url, request, abort);
+      const { signal } = abort;
       const { method, target, headers, body } = request;
       return new Promise<HttpResponse>((resolve, reject) => {
         const outgoing = open(url + target, { method, headers, agent, signal }, (incoming) =>

@@ -1,6 +1,7 @@
 /** One connection of HTTP/1.1, which carries one request at a time. */
 import type { HttpResponse } from '../channel.ts';
 import { transportErrorOf } from '../connection-failure.ts';
+import type { RequestAbort } from '../request-abort.ts';
 import { ResponseBody } from './response-body.ts';
 import { type ResponseListener, ResponseParser } from './response-parser.ts';
 
@@ -27,7 +28,7 @@ export interface ConnectionOwner {
 interface PendingRequest {
   readonly parser: ResponseParser;
   readonly body: ResponseBody;
-  readonly signal: AbortSignal;
+  readonly abort: RequestAbort;
   readonly resolve: (response: HttpResponse) => void;
   readonly reject: (error: Error) => void;
 }
@@ -51,13 +52,13 @@ export class HttpConnection implements ResponseListener {
     });
   }
 
-  send(method: string, message: string | Uint8Array, signal: AbortSignal): Promise<HttpResponse> {
+  send(method: string, message: string | Uint8Array, abort: RequestAbort): Promise<HttpResponse> {
     this.#socket.write(message);
     this.#socket.ref();
-    signal.addEventListener('abort', this.#onAbort);
+    abort.onAbort = this.#onAbort;
     return new Promise((resolve, reject) => {
       const parser = new ResponseParser(method, this);
-      this.#pending = { parser, body: new ResponseBody(this.#resume), signal, resolve, reject };
+      this.#pending = { parser, body: new ResponseBody(this.#resume), abort, resolve, reject };
     });
   }
 
@@ -69,7 +70,7 @@ export class HttpConnection implements ResponseListener {
     if (pending === undefined) return;
     const error = cause ?? Object.assign(new Error('the connection was closed'), { code: 'ECONNRESET' });
     // An abort may have any reason, which tells nothing about this request.
-    pending.reject(transportErrorOf(this.#owner.url, error, { hasArrived: pending.signal.aborted }));
+    pending.reject(transportErrorOf(this.#owner.url, error, { hasArrived: pending.abort.isAborted }));
     pending.body.end(transportErrorOf(this.#owner.url, error, { hasArrived: true }));
   }
 
@@ -107,11 +108,11 @@ export class HttpConnection implements ResponseListener {
   #takePending(): PendingRequest | undefined {
     const pending = this.#pending;
     this.#pending = undefined;
-    pending?.signal.removeEventListener('abort', this.#onAbort);
+    if (pending !== undefined) pending.abort.onAbort = undefined;
     return pending;
   }
 
-  readonly #onAbort = (): void => this.close(this.#pending!.signal.reason);
+  readonly #onAbort = (): void => this.close(this.#pending!.abort.reason);
 
   readonly #resume = (): void => {
     if (this.#isPaused) this.#socket.resume();

@@ -4,6 +4,7 @@ import { RUNTIME_TIMERS } from '../../time/timers.ts';
 import type { Channel, HttpRequest, HttpResponse } from '../channel.ts';
 import { transportErrorOf } from '../connection-failure.ts';
 import { IDLE_CONNECTION_MS } from '../node-channel.ts';
+import type { RequestAbort } from '../request-abort.ts';
 import { type ConnectionOwner, HttpConnection, type StreamSocket } from './http-connection.ts';
 
 const READ_BYTES = 64 * 1024;
@@ -15,10 +16,10 @@ export function socketChannel(ca?: string[]): Channel {
   return {
     timers: RUNTIME_TIMERS,
     addsNoToken: () => true,
-    send(url, request, signal) {
-      if (signal.aborted) return Promise.reject(transportErrorOf(url, signal.reason));
+    send(url, request, abort) {
+      if (abort.isAborted) return Promise.reject(transportErrorOf(url, abort.reason));
       if (!pools.has(url)) pools.set(url, new ConnectionPool(url, ca));
-      return pools.get(url)!.send(request, signal);
+      return pools.get(url)!.send(request, abort);
     },
   };
 }
@@ -40,12 +41,12 @@ class ConnectionPool implements ConnectionOwner {
     this.#basePath = parsed.pathname.replace(/\/$/, '');
   }
 
-  send(request: HttpRequest, signal: AbortSignal): Promise<HttpResponse> {
+  send(request: HttpRequest, abort: RequestAbort): Promise<HttpResponse> {
     const message = this.#encode(request);
     const staleMs = RUNTIME_TIMERS.monotonicMs() - IDLE_CONNECTION_MS;
     while (this.#idle.length > 0 && this.#idle[0]!.sinceMs < staleMs) this.#idle[0]!.connection.close();
     const connection = this.#idle.pop()?.connection ?? new HttpConnection(this);
-    return connection.send(request.method, message, signal);
+    return connection.send(request.method, message, abort);
   }
 
   onIdle(connection: HttpConnection): void {
