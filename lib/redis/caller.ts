@@ -116,10 +116,27 @@ export class Caller {
 
 /** Returns options for a series of calls. Each call gets the time that is left. */
 export function optionsUntil(clock: Clock, deadlineMs: () => number, signal: AbortSignal): CallOptions {
-  return {
-    signal,
-    get timeout() {
-      return `${Math.max(1, Math.ceil(deadlineMs() - clock.monotonicMs()))}ms`;
+  return new OptionsUntil(() => deadlineMs() - clock.monotonicMs(), signal);
+}
+
+class OptionsUntil implements CallOptions {
+  /**
+   * The timeout is an own property, so that a spread copies it. All options share its getter, because V8 keeps a
+   * new getter, and the whole command behind it, until the next full garbage collection.
+   */
+  static readonly #TIMEOUT = {
+    enumerable: true,
+    get(this: OptionsUntil): string {
+      return `${Math.max(1, Math.ceil(this.#leftMs()))}ms`;
     },
   };
+
+  readonly signal: AbortSignal;
+  readonly #leftMs: () => number;
+
+  constructor(leftMs: () => number, signal: AbortSignal) {
+    this.signal = signal;
+    this.#leftMs = leftMs;
+    Object.defineProperty(this, 'timeout', OptionsUntil.#TIMEOUT);
+  }
 }
