@@ -34,6 +34,13 @@ describe("the gateway's parser", () => {
     );
   });
 
+  it('holds no bytes after a count that is no number', () => {
+    const parser = new CommandParser();
+    parser.push('*x\r\n');
+    expect(() => parser.next(1_000)).to.throw('invalid multibulk length');
+    expect(parser.heldBytes).to.equal(0);
+  });
+
   it('gives commands or a protocol error for any bytes, and the same however they are cut', () => {
     const syntax = fc.constantFrom(
       '*',

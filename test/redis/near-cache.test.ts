@@ -148,6 +148,18 @@ describe('the near cache', () => {
     for (const words of reads) expected.push(await untilHit(...words));
     const replies = await wire.pipeline(reads);
     expect(replies.map((reply) => reply.replaceAll('\r\n', ' ').trimEnd())).to.deep.equal(expected);
+    expect(
+      await wire.pipeline([
+        ['get', 'a'],
+        ['get', 'missing'],
+      ]),
+    ).to.deep.equal(['$1\r\n1\r\n', '$-1\r\n']);
+    expect(
+      await wire.pipeline([
+        ['get', 'a'],
+        ['get', 'h'],
+      ]),
+    ).to.deep.equal([replies[0], replies[2]]);
     const hget = ['hget', 'h', 'text0'];
     expect(await wire.pipeline([hget, ['hset', 'h', 'text0', 'new'], hget])).to.deep.equal([
       '$5\r\ntext1\r\n',

@@ -8,6 +8,8 @@ export type Words = readonly Bytes[];
 
 /** Each word counts this much on top of its length, so that empty words can't fill the memory. */
 const WORD_BYTES = 32;
+const HEADER_DIGITS_MAX = 9;
+const ZERO = '0'.charCodeAt(0);
 const INLINE_WORD = /"((?:[^"\\]|\\.)*)"(?=[ \t]|$)|'([^']*)'(?=[ \t]|$)|[^ \t]+/g;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
 
@@ -40,10 +42,15 @@ export class CommandParser {
    */
   next(commandBytesMax: number): Words | undefined {
     while (this.#missingCount <= 0) {
+      const count = this.#takePlainHeader('*');
+      if (count !== undefined) {
+        this.#beginArray(count, commandBytesMax);
+        continue;
+      }
       const line = this.#takeLine();
       if (line === undefined) return undefined;
       if (line.startsWith('*')) {
-        this.#beginArray(line, commandBytesMax);
+        this.#beginArray(/^\*-?\d+$/.test(line) ? Number(line.slice(1)) : Infinity, commandBytesMax);
       } else {
         const words = inlineWords(line);
         if (words.length > 0) return words;
@@ -57,12 +64,10 @@ export class CommandParser {
     return this.#words.splice(0);
   }
 
-  #beginArray(line: Bytes, commandBytesMax: number): void {
-    this.#missingCount = Number(line.slice(1));
-    this.#commandBytes = this.#missingCount * WORD_BYTES;
-    if (!/^\*-?\d+$/.test(line) || this.#commandBytes > commandBytesMax) {
-      throw protocolError('invalid multibulk length');
-    }
+  #beginArray(count: number, commandBytesMax: number): void {
+    if (count * WORD_BYTES > commandBytesMax) throw protocolError('invalid multibulk length');
+    this.#missingCount = count;
+    this.#commandBytes = count * WORD_BYTES;
   }
 
   #takeWord(commandBytesMax: number): Bytes | undefined {
@@ -77,11 +82,9 @@ export class CommandParser {
   }
 
   #takeLength(commandBytesMax: number): number | undefined {
-    const line = this.#takeLine();
-    if (line === undefined) return undefined;
-    if (!line.startsWith('$')) throw protocolError(`expected '$', got '${line.slice(0, 1)}'`);
-    const length = Number(line.slice(1));
-    if (!/^\$\d+$/.test(line) || length > LIMITS.valueBytesMax) {
+    const length = this.#takePlainHeader('$') ?? this.#takeUnusualLength();
+    if (length === undefined) return undefined;
+    if (length > LIMITS.valueBytesMax) {
       throw protocolError(`invalid bulk length, expected 0 to ${LIMITS.valueBytesMax}`);
     }
     this.#commandBytes += length;
@@ -89,6 +92,30 @@ export class CommandParser {
       throw protocolError(`the command has more than ${commandBytesMax} bytes`);
     }
     return length;
+  }
+
+  /** Returns Infinity for a length that is no number. */
+  #takeUnusualLength(): number | undefined {
+    const line = this.#takeLine();
+    if (line === undefined) return undefined;
+    if (!line.startsWith('$')) throw protocolError(`expected '$', got '${line.slice(0, 1)}'`);
+    return /^\$\d+$/.test(line) ? Number(line.slice(1)) : Infinity;
+  }
+
+  /** Takes a line of the mark, a few digits and CRLF, as every client sends it. Any other input stays. */
+  #takePlainHeader(mark: '*' | '$'): number | undefined {
+    const input = this.#input;
+    if (input[0] !== mark) return undefined;
+    let number = 0;
+    let end = 1;
+    for (; end < input.length && end <= HEADER_DIGITS_MAX; end += 1) {
+      const digit = input.charCodeAt(end) - ZERO;
+      if (digit < 0 || digit > 9) break;
+      number = 10 * number + digit;
+    }
+    if (end === 1 || !input.startsWith('\r\n', end)) return undefined;
+    this.#input = input.slice(end + 2);
+    return number;
   }
 
   #takeLine(): Bytes | undefined {

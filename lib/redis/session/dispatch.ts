@@ -1,9 +1,10 @@
 /** Decides how a command runs: on the session, as a transaction, with its neighbours, or later with EXEC. */
 import { checkDecodable } from '../collections/size-limit.ts';
-import { decodeString } from '../collections/stored-value.ts';
+import { decodeString, typeOf } from '../collections/stored-value.ts';
 import { argumentsOf, fitsArity, keysOf, nameOf, wrongArity } from '../commands/command.ts';
 import { dataCommandOf } from '../commands/data-commands.ts';
 import { isFeatureProbe, unknownCommand } from '../commands/unsupported.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/command-parser.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import { evaluate } from '../transactions/evaluate.ts';
@@ -103,13 +104,19 @@ function replyFrom(
   words: Words,
   decoder?: Rows['decoder'],
 ): Reply | Promise<Reply> {
-  if (nameOf(words) === 'get') {
-    session.context.stats.counts[item === undefined ? 'misses' : 'hits'] += 1;
-    return item === undefined ? null : decodeString(item.value);
-  }
+  if (isGet(words)) return replyOfGet(item, session);
   const replies = repliesFrom(new Map([[words[1]!, item]]), session, [words], decoder);
   if (replies !== undefined) return replies[0]!;
   return session.execute({ commands: [words] }).then((queued) => queued![0]!);
+}
+
+function isGet(words: Words): boolean {
+  return nameOf(words) === 'get';
+}
+
+function replyOfGet(item: StoredItem | undefined, { context }: Session): Reply {
+  context.stats.counts[item === undefined ? 'misses' : 'hits'] += 1;
+  return item === undefined ? null : decodeString(item.value);
 }
 
 function readsOnlyValues(words: Words): boolean {
@@ -119,10 +126,18 @@ function readsOnlyValues(words: Words): boolean {
 /** Pages send many MGETs and pipelines of reads. Those that find all their keys in the near cache skip the queue too. */
 function repliesFromCopies(session: Session, commands: readonly Words[]): Reply[] | undefined {
   const { context, database } = session;
-  const keys: Bytes[] = [];
-  for (const words of commands) for (const key of keysOf(dataCommandOf(words), words)) keys.push(key);
+  const hasOnlyGets = commands.every(isGet);
+  const keys = hasOnlyGets
+    ? commands.map((words) => words[1]!)
+    : commands.flatMap((words) => keysOf(dataCommandOf(words), words));
   const copies = database.peek(keys);
   if (copies === undefined) return undefined;
+  // Only a view turns a wrong type into the error of one command, and bounds the replies.
+  const bytesMax = GATEWAY_LIMITS.outputBytesMax / commands.length;
+  const isSmallString = (value = ''): boolean => value.length <= bytesMax && typeOf(value) === 'string';
+  if (hasOnlyGets && copies.every(({ item }) => isSmallString(item?.value))) {
+    return copies.map(({ item }) => replyOfGet(item, session));
+  }
   const items = new Map<Bytes, StoredItem | undefined>();
   keys.forEach((key, index) => items.set(key, copies[index]!.item));
   if (commands.length > 1) checkDecodable({ items, nowMs: 0 });
