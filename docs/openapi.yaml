@@ -93,6 +93,7 @@ paths:
       - $ref: '#/components/parameters/ifMatch'
       - $ref: '#/components/parameters/ifNoneMatch'
       - $ref: '#/components/parameters/idempotencyKey'
+      - $ref: '#/components/parameters/fill'
     # A generator picks one body type for an operation, so bytes and text each get one of the two methods.
     put:
       operationId: setBytes
@@ -253,6 +254,7 @@ paths:
         - $ref: '#/components/parameters/min'
         - $ref: '#/components/parameters/wait'
         - $ref: '#/components/parameters/idempotencyKey'
+        - $ref: '#/components/parameters/fill'
         - name: Shiplog-Turn
           in: header
           description: |
@@ -968,6 +970,11 @@ components:
       in: header
       description: The call needs none of these ETags to match. With `*`, the key must not exist.
       schema: { type: string }
+    fill:
+      name: Shiplog-Fill
+      in: header
+      description: Lets the primary answer before the sync, if the write only creates evictable keys under a bound with `,async`.
+      schema: { type: string, enum: ['true'] }
     idempotencyKey:
       name: Idempotency-Key
       in: header
@@ -1255,6 +1262,7 @@ components:
           required: [isPaused]
           properties:
             isPaused: { type: boolean }
+        hasFills: { type: boolean, description: 'With `facts=true`, it is present if a bound of the node has `,async`.' }
         allowedFormats:
           description: With `facts=true`, the stored formats that the cluster allows and that all members know.
           type: array
@@ -1679,6 +1687,7 @@ components:
         prefix: { type: string }
         boundBytes: { type: integer, format: int64 }
         evictsAll: { type: boolean, description: Keys without a deadline are evicted too. }
+        isAsync: { type: boolean, description: A write that creates evictable keys may be answered before its sync. Without this member it may not. }
         sparedTtlMs: { type: integer, format: int64, description: A key that expires within this time is not evicted. Without this member it is five minutes. }
         usedBytes: { type: integer, format: int64 }
         isCounting: { type: boolean, description: The node has not yet counted all keys into `usedBytes`. }

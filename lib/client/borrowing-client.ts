@@ -5,7 +5,7 @@
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
 import type { TurnRequest } from '../protocol/turn-document.ts';
 import type { BatchWritten, CallOptions, ReadValue, Written } from './call-types.ts';
-import { type Call, batch, document, getManyBytes, set } from './calls/calls.ts';
+import { type Call, askingForFill, batch, document, getManyBytes, set } from './calls/calls.ts';
 import { askingForTurn } from './calls/turn.ts';
 import { Client, type ConnectOptions } from './client.ts';
 import { OutcomeUnknown } from './errors.ts';
@@ -29,7 +29,7 @@ export class BorrowingClient extends Client {
     ttl: string | undefined,
     options: CallOptions,
   ): Promise<Written> {
-    return this.session.run(set(key, value, { ttl }), options);
+    return this.session.run(askingForFill(set(key, value, { ttl })), options);
   }
 
   /** Works like `batch`. If the batch asks for a turn, `turnIn` finds that in its `PreconditionFailed`. */
@@ -38,8 +38,13 @@ export class BorrowingClient extends Client {
     turn: TurnRequest | undefined,
     options: CallOptions,
   ): Promise<BatchWritten> {
-    const call = batch(operations, {});
+    const call = askingForFill(batch(operations, {}));
     return this.session.run(turn === undefined ? call : askingForTurn(call, turn), options);
+  }
+
+  /** Returns whether a bound has `,async`. The sets and batches above may then be answered at `ack=memory`. */
+  hasFills(): Promise<boolean> {
+    return this.session.nodes.facts.hasFills();
   }
 
   /** Works like `entriesBytes`, but also takes the answer of a node that is not in step. */

@@ -192,6 +192,8 @@ export interface WriteDurability {
   readonly ack?: AckLevel;
   /** Replicas have this long to confirm the write. The time starts when this node has synced the write. */
   readonly timeoutMs?: number;
+  /** If present, the write is answered before its sync if it is a fill: see write/fills/README.md. */
+  readonly mayFill?: true;
 }
 
 /**

@@ -15,9 +15,12 @@ import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
+import type { PutOperation } from '../protocol/operation.ts';
 import {
   type ByteRange,
+  type EncodedPuts,
   type ValueRange,
+  decodeOperations,
   textOf,
   valueOfRange,
   hasPagePut,
@@ -33,7 +36,13 @@ import type { Engine } from '../storage/engine.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from '../write/ack-policy.ts';
-import type { CommitOutcome, PlainSetCommit, SyncListener } from '../write/commit-request.ts';
+import type {
+  CommitOutcome,
+  ConditionalOperation,
+  PlainSetCommit,
+  SyncListener,
+} from '../write/commit-request.ts';
+import type { FillRules } from '../write/fills/fill-rules.ts';
 import { type GuardedCommit, type GuardedOutcome, commitGuarded } from '../write/guarded-commit.ts';
 import type { RecallGate, RecallWait } from '../write/loans/recall-gate.ts';
 import type { PageHold, PageKeeper } from '../write/pages/page-keeper.ts';
@@ -91,6 +100,7 @@ export interface WriteTarget {
   readonly pageKeeper: Pick<PageKeeper, 'hold'>;
   readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;
   readonly quotas: Pick<QuotaKeeper, 'reached'>;
+  readonly fillRules: FillRules;
 }
 
 type RoleSettling = Pick<WriteRouter, 'isPrimaryChanging' | 'untilRoleSettled'>;
@@ -116,7 +126,11 @@ export class WriteService implements Writes {
       case 'plain-set':
         return this.#executePlainSet(write);
       case 'single':
-        if (this.#host.state() === 'primary' && this.#levelOf(write.durability) === 'local') {
+        if (
+          this.#host.state() === 'primary' &&
+          this.#levelOf(write.durability) === 'local' &&
+          !this.#mayFill(write.durability)
+        ) {
           return this.#executeSingleLocally(write);
         }
         return void this.#executeSingle(write).then(write.onResult, write.onFailed);
@@ -177,6 +191,7 @@ export class WriteService implements Writes {
       host.state() !== 'primary' ||
       target === undefined ||
       level === 'memory' ||
+      (this.#mayFill(write.durability) && target.fillRules.boundOf(textOf(write.key)) !== undefined) ||
       target.quotas.reached(write.quotaName) !== undefined
     ) {
       return this.execute(singleWriteOf(write));
@@ -225,14 +240,16 @@ export class WriteService implements Writes {
     quotaName,
   }: SingleWrite): Promise<WriteResult> {
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
-    const { engine, gate, quotas } = this.#writable([operation], request);
+    const { engine, gate, quotas, fillRules } = this.#writable([operation], request);
     const level = this.#admit(durability.ack);
+    const operations = [{ operation, condition: commitCondition(condition, engine) }];
     const result = await new Promise<CommitOutcome>((onResult, onFailed) =>
       gate.execute({
         kind: 'operations',
-        operations: [{ operation, condition: commitCondition(condition, engine) }],
+        operations,
         isBatch: false,
         awaitsSync: level !== 'memory',
+        fill: this.#mayFill(durability) ? fillRules.fillOf(operations, request) : undefined,
         request,
         reachedQuota: quotas.reached(quotaName),
         onResult,
@@ -264,7 +281,7 @@ export class WriteService implements Writes {
     if (throttled !== undefined) await throttled;
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
     const writes = 'payload' in batch ? [] : batch;
-    const { engine, gate, quotas } = this.#writable(
+    const { engine, gate, quotas, fillRules } = this.#writable(
       writes.map((write) => write.operation),
       request,
     );
@@ -275,6 +292,9 @@ export class WriteService implements Writes {
       operation: inClusterTime(operation),
       condition: commitCondition(condition, engine),
     }));
+    const fill = this.#mayFill(durability)
+      ? fillRules.fillOf('payload' in batch ? decodedPuts(batch) : operations, request)
+      : undefined;
     const committing = new Promise<CommitOutcome>((onResult, onFailed) => {
       const reachedQuota = quotas.reached(quotaName);
       const options = {
@@ -282,6 +302,7 @@ export class WriteService implements Writes {
         awaitsSync: level !== 'memory',
         request,
         reachedQuota,
+        fill,
         failsForGood: turn && ((index: number) => Array.isArray(writes[index]!.condition.ifMatch)),
         onResult,
         onFailed,
@@ -324,6 +345,8 @@ export class WriteService implements Writes {
   }
 
   async *deleteKeys(range: KeyRange, durability: WriteDurability = {}): AsyncGenerator<KeyRemoval, void> {
+    // Fills have been answered, so the deletion has to find them.
+    if (this.#host.target()?.fillRules.hasBounds === true) await this.untilFlushed();
     const engine = await this.#reads.appliedEngine();
     // A node that is no longer the primary may lack keys of the range, and must not report it as empty.
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
@@ -399,6 +422,10 @@ export class WriteService implements Writes {
     return this.#host.ackPolicy.levelOf(ack, this.#host.settings());
   }
 
+  #mayFill({ mayFill }: WriteDurability): boolean {
+    return mayFill === true && this.#host.target()?.fillRules.hasBounds === true;
+  }
+
   /**
    * Returns the storage engine and group commit queue, if this node may write these operations.
    * @throws ShiplogError `not-primary` if this node is not the primary.
@@ -452,8 +479,8 @@ export class WriteService implements Writes {
 
 /**
  * Converts a `PlainSet`, the speed-optimized form of a simple put, into the general form of a write. This is
- * needed where the optimized code does not apply: at `ack=memory`, above a quota, or on a node that is not
- * the primary.
+ * needed where the optimized code does not apply: at `ack=memory`, for a fill, above a quota, or on a node
+ * that is not the primary.
  */
 function singleWriteOf({
   key,
@@ -478,6 +505,10 @@ function singleWriteOf({
     onResult: (result) => listener.onResult(result),
     onFailed: (error) => listener.onFailed(error),
   };
+}
+
+function decodedPuts({ payload, operationCount }: EncodedPuts): readonly ConditionalOperation[] {
+  return (decodeOperations(payload, operationCount) as PutOperation[]).map((operation) => ({ operation }));
 }
 
 /** Returns a function that turns a put's deadline into cluster time. Only batches and imports bring one. */

@@ -178,6 +178,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     }),
     quotas: () => live().quotas ?? [],
     bounds: () => live().bounds ?? [],
+    ackSettings: live,
   });
   role.changes.listen(() => {
     generation.current?.archiving?.noteRole(role.state);

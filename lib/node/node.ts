@@ -391,7 +391,7 @@ export class Node implements NodeApi {
   reconfigure(live: LiveNodeOptions): void {
     this.#live = live;
     this.#cluster.generation.current?.quotas.apply(live.quotas ?? []);
-    this.#cluster.generation.current?.evictor.apply(live.bounds ?? []);
+    this.#cluster.generation.current?.applyBounds(live.bounds ?? []);
   }
 
   // ——— loans ———

@@ -22,9 +22,11 @@ import { Engine } from '../storage/engine.ts';
 import type { ClusterTime } from '../storage/table/cluster-time.ts';
 import type { LogNeeds } from '../storage/wal/retention.ts';
 import { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
+import type { AckSettings } from '../write/ack-policy.ts';
 import type { Acknowledgements } from '../write/acknowledgements.ts';
 import { upkeepQueue } from '../write/guarded-commit.ts';
 import { Evictor } from '../write/evictor.ts';
+import { FillRules } from '../write/fills/fill-rules.ts';
 import { Expirer } from '../write/expirer.ts';
 import { GroupCommit } from '../write/group-commit.ts';
 import { Lender, type LendingTerms } from '../write/loans/lender.ts';
@@ -77,6 +79,7 @@ export interface OpenGenerationOptions {
   readonly lendingTerms: LendingTerms;
   readonly quotas: () => readonly Quota[];
   readonly bounds: () => readonly EvictionBound[];
+  readonly ackSettings: () => AckSettings;
   /**
    * Returns true if this node is configured for `ack=step`. At that ack level, a write waits until every
    * up-to-date replica can serve it. A replica counts as up to date while it holds a lease from the primary.
@@ -109,6 +112,7 @@ export class OpenGeneration {
   readonly quotas: QuotaKeeper;
   readonly pageKeeper = new PageKeeper();
   readonly evictor: Evictor;
+  readonly fillRules: FillRules;
   /** This is undefined if the node has no archive. */
   readonly archiving: Archiving | undefined;
   readonly #options: OpenGenerationOptions;
@@ -188,7 +192,13 @@ export class OpenGeneration {
       logger,
       isWritable,
     });
-    this.evictor.apply(options.bounds());
+    this.fillRules = new FillRules({
+      table: engine.table,
+      ackPolicy: options.acknowledgements,
+      settings: options.ackSettings,
+      isWritable,
+    });
+    this.applyBounds(options.bounds());
     this.archiving = options.node.archive && this.#newArchiving(options.node.archive);
   }
 
@@ -226,6 +236,11 @@ export class OpenGeneration {
   /** The part that sends the log to this node's followers. It is undefined once the log is being closed. */
   get downstream(): Downstream | undefined {
     return this.#downstream;
+  }
+
+  applyBounds(bounds: readonly EvictionBound[]): void {
+    this.evictor.apply(bounds);
+    this.fillRules.apply(bounds);
   }
 
   checks(): readonly Check[] {

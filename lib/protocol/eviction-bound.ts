@@ -1,5 +1,6 @@
 /** The bounds of the option `evict`, and their use as `GET /status` shows it. */
 import { readableBytes } from '../base/readable-units.ts';
+import { LOCK_PREFIX } from './lock-prefix.ts';
 
 export interface EvictionBound {
   /** It is not empty, and does not lie within the prefix of another bound. */
@@ -9,10 +10,24 @@ export interface EvictionBound {
   readonly evictsAll: boolean;
   /** A key that expires within this time is not evicted. If the bound does not say, `SPARED_TTL_MS` applies. */
   readonly sparedTtlMs?: number;
+  /** If present, a write that creates evictable keys may be answered before its sync. */
+  readonly isAsync?: true;
 }
+
+/** With this header, a write lets the primary answer it before its sync, if it is a fill under an `async` bound. */
+export const FILL_HEADER = 'shiplog-fill';
 
 /** A key that ends within this time is probably a lock, and it frees its space soon. */
 export const SPARED_TTL_MS = 300_000;
+
+/** @param ttlMs the time that the key has left, or undefined if it has no deadline. */
+export function isEvictable(
+  { evictsAll, sparedTtlMs = SPARED_TTL_MS }: Pick<EvictionBound, 'evictsAll' | 'sparedTtlMs'>,
+  key: string,
+  ttlMs: number | undefined,
+): boolean {
+  return !key.startsWith(LOCK_PREFIX) && (ttlMs === undefined ? evictsAll : ttlMs > sparedTtlMs);
+}
 
 export interface BoundStatus extends EvictionBound {
   /** The bytes of keys and values under the prefix. */

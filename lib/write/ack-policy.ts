@@ -14,6 +14,8 @@ export interface AckPolicy {
    * @throws ShiplogError if the cluster has too few replicas for that level at the moment.
    */
   admit(requested: AckLevel | undefined, settings: AckSettings): AckLevel;
+  /** Returns true if the log through `lsn`, which is synced on this node, has reached this level already. */
+  hasReached(lsn: number, level: AckLevel): boolean;
   /**
    * Registers a write that is already synced on this node. Notifies `waiter` when as many replicas as `level`
    * requires have confirmed the write.

@@ -164,6 +164,10 @@ export class Acknowledgements implements AckPolicy {
     return level;
   }
 
+  hasReached(lsn: number, level: AckLevel): boolean {
+    return level === 'memory' || level === 'local' || lsn <= this.#reachedLsn(level, this.#confirmedLsns());
+  }
+
   reached(
     lsn: number,
     level: ReplicaLevel,

@@ -90,6 +90,15 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    * idempotency record, because each further attempt fails too.
    */
   readonly failsForGood?: ((index: number) => boolean) | undefined;
+  /** If the queue takes the request for a fill, it reports `accepted` at once, as if `awaitsSync` were false. */
+  readonly fill?: Fill | undefined;
+}
+
+/** Describes a request that only puts evictable keys: see fills/README.md. */
+export interface Fill {
+  readonly keys: readonly string[];
+  /** Returns true if the request may be answered before its sync, provided that no write of its keys is under way. */
+  readonly isAllowed: () => boolean;
 }
 
 /** Writes unconditional puts, which the caller has encoded already. */

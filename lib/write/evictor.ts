@@ -225,7 +225,8 @@ function crowdingOf(bound: EvictionBound, { sparedBytes, shortLivedBytes }: Spar
   };
 }
 
-/** A bound without `spare` has the text that it has in release 0.31, so that both releases compute one hash. */
-function textOf({ prefix, boundBytes, evictsAll, sparedTtlMs }: EvictionBound): string {
-  return JSON.stringify([prefix, boundBytes, evictsAll, ...(sparedTtlMs === undefined ? [] : [sparedTtlMs])]);
+/** A bound without `spare` and `async` has the text that it has in release 0.31, so that both compute one hash. */
+function textOf({ prefix, boundBytes, evictsAll, sparedTtlMs, isAsync }: EvictionBound): string {
+  const terms = [prefix, boundBytes, evictsAll, sparedTtlMs, isAsync];
+  return JSON.stringify(terms.filter((term) => term !== undefined));
 }

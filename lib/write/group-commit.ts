@@ -8,7 +8,7 @@
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import { Broadcast } from '../base/async/broadcast.ts';
 import { ShiplogError, assert, isDiskFull, isShiplogError, messageOf } from '../base/errors.ts';
-import { KIB, LIMITS } from '../base/limits.ts';
+import { KIB, LIMITS, MIB } from '../base/limits.ts';
 import type { PutOperation } from '../protocol/operation.ts';
 import { encodeOperations, encodedPutSize } from '../protocol/operation-codec.ts';
 import { SpareMemory } from '../base/spare-memory.ts';
@@ -60,6 +60,11 @@ const GATHER_TURNS_MAX = 8;
  * sync. At this size the fixed cost of a sync hardly matters, so waiting would only leave the disk idle.
  */
 const GATHER_BYTES_MAX = 256 * KIB;
+/** Fills have their answers already, so they wait this long for further writes: see fills/README.md. */
+const FILL_REST_MS = 20;
+/** In a longer queue, a fill is an ordinary write. That bounds what a failover can lose. */
+const FILL_QUEUE_BYTES_MAX = 4 * MIB;
+const FILL_QUEUE_OPERATIONS_MAX = 1_024;
 const WARNING_INTERVAL_MS = 60_000;
 
 export class GroupCommit {
@@ -72,6 +77,11 @@ export class GroupCommit {
   #queue: QueueEntry[] = [];
   #queueBytes = 0;
   #queueOperations = 0;
+  /** The group that is being synced. */
+  #committing: WriteGroup | undefined;
+  /** True if anybody waits for the queued writes. Otherwise they are all fills. */
+  #isAwaited = false;
+  #endRest: (() => void) | undefined;
   #isRunning = false;
   #isClosed = false;
   /**
@@ -122,13 +132,20 @@ export class GroupCommit {
     const sets = new PlainSets(set, bytes, committer, this.#spare);
     sets.add(set, expiresAtMs, bytes);
     this.#enqueue(new QueuedPuts(sets, sets));
+    this.#hurry();
   }
 
   #queueEntry(entry: QueueEntry): void {
     const { commit, bytes, operationCount } = entry;
     if (commit.isBatch) this.#checkBatch(entry);
     this.#admit(bytes, operationCount);
+    const isFill = this.#isFill(entry);
     this.#enqueue(entry);
+    if (isFill) {
+      this.#options.metrics.fills.increment();
+      return commit.onResult({ outcome: 'accepted', isWritten: commit.fill!.keys.map(() => true) });
+    }
+    this.#hurry();
     // If only the disk can still fail a put, a client that awaits no sync need not wait for a group either.
     if (commit.awaitsSync || commit.isBatch || !(entry instanceof QueuedPuts)) return;
     if (
@@ -137,6 +154,26 @@ export class GroupCommit {
     ) {
       commit.onResult({ outcome: 'accepted', isWritten: [true] });
     }
+  }
+
+  #isFill({ commit: { fill, reachedQuota } }: QueueEntry): boolean {
+    return (
+      fill !== undefined &&
+      (reachedQuota ?? this.#refusalOfPuts) === undefined &&
+      this.#queueBytes <= FILL_QUEUE_BYTES_MAX &&
+      this.#queueOperations <= FILL_QUEUE_OPERATIONS_MAX &&
+      fill.isAllowed() &&
+      !this.#isUnderWay(fill.keys)
+    );
+  }
+
+  /** Returns true if a write of one of these keys is queued, or is being synced. */
+  #isUnderWay(keys: readonly string[]): boolean {
+    const wanted = new Set(keys);
+    return (
+      keys.some((key) => this.#committing?.unsyncedWriteOf(key) !== undefined) ||
+      this.#queue.some((entry) => (entry.commit.fill?.keys ?? entry.keys()).some((key) => wanted.has(key)))
+    );
   }
 
   /** @throws ShiplogError `batch-too-large`. */
@@ -182,6 +219,7 @@ export class GroupCommit {
 
   async #run(): Promise<void> {
     while (this.#queue.length > 0) {
+      if (!this.#isAwaited) await this.#rest();
       const checking = this.#options.refusalOfPuts?.();
       this.#refusalOfPuts = checking && (await checking);
       const epoch = this.#options.writableEpoch();
@@ -190,14 +228,33 @@ export class GroupCommit {
         break;
       }
       const group = this.#formGroup();
+      this.#committing = group;
       if (group.frames.length > 0) await this.#commit(group, epoch);
+      this.#committing = undefined;
       this.#options.renewer?.endGroup();
       this.#noteFlushed();
       await this.#gather();
     }
     this.#noteFlushed();
-    this.#isRunning = false;
+    this.#isRunning = this.#isAwaited = false;
     this.#becameIdle.fire();
+  }
+
+  /** Lets fills wait for further writes, until somebody waits for the queue. */
+  async #rest(): Promise<void> {
+    const { clock } = this.#options;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const timer = clock.setTimer(FILL_REST_MS, resolve);
+    this.#endRest = () => clock.defer(resolve);
+    await promise;
+    this.#endRest = undefined;
+    timer.cancel();
+  }
+
+  #hurry(): void {
+    if (this.#isAwaited) return;
+    this.#isAwaited = true;
+    this.#endRest?.();
   }
 
   /**
@@ -234,6 +291,7 @@ export class GroupCommit {
       this.#queueOperations -= entry.operationCount;
     }
     this.#queue = this.#queue.slice(takenCount);
+    this.#isAwaited = this.#queue.length > 0;
     return group;
   }
 
@@ -287,8 +345,9 @@ export class GroupCommit {
 
   /** Calls back once all writes that are queued now have their results, even if others keep arriving. */
   whenFlushed(callback: () => void): void {
-    if (this.#isRunning) this.#flushWaiters.push({ last: this.#queue.at(-1), callback });
-    else callback();
+    if (!this.#isRunning) return callback();
+    this.#flushWaiters.push({ last: this.#queue.at(-1), callback });
+    this.#hurry();
   }
 
   #noteFlushed(): void {
@@ -311,7 +370,9 @@ export class GroupCommit {
 
   /** Resolves when every queued write has its result. */
   async idle(): Promise<void> {
-    if (this.#isRunning) await this.#becameIdle.next();
+    if (!this.#isRunning) return;
+    this.#hurry();
+    await this.#becameIdle.next();
   }
 }
 

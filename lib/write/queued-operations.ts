@@ -5,6 +5,7 @@ import { encodeOperations, encodedSize } from '../protocol/operation-codec.ts';
 import { derive, isDerived, sizePlaceholderOf } from '../protocol/requested-operation.ts';
 import type { RowContent } from '../protocol/row.ts';
 import type { FinalOutcome, OperationsCommit } from './commit-request.ts';
+import { keysOf } from './loans/held-write.ts';
 import type { Decision, QueueEntry, WriteGroup } from './write-group.ts';
 
 const NO_BYTES = Buffer.alloc(0);
@@ -25,6 +26,10 @@ export class QueuedOperations implements QueueEntry {
 
   get onlyDeletes(): boolean {
     return this.commit.operations.every(({ operation: { kind } }) => kind === 'delete' || kind === 'check');
+  }
+
+  keys(): readonly string[] {
+    return keysOf(this.commit);
   }
 
   decide(group: WriteGroup): Decision {

@@ -1,5 +1,6 @@
 import { type EncodedPuts, concernsPages } from '../protocol/operation-codec.ts';
 import type { Commit } from './commit-request.ts';
+import { keysOfPuts } from './loans/held-write.ts';
 import type { Decision, QueueEntry, WriteGroup } from './write-group.ts';
 
 /**
@@ -26,6 +27,10 @@ export class QueuedPuts implements QueueEntry {
 
   get concernsPages(): boolean {
     return concernsPages(this.#puts.payload);
+  }
+
+  keys(): readonly string[] {
+    return keysOfPuts(this.#puts);
   }
 
   decide({ endLsn: afterLsn }: WriteGroup): Decision {

@@ -26,6 +26,8 @@ export interface QueueEntry {
   readonly bytes: number;
   readonly operationCount: number;
   readonly onlyDeletes: boolean;
+  /** Returns the keys that the request may change. */
+  keys(): readonly string[];
   /** Works out what the request writes behind the group's earlier writes. It does not change the group. */
   decide(group: WriteGroup): Decision;
 }

@@ -66,6 +66,7 @@ export const ALSO_COUNTED = [
   'nearCacheHits',
   'recalls',
   'turns',
+  'fills',
   'slowStarts',
 ] as const;
 

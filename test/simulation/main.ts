@@ -163,6 +163,7 @@ function countedIn({ profile, plan }: Order): readonly CounterName[] {
   if ((plan.slowStarts ?? 0) > 0) counted.push('slowStarts');
   if ((plan.borrowers ?? 0) > 0) counted.push('nearCacheHits', 'recalls');
   if ((plan.turnTakers ?? 0) > 0) counted.push('turns');
+  if (plan.fills !== undefined) counted.push('fills');
   return plan.archive === undefined ? counted : [...counted, ...COUNTED_WITH_ARCHIVE];
 }
 
@@ -244,7 +245,7 @@ function readOrder(): Order | undefined {
       ...(values.seeds !== undefined && !isForMutants && { renewingClients: 1, slowStarts: 0.2 }),
       ...(values.seeds !== undefined &&
         !isForMutants &&
-        values.failover === true && { borrowers: 2, turnTakers: 3 }),
+        values.failover === true && { borrowers: 2, turnTakers: 3, fills: 'may-be-lost' }),
       ...(values.archive === true && { archive: {} }),
       ...(JSON.parse(values.plan ?? '{}') as Partial<SimulationPlan>),
     },

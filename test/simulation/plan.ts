@@ -142,6 +142,8 @@ export interface SimulationPlan {
   readonly turnTakers?: number;
   /** No batch of those gateways may take longer. Only a world without faults can promise that. */
   readonly turnWaitMsMax?: number;
+  /** If set, two gateways fill a cache under an `async` bound. Only a world without faults never loses a fill. */
+  readonly fills?: 'may-be-lost' | 'never-lost';
   /** The share of starts in which each step takes long: see `SlowStarts`. */
   readonly slowStarts?: number;
   /** If true, the first fault is a failover that an idle primary does not notice. */

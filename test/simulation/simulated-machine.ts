@@ -18,6 +18,7 @@ import { MemoryStores } from '../support/memory-stores.ts';
 import type { MemoryNetwork } from '../support/memory-transport.ts';
 import { noMetrics } from '../support/no-metrics.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
+import { FILLED_BOUND } from './gateways/fillers.ts';
 import { DiscardedLogs } from './discarded-logs.ts';
 import { nodeHandler } from './node-handler.ts';
 import { ProcessClock } from './process-clock.ts';
@@ -309,7 +310,11 @@ export class SimulatedMachine {
         transport: mutation.wrapTransport?.(process.transport, this.name) ?? process.transport,
       },
       logger: this.#loggerOf(process),
-      metrics: { ...noMetrics(), groupsStreamedEarly: { increment: () => (counters.earlyGroups += 1) } },
+      metrics: {
+        ...noMetrics(),
+        groupsStreamedEarly: { increment: () => (counters.earlyGroups += 1) },
+        fills: { increment: () => (counters.fills += 1) },
+      },
       stores: this.stores,
       version: '0.0.0-simulated',
       name: (this.original ?? this).name,
@@ -330,7 +335,8 @@ export class SimulatedMachine {
         forwardTimeoutMs: 5_000,
         queueBytesMax: 1 << 26,
         ackDefault: plan.only === 'stepping' || arbiter !== undefined ? 'step' : 'local',
-        ackMinimum: 'local',
+        ackMinimum: plan.fills === undefined ? 'local' : 'memory',
+        bounds: plan.fills === undefined ? [] : [FILLED_BOUND],
       },
       arbiter: arbiter?.connect(this, process.clock),
       archive: archive?.connect(this, process.clock),

@@ -11,6 +11,7 @@ export function noMetrics(): Metrics & { gauges: () => NodeGauges } {
     pagesSwept: ignored,
     nearCacheHits: ignored,
     recallWaits: ignored,
+    fills: ignored,
     rowsEvicted: ignored,
     callSeconds: () => ignored,
     writesRefused: ignored,

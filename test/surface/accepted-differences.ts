@@ -15,7 +15,7 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
     reason: 'The default limit rose to 64 MiB. Every write that the lower limit allowed is still allowed.',
   },
   {
-    difference: String.raw`new: values.evict[] requires pattern ^[^,*\s]+=[0-9.]+ ?(B|KiB|MiB|GiB)(,all|,spare=[0-9.]+ ?[a-z]+)*$`,
+    difference: String.raw`new: values.evict[] requires pattern ^[^,*\s]+=[0-9.]+ ?(B|KiB|MiB|GiB)(,all|,async|,spare=[0-9.]+ ?[a-z]+)*$`,
     reason: 'The pattern gained a suffix, and still matches every value that it matched.',
   },
 ];

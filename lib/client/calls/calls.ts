@@ -2,6 +2,7 @@
  * Describes each data call as an HTTP request and a parser for its response. This module sends nothing, so
  * that `Client` and `ShiplogClient` can share it.
  */
+import { FILL_HEADER } from '../../protocol/eviction-bound.ts';
 import { CodedError } from '../../base/coded-error.ts';
 import type {
   BatchOperation,
@@ -181,6 +182,11 @@ export function batch(
     ack,
     read: (body) => documentWithList<BatchWritten>(body, 'results', operations.length),
   };
+}
+
+/** Lets the primary answer a write before its sync, if it is a fill. The caller's next read may then miss it. */
+export function askingForFill<Result>(write: Call<Result>): Call<Result> {
+  return { ...write, headers: { ...write.headers, [FILL_HEADER]: 'true' } };
 }
 
 /** Returns the keys that the operations change. It skips checks, and operations that a node would refuse. */

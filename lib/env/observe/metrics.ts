@@ -24,6 +24,7 @@ export interface Metrics {
   readonly pagesSwept: Counter;
   readonly nearCacheHits: Counter;
   readonly recallWaits: Counter;
+  readonly fills: Counter;
   readonly rowsEvicted: Counter;
   /**
    * Creates the latency histogram for one kind of request, such as get or set. Latency is the time from the

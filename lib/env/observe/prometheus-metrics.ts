@@ -80,6 +80,10 @@ export function createMetrics(options: PrometheusMetricsOptions): PrometheusMetr
       'shiplog_recall_waits_total',
       'Writes that waited until a gateway had dropped its copy.',
     ),
+    fills: counter(
+      'shiplog_fills_total',
+      'Writes under an async bound that were answered before their sync.',
+    ),
     rowsEvicted: counter(
       'shiplog_cache_evictions_total',
       'Rows that left the read cache to make room. They stay in the table.',

@@ -79,12 +79,13 @@ function answerWith(
 
 /** Returns the JSON members for `facts=true`, each followed by a comma. */
 function factMembers(node: DataNode): string {
-  const { clusterId, timeMs, failover } = node.report.status();
+  const { clusterId, timeMs, failover, bounds } = node.report.status();
   const facts = {
     clusterId,
     timeMs,
     failover: failover && { isPaused: failover.isPaused },
     allowedFormats: node.report.allowedFormats(),
+    ...(bounds?.some(({ isAsync }) => isAsync) === true && { hasFills: true }),
   };
   return `${JSON.stringify(facts).slice(1, -1)},`;
 }

@@ -10,6 +10,7 @@ const REQUEST_HEADERS = [
   'idempotency-key',
   'if-match',
   'if-none-match',
+  'shiplog-fill',
   'shiplog-turn',
   'traceparent',
   'tracestate',

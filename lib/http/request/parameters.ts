@@ -4,6 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { ACK_LEVEL_EXPECTED, parseAckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { FILL_HEADER } from '../../protocol/eviction-bound.ts';
 import { type Position, parsePosition } from '../../protocol/position.ts';
 import type { WriteDurability } from '../../data/write-api.ts';
 import type { Query } from './query.ts';
@@ -45,6 +46,8 @@ export function parametersOf(
   const min = query.get('min') ?? minHeader;
   const ack = query.get('ack');
   const isSure = query.matching('read', /^step$/, 'step') !== undefined;
+  const fill = headers[FILL_HEADER];
+  if (fill !== undefined && fill !== 'true') throw unexpectedText('Shiplog-Fill', String(fill), 'true');
   const timeoutMs = query.durationMs('timeout', LIMITS.requestWaitMsMax);
   return {
     min: typeof min === 'string' ? positionOf('min', min) : undefined,
@@ -53,6 +56,7 @@ export function parametersOf(
     durability: {
       ...(ack !== undefined && { ack: levelOf(ack) }),
       ...(timeoutMs !== undefined && { timeoutMs }),
+      ...(fill !== undefined && ack === undefined && { mayFill: true }),
     },
   };
 }

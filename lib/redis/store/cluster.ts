@@ -1,6 +1,7 @@
 /** The gateway's only way to the nodes. It fails at once in an outage, and otherwise calls Shiplog's client. */
 import { LIMITS } from '../../base/limits.ts';
 import type { BorrowingClient } from '../../client/borrowing-client.ts';
+import { keysWrittenBy } from '../../client/calls/calls.ts';
 import type { GrantedTurn } from '../../client/calls/turn.ts';
 import {
   type BatchCheck,
@@ -9,6 +10,7 @@ import {
   type CallOptions,
   type Written,
   PositionLost,
+  PreconditionFailed,
   isShiplogError,
 } from '../../client/index.ts';
 import type { TurnRequest } from '../../protocol/turn-document.ts';
@@ -17,6 +19,7 @@ import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
 import { Guesses } from './guesses.ts';
 import { KeyClaims } from './key-claims.ts';
 import { KeyLayout } from './key-layout.ts';
+import { OwnFills } from './own-fills.ts';
 import { checkKeyCount, rethrowForSplit } from './request-limits.ts';
 
 export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
@@ -37,6 +40,7 @@ export class Cluster {
   readonly guesses = new Guesses();
   readonly claims = new KeyClaims();
   readonly #client: BorrowingClient;
+  readonly #ownFills: OwnFills;
   /** The gateway never stores this key, so a check for its absence passes. */
   readonly #absentKey: string;
   readonly #parts: BreakerParts;
@@ -56,11 +60,20 @@ export class Cluster {
     const check = { check: probeKey, ifAbsent: true } as const;
     this.reads = new CircuitBreaker('reads', () => client.getBytes(probeKey, options), parts);
     this.writes = new CircuitBreaker('writes', () => client.batch([check], options), parts);
+    this.#ownFills = new OwnFills(parts.clock, (key) => this.#flush(key, options));
     this.#probeWhileIdle();
   }
 
-  /** Retries after `PositionLost`, which a restore causes, because a Redis client could do nothing about it. */
-  async read<Result>(call: (client: BorrowingClient) => Promise<Result>): Promise<Result> {
+  /**
+   * Retries after `PositionLost`, which a restore causes, because a Redis client could do nothing about it.
+   * @param keys the keys that the call reads. Without them, it waits for all of this gateway's fills.
+   */
+  async read<Result>(
+    call: (client: BorrowingClient) => Promise<Result>,
+    keys?: readonly string[],
+  ): Promise<Result> {
+    const filling = this.#ownFills.untilShown(keys);
+    if (filling !== undefined) await filling;
     for (let repeats = 0; ; repeats += 1) {
       try {
         return await this.reads.run(() => call(this.#client));
@@ -81,6 +94,16 @@ export class Cluster {
     return this.#client.allowsFormat('pages');
   }
 
+  /** Returns whether a key that reads find missing may have been filled by another gateway. Call it after `nowMs`. */
+  hasFills(): Promise<boolean> {
+    return this.#client.hasFills();
+  }
+
+  /** Resolves when reads show the fills of all gateways. @param prefix a prefix that the token may write. */
+  async flushFills(prefix: string, options: CallOptions): Promise<void> {
+    if (await this.hasFills()) await this.#flush(new KeyLayout(prefix).hashedPrefix, options);
+  }
+
   /**
    * Sends a batch. Shiplog's client sends it after the earlier batches of its keys have ended, or were settled.
    * @throws SplitAndRetry if the operations exceed a batch.
@@ -91,7 +114,11 @@ export class Cluster {
     turn?: TurnRequest,
   ): Promise<BatchWritten> {
     checkKeyCount(operations.length, LIMITS.batchOperationsMax);
-    return this.writes.run(() => this.#client.batchInTurn(operations, turn, options)).catch(rethrowForSplit);
+    const written = await this.writes
+      .run(() => this.#client.batchInTurn(operations, turn, options))
+      .catch(rethrowForSplit);
+    if (written.ack === 'memory') this.#ownFills.note(keysWrittenBy(operations));
+    return written;
   }
 
   /** Ends a turn with a batch that writes nothing. Its answer does not matter, because the turn lapses anyway. */
@@ -107,7 +134,13 @@ export class Cluster {
     ttl: string | undefined,
     options: CallOptions,
   ): Promise<Written> {
-    return this.writes.run(() => this.#client.setAlone(key, value, ttl, options)).catch(rethrowForSplit);
+    const noteFill = (written: Written): Written => {
+      if (written.ack === 'memory') this.#ownFills.note([key]);
+      return written;
+    };
+    return this.writes
+      .run(() => this.#client.setAlone(key, value, ttl, options))
+      .then(noteFill, rethrowForSplit);
   }
 
   /** Returns how many replicas have confirmed all writes so far. It asks with a batch that writes nothing. */
@@ -135,6 +168,15 @@ export class Cluster {
       await this.writes.check();
       await this.#client.settle(keys, options);
     });
+  }
+
+  /** Sends a batch that writes no key. Whether its check holds or not, later reads show all writes before it. */
+  async #flush(key: string, options: CallOptions): Promise<void> {
+    try {
+      await this.writes.run(() => this.#client.batch([{ check: key, ifAbsent: true }], options));
+    } catch (error) {
+      if (!(error instanceof PreconditionFailed)) throw error;
+    }
   }
 
   #probeWhileIdle(): void {

@@ -28,6 +28,7 @@ export interface Evaluation extends Pick<
   /** True if a row, a value or a listing was missing. */
   readonly isVoid: boolean;
   readonly hasWholeRead: boolean;
+  readonly hasWriteCommand: boolean;
   readonly usesTime: boolean;
 }
 
@@ -58,7 +59,7 @@ export function evaluate(
   });
   view.encodeCollections();
   const { reads, writes, removals, needsValues, missingListings, missingPages, warnings, counts } = view;
-  const { unread, hasWholeRead, usesTime } = view;
+  const { unread, hasWholeRead, hasWriteCommand, usesTime } = view;
   return {
     results,
     reads,
@@ -71,6 +72,7 @@ export function evaluate(
     counts,
     isVoid: unread.size > 0,
     hasWholeRead,
+    hasWriteCommand,
     usesTime,
   };
 }

@@ -219,9 +219,11 @@ export class OptimisticRun {
     const { cluster, sizeLimit } = this.#parts;
     const { reads, writes } = evaluation;
     assert(!evaluation.isVoid, 'a void evaluation is never committed');
+    const mayMissFill = writes.size === 0 && (await this.#mayMissFill(rows, evaluation));
     if (!jobs.every(isAwaited)) return undefined;
     // A batch of checks confirms rows of several moments, and ends a turn that others wait for.
-    const needsBatch = writes.size > 0 || (reads.size > 0 && (!rows.isSnapshot || this.#turn !== undefined));
+    const needsBatch =
+      writes.size > 0 || mayMissFill || (reads.size > 0 && (!rows.isSnapshot || this.#turn !== undefined));
     if (rows.isGuess && !needsBatch) return 'doubtful';
     if (needsBatch) {
       sizeLimit.check(rows, evaluation);
@@ -251,6 +253,12 @@ export class OptimisticRun {
     }
     this.#finish(jobs, rows, evaluation);
     return 'done';
+  }
+
+  /** A command such as HDEL must not pass over a key that another gateway has filled, and that reads don't show yet. */
+  #mayMissFill({ items }: Rows, { reads, hasWriteCommand }: Evaluation): Promise<boolean> | false {
+    const hasMiss = hasWriteCommand && reads.keys().some((key) => items.get(key) === undefined);
+    return hasMiss && this.#parts.cluster.hasFills();
   }
 
   /** Sends a batch with conditions on these rows, and takes the turn that its failure brings. */

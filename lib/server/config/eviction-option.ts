@@ -5,9 +5,9 @@ import { LOCK_PREFIX } from '../../protocol/lock-prefix.ts';
 import { type OptionType, Refusal, duration, listOf, size } from './option-types.ts';
 import { PREFIX_EXPECTED, decodePrefix } from './token-terms.ts';
 
-const FORM = /^(?<prefix>[^,]*)=(?<size>[^=,]*)(?<suffixes>(?:,all|,spare=[^,]*)*)$/s;
+const FORM = /^(?<prefix>[^,]*)=(?<size>[^=,]*)(?<suffixes>(?:,all|,async|,spare=[^,]*)*)$/s;
 /** Commas separate the bounds in a flag or a variable, except those of a suffix. `spare=1GiB` is a bound. */
-const SEPARATOR = /,(?!(?:all|spare=[^,B]*)(?:,|$))/;
+const SEPARATOR = /,(?!(?:all|async|spare=[^,B]*)(?:,|$))/;
 const SPARED_TTL_MS_MAX = 365 * 86_400_000;
 /** These characters seldom mean what their author wants, so a prefix has to have them percent-encoded. */
 const SUSPECT = /[\s\p{C},*"']/u;
@@ -41,7 +41,7 @@ function parseBound(raw: unknown): EvictionBound | Refusal {
   const parts = typeof raw === 'string' ? FORM.exec(raw)?.groups : undefined;
   if (parts === undefined) {
     return new Refusal(
-      'PREFIX=SIZE, PREFIX=SIZE,all or PREFIX=SIZE,spare=TIME, such as cache/=2GiB; a comma in a prefix is %2C',
+      'PREFIX=SIZE, such as cache/=2GiB, and then any of ,all ,async and ,spare=TIME; a comma in a prefix is %2C',
       raw,
     );
   }
@@ -59,8 +59,13 @@ function parseBound(raw: unknown): EvictionBound | Refusal {
     return new Refusal('a size of at least 1KiB, with its unit: KiB, MiB or GiB', raw);
   }
   const suffixes = parts['suffixes']!.split(',').slice(1);
-  const bound = { prefix, boundBytes, evictsAll: suffixes.includes('all') };
-  const [spare, ...repeats] = suffixes.filter((suffix) => suffix !== 'all');
+  const bound: EvictionBound = {
+    prefix,
+    boundBytes,
+    evictsAll: suffixes.includes('all'),
+    ...(suffixes.includes('async') && { isAsync: true }),
+  };
+  const [spare, ...repeats] = suffixes.filter((suffix) => suffix.startsWith('spare='));
   if (spare === undefined) return bound;
   // A number without a unit would count milliseconds, and let locks be evicted.
   const sparedTtlMs = duration(0, SPARED_TTL_MS_MAX)(spare.slice('spare='.length));

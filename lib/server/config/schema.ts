@@ -168,8 +168,9 @@ export const OPTIONS = {
     live: true,
     description:
       'evict the oldest keys with a TTL when the keys under a prefix exceed a size, as in ' +
-      'cache/=2GiB; append ",all" to also evict keys without a TTL, and ",spare=30s" to spare only keys ' +
-      'that expire within that time instead of 5m; may be repeated (default: no eviction)',
+      'cache/=2GiB; append ",all" to also evict keys without a TTL, ",spare=30s" to spare only keys ' +
+      'that expire within that time instead of 5m, and ",async" to answer the creation of such keys before ' +
+      'its fsync; may be repeated (default: no eviction)',
   }),
   logLevel: option({
     type: oneOf('error', 'warn', 'info', 'debug'),

@@ -6,6 +6,7 @@
  */
 import { MIB } from '../../base/limits.ts';
 import type { KeyBounds } from '../../protocol/key-range.ts';
+import { isEvictable } from '../../protocol/eviction-bound.ts';
 import { LOCK_PREFIX } from '../../protocol/lock-prefix.ts';
 import { pagesOf } from '../../protocol/page-walk.ts';
 import { isPageKey, splitPageKey } from '../../protocol/pages.ts';
@@ -97,10 +98,8 @@ export function evictionSliceOf(
   return { ...judge(entries.values(), request), next: undefined };
 }
 
-function judge(
-  entries: Iterable<Entry>,
-  { nowMs, evictsAll, sparedTtlMs, bytesPerSample = Infinity, victimsThroughLsn = 0 }: EvictionSliceRequest,
-): Omit<EvictionSlice, 'next'> {
+function judge(entries: Iterable<Entry>, request: EvictionSliceRequest): Omit<EvictionSlice, 'next'> {
+  const { nowMs, bytesPerSample = Infinity, victimsThroughLsn = 0 } = request;
   const samples: AgeSample[] = [];
   const victims: Victim[] = [];
   let evictableBytes = 0;
@@ -108,11 +107,9 @@ function judge(
   let shortLivedBytes = 0;
   for (const { key, lsn, expiresAtMs, bytes, pageKeys } of entries) {
     if (expiresAtMs !== null && expiresAtMs <= nowMs) continue;
-    const isLock = key.startsWith(LOCK_PREFIX);
-    const mayGo = expiresAtMs === null ? evictsAll : expiresAtMs > nowMs + sparedTtlMs;
-    if (!mayGo || isLock) {
+    if (!isEvictable(request, key, expiresAtMs === null ? undefined : expiresAtMs - nowMs)) {
       sparedBytes += bytes;
-      if (expiresAtMs !== null && !isLock) shortLivedBytes += bytes;
+      if (expiresAtMs !== null && !key.startsWith(LOCK_PREFIX)) shortLivedBytes += bytes;
       continue;
     }
     evictableBytes += bytes;

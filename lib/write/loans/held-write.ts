@@ -1,5 +1,5 @@
 /** Reads the keys of a write, and prepares it for a wait in front of the queue. */
-import { type ByteRange, OperationCursor, textOf } from '../../protocol/operation-codec.ts';
+import { type ByteRange, type EncodedPuts, OperationCursor, textOf } from '../../protocol/operation-codec.ts';
 import type { CommitRequest } from '../commit-request.ts';
 
 /** A waiting operation costs about this much memory on top of its key and value. */
@@ -11,7 +11,10 @@ export function keysOf(write: CommitRequest): readonly string[] {
   if (write.kind === 'operations') {
     return write.operations.flatMap(({ operation: { kind, key } }) => (kind === 'check' ? [] : key));
   }
-  const { payload } = write.puts;
+  return keysOfPuts(write.puts);
+}
+
+export function keysOfPuts({ payload }: EncodedPuts): readonly string[] {
   const keys = [];
   for (const put = new OperationCursor(payload); put.next();) {
     keys.push(payload.toString('utf8', put.keyStart, put.valueStart));

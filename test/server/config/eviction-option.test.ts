@@ -5,7 +5,7 @@ import { planCluster, serveFlags } from '../../../lib/cli/local-cluster/cluster-
 import { boundsIn } from '../../../lib/server/config/eviction-option.ts';
 import { composeConfig } from '../../../lib/server/config/load.ts';
 
-const TEXTS = ['a=b%2C/=1KiB,all', 'all/=1.5MiB', 'spare=1KiB,spare=30s,all'];
+const TEXTS = ['a=b%2C/=1KiB,all', 'all/=1.5MiB,async', 'spare=1KiB,spare=30s,all'];
 
 describe('the option evict', () => {
   it('comes from repeated flags, a variable or a file', () => {
@@ -20,7 +20,7 @@ describe('the option evict', () => {
     ]) {
       expect(boundsIn(values.evict)).to.deep.equal([
         { prefix: 'a=b,/', boundBytes: 1_024, evictsAll: true },
-        { prefix: 'all/', boundBytes: 1_572_864, evictsAll: false },
+        { prefix: 'all/', boundBytes: 1_572_864, evictsAll: false, isAsync: true },
         { prefix: 'spare', boundBytes: 1_024, evictsAll: true, sparedTtlMs: 30_000 },
       ]);
     }

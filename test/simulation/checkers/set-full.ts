@@ -33,7 +33,8 @@ import { isLock } from './locks.ts';
 import { confirmations, isAnsweredRead, isMutation, isStored, mayBeStored } from './mutation.ts';
 import { isUndone } from './undos.ts';
 import { isLent } from '../loans/lent-keys.ts';
-import { isShared } from '../turns/turn-takers.ts';
+import { isFilled } from '../gateways/fillers.ts';
+import { isShared } from '../gateways/turn-takers.ts';
 import { isRenewed } from './renewals.ts';
 
 export function checkSet(records: readonly HistoryRecord[], lineages: Lineages): CheckReport {
@@ -366,7 +367,7 @@ function judgeDeletes(mutations: readonly MutationRecord[], lineages: Lineages):
 }
 
 function hasOwnCheck(key: string): boolean {
-  return [isCounter, isLock, isUndone, isRenewed, isLent, isShared].some((owns) => owns(key));
+  return [isCounter, isLock, isUndone, isRenewed, isLent, isShared, isFilled].some((owns) => owns(key));
 }
 
 function phantomReason(key: string, write: MutationRecord | undefined): string | undefined {

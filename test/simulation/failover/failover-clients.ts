@@ -5,7 +5,8 @@ import { checkProtectedWrites } from '../checkers/protected-writes.ts';
 import { checkUndos } from '../checkers/undos.ts';
 import type { HistoryTruth, Violation } from '../history-record.ts';
 import { Borrowers } from '../loans/borrowers.ts';
-import { TurnTakers } from '../turns/turn-takers.ts';
+import { Fillers } from '../gateways/fillers.ts';
+import { TurnTakers } from '../gateways/turn-takers.ts';
 import type { World } from '../world.ts';
 import { LockClient } from './lock-client.ts';
 import { StampedReader } from './stamped-reader.ts';
@@ -31,13 +32,14 @@ export class FailoverClients {
   }
 
   start(): void {
-    const { borrowers = 0, turnTakers = 0 } = this.#world.plan;
+    const { borrowers = 0, turnTakers = 0, fills } = this.#world.plan;
     const clients = [
       ...this.#readers,
       ...this.#lockClients,
       ...this.#undoClients,
       ...(borrowers > 0 ? [new Borrowers(this.#world, borrowers)] : []),
       ...(turnTakers > 0 ? [new TurnTakers(this.#world, turnTakers)] : []),
+      ...(fills === undefined ? [] : [new Fillers(this.#world)]),
     ];
     this.#running = Promise.all(clients.map((client) => client.run(() => !this.#isStopping)));
   }

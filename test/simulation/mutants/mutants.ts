@@ -7,6 +7,7 @@ import { ARCHIVE_MUTANTS } from './archive-mutants.ts';
 import { DRILL_MUTANTS } from './drill-mutants.ts';
 import { EARLY_MUTANTS } from './early-mutants.ts';
 import { LOAN_MUTANTS } from './loan-mutants.ts';
+import { FILL_MUTANTS } from './fill-mutants.ts';
 import { TURN_MUTANTS } from './turn-mutants.ts';
 import { FAILOVER_MUTANTS } from './failover-mutants.ts';
 import type { Mutant } from './mutant.ts';
@@ -1105,6 +1106,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EARLY_MUTANTS,
   ...LOAN_MUTANTS,
   ...TURN_MUTANTS,
+  ...FILL_MUTANTS,
   ...ARCHIVE_MUTANTS,
 ];
 

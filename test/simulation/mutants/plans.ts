@@ -175,6 +175,15 @@ export const TAKING_TURNS = {
   turnWaitMsMax: 1_000,
 } as const satisfies Partial<SimulationPlan>;
 
+/** Two gateways fill a cache, few others write, and nothing goes wrong. */
+export const FILLING = {
+  ...WITH_ARBITER,
+  arbiter: {},
+  thinkMs: 2_000,
+  faults: [],
+  fills: 'never-lost',
+} as const satisfies Partial<SimulationPlan>;
+
 /** Returns the plan of a world in which nothing happens but one drill. */
 export function drillPlan(drill: DrillName, more: ArbiterPlan = {}): Partial<SimulationPlan> {
   const { failoverAfterMs = 2_000, ...needs } = DRILL_NEEDS[drill] ?? {};

@@ -13,7 +13,7 @@ import { startArbitratedCluster, untilHealed } from '../rig/arbitrated-cluster.t
 import type { Finding } from '../checks/history-check.ts';
 import type { RoundProgress, RowContext, RowResult } from '../runner/row.ts';
 import { within } from '../rig/within.ts';
-import { GATEWAY_TIMEOUT_MS, type TimedFault, gatewayFaults } from './faults.ts';
+import { GATEWAY_TIMEOUT_MS, POWER_CUT_ROUND, type TimedFault, gatewayFaults } from './faults.ts';
 import { startGateways } from './gateways.ts';
 import type { Outcome, Write } from './key-check.ts';
 import type { Premises } from './operator/desk.ts';
@@ -31,6 +31,7 @@ import {
   unjudgedGroups,
 } from './recovery-check.ts';
 import { RedisLoad } from './redis-load.ts';
+import { FILLED_BOUND } from './site/fills.ts';
 import { Site } from './site/site.ts';
 import { Turns } from './site/turns.ts';
 import { writeTokenFiles } from './tokens.ts';
@@ -45,10 +46,11 @@ export async function runCampaign(context: RowContext): Promise<RowResult> {
     ...context.nodeEnvironment,
     SHIPLOG_ARCHIVE: archiveUrl,
     SHIPLOG_ARCHIVE_INTERVAL_MS: '1000',
-    SHIPLOG_EVICT: EVICTION_BOUND,
+    SHIPLOG_EVICT: `${EVICTION_BOUND},${FILLED_BOUND}`,
     SHIPLOG_TOKEN_FILE: tokenFiles.nodes,
   };
-  const rig = await startArbitratedCluster({ ...context, nodeEnvironment }, 2);
+  const hasDisks = context.rounds >= POWER_CUT_ROUND;
+  const rig = await startArbitratedCluster({ ...context, nodeEnvironment }, 2, { hasDisks });
   const gateways = await startGateways(rig, workbench, tokenFiles);
   const ports = gateways.current.map(({ port }) => port);
   const premises = {

@@ -1,9 +1,13 @@
 import type { ArbitratedCluster } from '../rig/arbitrated-cluster.ts';
+import { cutPower } from '../faults/power.ts';
 import { type PrimaryFault, addressOf, primaryFaults } from '../faults/primary-faults.ts';
 
 export const GATEWAY_TIMEOUT_MS = 4_000;
 /** A short fault is long enough for a takeover. A long one also outlasts the gateways' timeout. */
 const DURATIONS_MS = [3_000, GATEWAY_TIMEOUT_MS + 2_000];
+
+/** Only a run that reaches this round needs a disk for each node. */
+export const POWER_CUT_ROUND = 3;
 
 export interface Fault extends PrimaryFault {
   /** True if the fault gives no writer a reason to hang up. */
@@ -34,8 +38,19 @@ export function gatewayFaults(rig: ArbitratedCluster, moreFaults: readonly Fault
     strike: (primary) => network.cut(addressOf(primary), [network.clientAddress]),
     mend: () => network.mend(),
   };
+  const powerCut: PrimaryFault = {
+    name: 'without power',
+    needsFailover: true,
+    async strike({ process, disk }) {
+      await process.freeze();
+      await cutPower([disk!]);
+      await process.kill();
+      await disk!.mountAgain();
+    },
+    mend: (primary) => cluster.restart(primary),
+  };
   const [killed, frozen, ...cutsFromPeers] = primaryFaults(rig);
-  const faults = [frozen!, outage, cut, killed!, ...cutsFromPeers, ...moreFaults];
+  const faults = [frozen!, outage, powerCut, killed!, cut, ...cutsFromPeers, ...moreFaults];
   return DURATIONS_MS.flatMap((_, lap) =>
     faults.map((fault, index) => ({
       ...fault,

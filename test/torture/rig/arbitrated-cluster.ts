@@ -17,6 +17,7 @@ export interface ArbitratedCluster {
 export async function startArbitratedCluster(
   context: RowContext,
   nodeCount: number,
+  { hasDisks = false } = {},
 ): Promise<ArbitratedCluster> {
   const { workbench, random, nodeEnvironment } = context;
   const network = await RoutedNetwork.open(workbench, random);
@@ -37,6 +38,7 @@ export async function startArbitratedCluster(
       SHIPLOG_ARBITER: etcd.arbiterUrl(),
     },
     hasLinks: false,
+    hasDisks,
     machines,
   });
   return { cluster, network, arbiterAddress };

@@ -6,7 +6,7 @@ import { prefixOf } from './node-calls.ts';
 
 export const CACHE_DATABASE = 4;
 /** The ledgers and their pages take about four times as much. */
-export const EVICTION_BOUND = `${prefixOf(CACHE_DATABASE)}=64KiB`;
+export const EVICTION_BOUND = `${prefixOf(CACHE_DATABASE)}=64KiB,async`;
 const LEDGERS = ledgersOf('', 25);
 const LIFETIME_SECONDS = 86_400;
 const PAUSE_MS_MAX = 500;

@@ -22,6 +22,7 @@ import { Lull } from '../pages/lull.ts';
 import { GATEWAY_PREFIX, prefixOf, storedRows } from '../pages/node-calls.ts';
 import { type PageCensus, censusOf, damageIn } from '../pages/page-check.ts';
 import { ReadLoad } from '../reads/read-load.ts';
+import { countLostFills } from './fills.ts';
 import type { Lane } from './lane.ts';
 import { raceForLocks } from './locks.ts';
 import { moveByOldestGateway } from './old-moves.ts';
@@ -55,7 +56,6 @@ export class Site implements Disposable {
   readonly #closing = new AbortController();
   readonly #runs: readonly Promise<void>[];
   readonly #errors: unknown[] = [];
-  readonly #finalNotes: string[] = [];
 
   /** Starts the work. */
   constructor(
@@ -77,6 +77,7 @@ export class Site implements Disposable {
       undoQuietLedgers,
       flushBusyLedgers,
       useCache,
+      countLostFills,
       raceForLocks,
       fillQuota,
       moveByOldestGateway,
@@ -100,7 +101,7 @@ export class Site implements Disposable {
   }
 
   get notes(): readonly string[] {
-    return [...this.#reads.notes, this.#tally.summary, ...this.#finalNotes];
+    return [...this.#reads.notes, this.#tally.summary, ...this.#tally.notes];
   }
 
   /**
@@ -173,7 +174,7 @@ export class Site implements Disposable {
         this.#tally.report({ kind: 'phantom', key: JSON.stringify(orphans[0]), detail });
       }
       const seconds = Math.round((performance.now() - startMs) / 1_000);
-      this.#finalNotes.push(
+      this.#tally.notes.push(
         `node ${seat.name}: ${pageCount} pages and ${orphans.length} orphans after ${seconds} s`,
       );
     }
@@ -190,7 +191,7 @@ export class Site implements Disposable {
       }
       const note = `${name}: ${pagedCount} of ${collectionCount} collections have pages`;
       if (pagedCount <= PAGED_SHARE_MIN * collectionCount) throw new Error(`${note}, expected most of them`);
-      this.#finalNotes.push(note);
+      this.#tally.notes.push(note);
     }
   }
 }

@@ -25,6 +25,7 @@ export type Event = keyof typeof EVENTS | OperatorCommand;
 
 /** Collects what the work beside the writers has done and found. */
 export class Tally {
+  readonly notes: string[] = [];
   readonly #counts = new Map<string, number>();
   readonly #findings = new Map<string, Finding>();
 

@@ -1,10 +1,10 @@
 /**
  * Stands in for the client of a gateway. It sends the product's calls to the simulated nodes, and makes one attempt
- * for each. Only the calls of commands that read and write are there.
+ * for each. Only the calls of the simulation's commands are there.
  */
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import type { BatchWritten, ReadValue } from '../../../lib/client/call-types.ts';
-import { type Call, batch, getManyBytes } from '../../../lib/client/calls/calls.ts';
+import { type Call, askingForFill, batch, getManyBytes } from '../../../lib/client/calls/calls.ts';
 import { askingForTurn, turnIn } from '../../../lib/client/calls/turn.ts';
 import { PreconditionFailed, outcomeUnknown, refusalOf } from '../../../lib/client/errors.ts';
 import type { TurnRequest } from '../../../lib/protocol/turn-document.ts';
@@ -39,9 +39,21 @@ export class GatewayLink {
     return Promise.resolve(false);
   }
 
-  /** All batches here have conditions, so one that lands late does no harm. */
+  /** The judges allow for a batch that lands late. */
   settle(): Promise<void> {
     return Promise.resolve();
+  }
+
+  hasFills(): Promise<boolean> {
+    return Promise.resolve(this.#world.plan.fills !== undefined);
+  }
+
+  versions(keys: readonly string[]): Promise<readonly Entry[]> {
+    return this.entriesBytes(keys);
+  }
+
+  setAlone(key: string, value: string | Uint8Array, ttl: string | undefined): Promise<BatchWritten> {
+    return this.batchInTurn([{ set: key, value, ttl }], undefined);
   }
 
   entriesBytes(keys: readonly string[]): Promise<readonly Entry[]> {
@@ -62,7 +74,7 @@ export class GatewayLink {
 
   async batchInTurn(operations: readonly Operation[], turn: TurnRequest | undefined): Promise<BatchWritten> {
     const { clock, counters } = this.#world;
-    const call = batch(operations, {});
+    const call = askingForFill(batch(operations, {}));
     const sentMs = clock.monotonicMs();
     try {
       return await this.#send(turn === undefined ? call : askingForTurn(call, turn));
@@ -84,9 +96,11 @@ export class GatewayLink {
   async #send<Result>(call: Call<Result>): Promise<Result> {
     const { machines, clock } = this.#world;
     const candidates = call.isWrite ? machines.filter(({ node }) => node?.role === 'primary') : machines;
+    const key = call.isWrite && { 'idempotency-key': this.#random.bytes(12).toString('hex') };
+    const request = { ...call, headers: { ...call.headers, ...key } };
     const outcome = await this.#connection.call(
       this.#random.pick(candidates.length > 0 ? candidates : machines),
-      (node) => new StampedCalls(node, clock).send(call),
+      (node) => new StampedCalls(node, clock).send(request),
       TIMEOUT_MS,
     );
     if (outcome.kind === 'refused' && outcome.error instanceof ShiplogError) throw outcome.error;

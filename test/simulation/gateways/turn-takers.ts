@@ -2,31 +2,14 @@
  * Gateways that count on two shared keys, through the product's `TransactionQueue` with its guesses and turns. No
  * reply may be behind one that was given before its command began, and no two increments may give the same count.
  */
-import type { BorrowingClient } from '../../../lib/client/borrowing-client.ts';
-import { Caller } from '../../../lib/redis/caller.ts';
-import { SizeLimit } from '../../../lib/redis/collections/size-limit.ts';
-import { GATEWAY_LIMITS } from '../../../lib/redis/limits.ts';
-import { ScriptThread } from '../../../lib/redis/lua/script-thread.ts';
-import { GatewayStats } from '../../../lib/redis/observe/gateway-stats.ts';
-import { ReplyError } from '../../../lib/redis/resp/reply.ts';
-import { Cluster } from '../../../lib/redis/store/cluster.ts';
-import { Database } from '../../../lib/redis/store/database.ts';
-import { KeyScans } from '../../../lib/redis/store/key-scans.ts';
-import { PageCache } from '../../../lib/redis/store/page-cache.ts';
-import { ScanCursors } from '../../../lib/redis/store/scan-cursors.ts';
-import { CommandClock } from '../../../lib/redis/transactions/command-clock.ts';
-import { TransactionQueue } from '../../../lib/redis/transactions/transaction-queue.ts';
-import { WholeReads } from '../../../lib/redis/transactions/whole-reads.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { isProgramError } from '../simulated-machine.ts';
 import type { World } from '../world.ts';
-import { GatewayLink } from './gateway-link.ts';
+import { CommandRunner } from './command-runner.ts';
 
 /** A command's name, its key, and its further arguments. */
 type Command = readonly [string, string, ...string[]];
 
 const SHARED_PREFIX = 'shared/';
-const TIMEOUT_MS = 3_000;
 const THINK_MS_MAX = 1_500;
 /** A batch that was given up may still wait for its turn this long, and then land. */
 const LANDING_MS = 2_000;
@@ -72,18 +55,11 @@ export class TurnTakers {
 
   async #runGateway(name: string, mayGoOn: () => boolean): Promise<void> {
     const world = this.#world;
-    const closing = new AbortController();
-    const { queue, database } = this.#openGateway(name, closing.signal);
+    using gateway = new CommandRunner(world, name, SHARED_PREFIX);
     while (mayGoOn()) {
       const commands = this.#random.pick(TRANSACTIONS);
       const floors = commands.map(([, key]) => this.#floors.get(key) ?? 0);
-      const caller = new Caller(world.clock, TIMEOUT_MS, () => {});
-      caller.noteProgress();
-      const replies = await queue.execute({ commands }, caller, database).catch((error: unknown) => {
-        if (error instanceof ReplyError || !isProgramError(error)) return;
-        world.violate('program-error', `gateway ${name}: ${(error as Error).stack}`);
-      });
-      caller.hangUp();
+      const replies = await gateway.execute(commands);
       for (const [index, reply] of (replies ?? []).entries()) {
         this.#judge(name, commands[index]!, Number(reply), floors[index]!);
       }
@@ -92,7 +68,6 @@ export class TurnTakers {
         this.#random.chance(0.6) ? 0 : THINK_MS_MAX - (world.clock.monotonicMs() % THINK_MS_MAX),
       );
     }
-    closing.abort();
   }
 
   #judge(name: string, [command, key]: Command, count: number, floor: number): void {
@@ -108,32 +83,5 @@ export class TurnTakers {
       world.violate('wrong-count', `${said}, as an earlier one did`);
     }
     this.#increments.add(`${key} ${count}`);
-  }
-
-  #openGateway(name: string, closed: AbortSignal): { queue: TransactionQueue; database: Database } {
-    const { clock } = this.#world;
-    const warn = (): void => {};
-    const stats = new GatewayStats();
-    const client = new GatewayLink(this.#world, name) as unknown as BorrowingClient;
-    const breakerParts = { clock, log: { warn, info: warn }, stats, timeoutMs: TIMEOUT_MS, closed };
-    const cluster = new Cluster(client, undefined, SHARED_PREFIX, breakerParts);
-    // No command here runs a script, so this thread never starts.
-    const thread = new ScriptThread(clock, GATEWAY_LIMITS.script);
-    const queue = new TransactionQueue({
-      clock,
-      random: this.#random.fork(),
-      stats,
-      warn,
-      cluster,
-      leafBytes: GATEWAY_LIMITS.leafBytes,
-      scans: new KeyScans(new ScanCursors(SHARED_PREFIX, { cluster, clock, warn })),
-      pageCache: new PageCache(() => 0),
-      sizeLimit: new SizeLimit(undefined, stats, warn),
-      scriptThread: thread,
-      longScriptThread: thread,
-      wholeReads: new WholeReads(clock, thread, () => true),
-      commandClock: new CommandClock(clock),
-    });
-    return { queue, database: new Database(cluster, SHARED_PREFIX) };
   }
 }

@@ -1,0 +1,85 @@
+/** Decides whether a write is a fill, which is answered before its sync. README.md in this folder has the rules. */
+import type { EvictionBound } from '../../protocol/eviction-bound.ts';
+import { isEvictable } from '../../protocol/eviction-bound.ts';
+import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
+import type { AliasedRequest, RequestedOperation } from '../../protocol/requested-operation.ts';
+import type { VisibleTable } from '../../storage/table/visible-table.ts';
+import type { AckPolicy, AckSettings } from '../ack-policy.ts';
+import type { ConditionalOperation, Fill } from '../commit-request.ts';
+
+export interface FillRulesOptions {
+  readonly table: VisibleTable;
+  readonly ackPolicy: Pick<AckPolicy, 'levelOf' | 'hasReached'>;
+  readonly settings: () => AckSettings;
+  /** Returns whether this node accepts writes now. */
+  readonly isWritable: () => boolean;
+}
+
+export class FillRules {
+  readonly #options: FillRulesOptions;
+  #bounds: readonly EvictionBound[] = [];
+
+  constructor(options: FillRulesOptions) {
+    this.#options = options;
+  }
+
+  get hasBounds(): boolean {
+    return this.#bounds.length > 0;
+  }
+
+  /** Replaces the bounds. Only those with `,async` count. */
+  apply(bounds: readonly EvictionBound[]): void {
+    this.#bounds = bounds.filter(({ isAsync }) => isAsync === true);
+  }
+
+  boundOf(key: string): EvictionBound | undefined {
+    return this.#bounds.find(({ prefix }) => key.startsWith(prefix));
+  }
+
+  /** Returns undefined unless the write consists of puts that a bound could evict. The queue checks the rest. */
+  fillOf(operations: readonly ConditionalOperation[], request: AliasedRequest | undefined): Fill | undefined {
+    const isPlain = ({ operation, condition }: ConditionalOperation): boolean =>
+      this.#putsEvictable(operation) && condition?.(null) !== false;
+    if (!operations.every(isPlain)) return undefined;
+    const keys = operations.map(({ operation }) => operation.key);
+    const isAllowed = (): boolean =>
+      this.#mayAnswerAlone() && keys.every((key) => this.#isAbsent(key)) && !this.#isRetry(request);
+    return { keys, isAllowed };
+  }
+
+  /** The keeper of pages may still refuse a head or a page, so neither is answered early. */
+  #putsEvictable(operation: RequestedOperation): boolean {
+    if (operation.kind !== 'put' && operation.kind !== 'timed-put') return false;
+    const { key, value } = operation;
+    const bound = this.boundOf(key);
+    if (bound === undefined || isPageKey(key) || (typeof value === 'string' && beginsLikeHead(value))) {
+      return false;
+    }
+    if (operation.kind === 'timed-put') {
+      return operation.expiry !== 'keep' && isEvictable(bound, key, operation.expiry.ttlMs);
+    }
+    const { expiresAtMs } = operation;
+    return isEvictable(bound, key, expiresAtMs && expiresAtMs - this.#options.table.nowMs());
+  }
+
+  /** `ackMinimum` raises the level, and so does a primary that may have been replaced. */
+  #mayAnswerAlone(): boolean {
+    const { ackPolicy, settings, isWritable } = this.#options;
+    return isWritable() && ackPolicy.levelOf('memory', settings()) === 'memory';
+  }
+
+  /** The key's last delete has to be as durable as an ordinary write, or a failover could bring the old value back. */
+  #isAbsent(key: string): boolean {
+    const { table, ackPolicy, settings } = this.#options;
+    return (
+      table.storedRow(key) === undefined &&
+      ackPolicy.hasReached(table.lastLsnOf(key), ackPolicy.levelOf(undefined, settings()))
+    );
+  }
+
+  #isRetry(request: AliasedRequest | undefined): boolean {
+    if (request === undefined) return false;
+    const ids = [request.requestId, ...(request.aliasIds ?? [])];
+    return ids.some((id) => this.#options.table.idempotencyRecordOf(id) !== undefined);
+  }
+}
