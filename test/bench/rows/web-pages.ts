@@ -26,6 +26,9 @@ const TURN_SHARE = 0.4;
 /** The servers go idle between two pages, as they do while PHP renders one. */
 const PAUSE_MS = 2;
 
+/** These bounds are too large to evict anything. They let the pages create entries as fills. */
+const BOUNDS = 'near/=2GiB,async,far/=2GiB,async';
+
 /** The lines with which the section begins. */
 const METHOD = [
   'This benchmark imitates the Redis traffic of web pages. Each page opens a new connection and sends one command after the other, as PHP does.',
@@ -33,6 +36,7 @@ const METHOD = [
   '',
   `${PEER.name} runs as most sites run it: in memory, with an asynchronous replica, and without TLS.`,
   'Shiplog runs as a primary and a replica, with TLS, access tokens, automatic failover and continuous backup. Both nodes fsync each write.',
+  'The cache has a bound with [`,async`](eviction.md#fill-a-cache-without-waiting-for-disks), so a page does not wait for the fsync of a new entry.',
   "The pages connect to Shiplog's [Redis gateway](redis-gateway.md), which runs on the application's machine.",
   'The gateway keeps recently read keys in its memory, in the *near cache*. The column `--no-near-cache` shows the times with that cache turned off.',
   '',
@@ -75,7 +79,8 @@ export async function measureAcrossNetwork(rig: Rig): Promise<readonly string[]>
 /** Starts the servers on the machine and the gateways here, and returns the table. */
 async function measureOn(rig: Rig, machine: Machine, title: string): Promise<readonly string[]> {
   const peer = await startPeerInMemory(rig, machine);
-  const pair = await startShiplogPair(rig, 'https', machine.launcher, machine.host);
+  const launcher = [...machine.launcher, 'env', `SHIPLOG_EVICT=${BOUNDS}`];
+  const pair = await startShiplogPair(rig, 'https', launcher, machine.host);
   if (machine !== THIS_MACHINE) assertSlowSyncs(pair);
   const { url, tokenFile, caFile } = pair.target;
   const access = ['--url', `${url},${pair.replicaUrl}`, '--token-file', tokenFile!, '--ca-file', caFile!];
