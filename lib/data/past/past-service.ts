@@ -16,6 +16,8 @@ import { Past } from './past.ts';
 export interface PastHost extends EngineSource {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly hasArbiter: boolean;
+  readonly isInStep: () => boolean;
   /** Undefined if the node has no archive. */
   readonly archiveStore: ObjectStore | undefined;
   readonly pastBytesMax: number | undefined;
@@ -38,6 +40,7 @@ export class PastService implements NodePast {
   async undo(request: UndoRequest, onBegun: (undo: RunningUndo) => Promise<void>): Promise<void> {
     const { clock, state } = this.#host;
     if (state() !== 'primary') throw new ShiplogError('not-primary', 'this node is not the primary');
+    this.#refuseIfReplaced(request);
     await this.#withPast('undos', request.signal, async (past, engine) => {
       const parts = { past, engine, clock, writes: this.#writes, bytesMax: this.#bytesMax };
       const undo = await UndoRun.prepare(parts, request);
@@ -50,6 +53,21 @@ export class PastService implements NodePast {
     return this.#withPast('histories', request.signal, (past, { table }) =>
       new KeyHistory({ past, table, bytesMax: this.#bytesMax }, request, listener).list(),
     );
+  }
+
+  /** A primary that wakes up may not know of its successor yet. A position of that successor is no mistake of the caller. */
+  #refuseIfReplaced({ to, until }: UndoRequest): void {
+    const { hasArbiter, isInStep, readableEngine } = this.#host;
+    if (!hasArbiter || isInStep()) return;
+    const ownNumber = readableEngine().history.current?.number ?? 0;
+    if (
+      [to, until].some((moment) => moment?.kind === 'position' && moment.position.epochNumber > ownNumber)
+    ) {
+      throw new ShiplogError(
+        'not-primary',
+        'the undo names a later epoch, so another node may be the primary by now',
+      );
+    }
   }
 
   async #withPast<Result>(
