@@ -11,6 +11,9 @@ import { Client, type ConnectOptions } from './client.ts';
 import { OutcomeUnknown } from './errors.ts';
 import { Nodes } from './nodes.ts';
 
+export { keysWrittenBy } from './calls/calls.ts';
+export { type GrantedTurn, turnIn } from './calls/turn.ts';
+
 /** The lease has ended long before this time. */
 const POLL_TIMEOUT = '1500ms';
 

@@ -1,8 +1,6 @@
 /** The gateway's only way to the nodes. It fails at once in an outage, and otherwise calls Shiplog's client. */
 import { LIMITS } from '../../base/limits.ts';
-import type { BorrowingClient } from '../../client/borrowing-client.ts';
-import { keysWrittenBy } from '../../client/calls/calls.ts';
-import type { GrantedTurn } from '../../client/calls/turn.ts';
+import { type BorrowingClient, type GrantedTurn, keysWrittenBy } from '../../client/borrowing-client.ts';
 import {
   type BatchCheck,
   type BatchOperation,

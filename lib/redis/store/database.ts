@@ -1,6 +1,6 @@
 /** Reads and writes the rows of one numbered database. */
 import { LIMITS } from '../../base/limits.ts';
-import type { GrantedTurn } from '../../client/calls/turn.ts';
+import type { GrantedTurn } from '../../client/borrowing-client.ts';
 import type { CallOptions, KeysDocument, KeysOptions, ReadValue } from '../../client/index.ts';
 import { pageIdOf } from '../collections/page-refs.ts';
 import type { BlindWrite } from '../commands/blind-writes.ts';

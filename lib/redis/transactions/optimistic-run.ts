@@ -3,7 +3,7 @@
  * that the keys are unchanged. If one has changed, it starts over in its turn. ../README.md explains the steps.
  */
 import { assert } from '../../base/errors.ts';
-import { type GrantedTurn, turnIn } from '../../client/calls/turn.ts';
+import { type GrantedTurn, turnIn } from '../../client/borrowing-client.ts';
 import { type BatchWritten, type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import type { Environment } from '../../env/environment.ts';
 import { sleep } from '../../env/time/clock.ts';

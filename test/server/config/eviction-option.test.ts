@@ -36,7 +36,7 @@ describe('the option evict', () => {
     'a/=0B': 'at least 1KiB',
     'a/=1GiB,spare=30': 'with its unit',
     'a/=1GiB,spare=1s,spare=2s': 'one spared time',
-    'a/=1GiB,any': 'PREFIX=SIZE,all',
+    'a/=1GiB,any': 'any of ,all ,async and ,spare=TIME',
   })) {
     it(`refuses ${evict}`, () => {
       expect(() => composeConfig({ environment: {}, flags: { evict } }, undefined)).to.throw(expected);

@@ -59,10 +59,11 @@ export async function runCampaign(context: RowContext): Promise<RowResult> {
     archiveUrl,
     adminTokenFile: tokenFiles.admin,
     turns: new Turns(),
+    diskTurns: new Turns(),
   };
   const borrowerFaults = [frozenGateway(gateways.current[0]!), cutOffGateway(gateways.remote, rig)];
   using site = new Site(premises, gateways, borrowerFaults, random.fork());
-  const faults = gatewayFaults(rig, site.faults);
+  const faults = gatewayFaults(rig, site.faults, premises.diskTurns);
   const writes: Write[] = [];
   const recoveries: Recovery[] = [];
   let findings: readonly Finding[] = [];

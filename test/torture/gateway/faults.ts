@@ -1,6 +1,7 @@
 import type { ArbitratedCluster } from '../rig/arbitrated-cluster.ts';
 import { cutPower } from '../faults/power.ts';
 import { type PrimaryFault, addressOf, primaryFaults } from '../faults/primary-faults.ts';
+import type { Turns } from './site/turns.ts';
 
 export const GATEWAY_TIMEOUT_MS = 4_000;
 /** A short fault is long enough for a takeover. A long one also outlasts the gateways' timeout. */
@@ -19,7 +20,11 @@ export interface TimedFault extends Fault {
 }
 
 /** Returns each fault with each duration. The first two, which CI runs, are a failover and an outage. */
-export function gatewayFaults(rig: ArbitratedCluster, moreFaults: readonly Fault[]): TimedFault[] {
+export function gatewayFaults(
+  rig: ArbitratedCluster,
+  moreFaults: readonly Fault[],
+  diskTurns: Turns,
+): TimedFault[] {
   const { cluster, network } = rig;
   const outage: PrimaryFault = {
     name: 'frozen with its replica',
@@ -41,12 +46,13 @@ export function gatewayFaults(rig: ArbitratedCluster, moreFaults: readonly Fault
   const powerCut: PrimaryFault = {
     name: 'without power',
     needsFailover: true,
-    async strike({ process, disk }) {
-      await process.freeze();
-      await cutPower([disk!]);
-      await process.kill();
-      await disk!.mountAgain();
-    },
+    strike: ({ process, disk }) =>
+      diskTurns.take(async () => {
+        await process.freeze();
+        await cutPower([disk!]);
+        await process.kill();
+        await disk!.mountAgain();
+      }),
     mend: (primary) => cluster.restart(primary),
   };
   const [killed, frozen, ...cutsFromPeers] = primaryFaults(rig);

@@ -21,6 +21,8 @@ export interface Premises {
   readonly adminTokenFile: string;
   /** A fault has the turn while it lasts, so that it strikes the node that is the primary. */
   readonly turns: Turns;
+  /** A power cut unmounts a disk for a moment, so it takes turns with the commands that read a data directory. */
+  readonly diskTurns: Turns;
 }
 
 /** Has what the operator's tasks need. */

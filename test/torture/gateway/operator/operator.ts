@@ -37,7 +37,7 @@ const TASKS: readonly Task[] = [
   readPast,
   deleteRange,
   undoToMark,
-  salvage,
+  (desk) => desk.diskTurns.take(() => salvage(desk)),
   restoreSnapshot,
   restoreArchive,
   verifyArchive,
