@@ -5,6 +5,7 @@ import { pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { decodeIndex, pageIdOf } from '../../../lib/redis/collections/page-refs.ts';
 import { KeyLayout } from '../../../lib/redis/store/key-layout.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
+import { damageRow } from '../../support/damage-row.ts';
 import { freePort } from '../../support/free-port.ts';
 import { RedisServer } from '../../support/redis-server.ts';
 import { requires } from '../../support/requires.ts';
@@ -138,12 +139,12 @@ describe('shiplog export redis://…', () => {
     await runImport();
     const head = (await node.request('GET', `/get/${PREFIX}large`)).body;
     const key = pageKeyOf(`${PREFIX}large`, decodeIndex(head).refs[0]!.id);
-    for (const [line, reason] of [
-      [{ key, value: `${headOf('set')}["a"]}` }, 'is altered'],
-      [{ del: key }, 'is missing'],
-      [{ key: `${PREFIX}large`, value: `${headOf('set')}[` }, 'no valid set'],
+    for (const [damagedKey, value, reason] of [
+      [key, `${headOf('set')}["a"]}`, 'is altered'],
+      [key, undefined, 'is missing'],
+      [`${PREFIX}large`, `${headOf('set')}[`, 'no valid set'],
     ] as const) {
-      await store(line);
+      await damageRow(node, damagedKey, value);
       const { code, stderr } = await runExport();
       expect([code, await redis.client.scard('large')], `${reason}: ${stderr}`).to.deep.equal([1, 500]);
       expect(stderr).to.include('"redis/0/large" is damaged').and.include(reason);
