@@ -62,7 +62,8 @@ describe('watchers, in the simulation', () => {
     const seen = noCounts();
     const isAllSeen = (): boolean =>
       seen.watchedBatches > 1_000 && seen.compactedWatches > 0 && seen.lostWatches > 0 && seen.promotions > 0;
-    for (let seed = 1; seed <= 20 && !isAllSeen(); seed += 1) {
+    // Only about one seed in 25 loses a watcher's position. The search begins at one that does.
+    for (let seed = 31; seed <= 90 && !isAllSeen(); seed += 1) {
       const { violations, counters } = await runSimulation({ seed, plan: WATCHED_KEYS });
       expect(
         violations.map(({ code, message }) => `${code}: ${message}`),
