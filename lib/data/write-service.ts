@@ -145,6 +145,11 @@ export class WriteService implements Writes {
     return this.#host.engine()?.wal.syncs.timesOf(lsn, sinceMs);
   }
 
+  /** True if the queue may hold writes that were answered already. A range delete or an undo has to wait for those. */
+  get hasFills(): boolean {
+    return this.#host.target()?.fillRules.hasBounds === true;
+  }
+
   get holdsWrites(): boolean {
     return this.#host.target()?.gate.holdsWrites === true;
   }
@@ -345,8 +350,7 @@ export class WriteService implements Writes {
   }
 
   async *deleteKeys(range: KeyRange, durability: WriteDurability = {}): AsyncGenerator<KeyRemoval, void> {
-    // Fills have been answered, so the deletion has to find them.
-    if (this.#host.target()?.fillRules.hasBounds === true) await this.untilFlushed();
+    if (this.hasFills) await this.untilFlushed();
     const engine = await this.#reads.appliedEngine();
     // A node that is no longer the primary may lack keys of the range, and must not report it as empty.
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
@@ -423,7 +427,7 @@ export class WriteService implements Writes {
   }
 
   #mayFill({ mayFill }: WriteDurability): boolean {
-    return mayFill === true && this.#host.target()?.fillRules.hasBounds === true;
+    return mayFill === true && this.hasFills;
   }
 
   /**

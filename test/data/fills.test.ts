@@ -9,7 +9,7 @@ import { ArbitratedCluster } from '../cluster/arbitration/arbitrated-cluster.ts'
 import { promote } from '../cluster/failover/three-nodes.ts';
 import { executeSingle } from '../support/execute.ts';
 import type { Machine } from '../support/memory-cluster.ts';
-import { del, put } from './past/undo-pair.ts';
+import { at, del, put } from './past/undo-pair.ts';
 
 const LIVE = {
   readyLagMs: 5_000,
@@ -140,6 +140,16 @@ describe('fills', () => {
       for await (const _ of primary.node.writes.deleteKeys({ prefix: 'cache/' }));
     };
     await cluster.clock.until(deleting());
+    await cluster.clock.advance(100);
+    expect(valueAt(primary, 'cache/a')).to.equal(undefined);
+  });
+
+  it('are taken back by an undo', async () => {
+    const to = at(primary.node.reads.visiblePosition());
+    await send(entry('cache/a'));
+    const { signal } = new AbortController();
+    const request = { range: {}, to, until: undefined, isDryRun: false, durability: {}, signal };
+    await cluster.clock.until(primary.node.past.undo(request, async () => {}));
     await cluster.clock.advance(100);
     expect(valueAt(primary, 'cache/a')).to.equal(undefined);
   });

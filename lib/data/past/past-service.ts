@@ -41,6 +41,7 @@ export class PastService implements NodePast {
     const { clock, state } = this.#host;
     if (state() !== 'primary') throw new ShiplogError('not-primary', 'this node is not the primary');
     this.#refuseIfReplaced(request);
+    if (this.#writes.hasFills) await this.#writes.untilFlushed();
     await this.#withPast('undos', request.signal, async (past, engine) => {
       const parts = { past, engine, clock, writes: this.#writes, bytesMax: this.#bytesMax };
       const undo = await UndoRun.prepare(parts, request);

@@ -24,7 +24,7 @@ export interface UndoWriterParts extends Omit<PageRestorerParts, 'commit'> {
   readonly bytesMax: number;
   readonly writes: Pick<
     WriteService,
-    'executeGuarded' | 'acknowledgeUnchanged' | 'holdPages' | 'untilFlushed'
+    'executeGuarded' | 'acknowledgeUnchanged' | 'holdPages' | 'hasFills' | 'untilFlushed'
   >;
 }
 
