@@ -33,7 +33,7 @@ jobs:
       # new loop devices, and an init process reaps orphaned nodes.
       options: --privileged --init --volume /dev:/dev
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           # The campaign `gateway` takes the last two releases from the history.
@@ -48,7 +48,7 @@ jobs:
       - run: npm run torture -- --only ${{ matrix.only }}
       - name: Keep the logs of the clusters that failed
         if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs-${{ strategy.job-index }}
           path: /tmp/shiplog-torture-failed-*/*.log

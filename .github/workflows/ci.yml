@@ -25,7 +25,7 @@ jobs:
       # loop devices, and an init process reaps the nodes that tests orphan.
       options: --privileged --init --volume /dev:/dev
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # Upgrade tests run earlier releases from the history.
           fetch-depth: 0
@@ -41,11 +41,11 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
           node-version: 24
       # Tests that need Linux or a missing program are skipped here, and listed at the end.

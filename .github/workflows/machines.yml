@@ -18,7 +18,7 @@ jobs:
       # The tests create namespaces and tap devices.
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The upgrade begins with the previous release.
           fetch-depth: 0

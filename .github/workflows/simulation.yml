@@ -18,10 +18,10 @@ jobs:
       matrix:
         flags: ['--failover', '--failover --archive', '--swarm']
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
           node-version: 24
       - run: sh bin/setup
