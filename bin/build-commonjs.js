@@ -12,7 +12,7 @@ import { transform } from 'esbuild';
 const SOURCE = process.argv[2] ?? 'dist';
 const TARGET = join(SOURCE, 'commonjs');
 /** Matches the folders that no program imports: the command line and the browser's console. */
-const UNEXPORTED = /^(cli|client\/console)\//;
+const UNEXPORTED = /^(cli|console)\//;
 /** Matches the modules that run as programs of their own, in a thread or a child process. */
 const PROGRAMS = /\/(sqlite-worker|node-main)\./;
 

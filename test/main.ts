@@ -29,7 +29,7 @@ const OWN_OPTIONS = new Set([...PARTS, 'titles', 'times'].map((name) => `--${nam
 const STATIC_CHECKS: readonly Check[] = [
   // The compiler's threads would repeat much of each other's work, and the other cores are busy anyway.
   { name: 'types', command: ['tsc', '--singleThreaded'] },
-  { name: 'types of the console', command: ['tsc', '--singleThreaded', '-p', 'lib/client/console'] },
+  { name: 'types of the console', command: ['tsc', '--singleThreaded', '-p', 'lib/console'] },
   { name: 'lint', command: ['oxlint'] },
   { name: 'format', command: ['oxfmt', '--check', '{lib,test,examples}/**/*.{ts,js}'] },
 ];

@@ -19,14 +19,14 @@ const DIFF_MODULES = 'diff/lib/';
 
 export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
   const files = new Map([
-    ['index.html', await own('client/console/index.html')],
-    ['client/console/style.css', await own('client/console/style.css')],
+    ['index.html', await own('console/index.html')],
+    ['console/style.css', await own('console/style.css')],
     ['uplot.css', await ofPackage('uplot', 'dist/uPlot.min.css')],
     ['uplot.js', await ofPackage('uplot', 'dist/uPlot.esm.js')],
   ]);
   // The loop below adds each imported module to this set while iterating, so it visits all transitive
   // imports.
-  const modules = new Set(['client/console/main']);
+  const modules = new Set(['console/main']);
   for (const name of modules) {
     const source = await sourceOf(name);
     const linked = source.replaceAll(IMPORT, (_all, start: string, specifier: string) => {

@@ -70,7 +70,7 @@ describe('the bundle', function () {
   it('runs a pair, the console and the gateway with Lua, without Node.js on the PATH', async () => {
     const environment = { PATH: programs, HOME: directory };
     await withCluster({ launcher, cwd: directory, environment }, async (primary, replica) => {
-      for (const path of ['console/client/console/main.js', 'console/uplot.js', 'openapi.json']) {
+      for (const path of ['console/console/main.js', 'console/uplot.js', 'openapi.json']) {
         expect((await fetch(`${replica}/${path}`)).status, path).to.equal(200);
       }
       const port = await freePort();

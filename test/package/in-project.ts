@@ -56,7 +56,7 @@ export function testInProject(machine: UserMachine): void {
       expect(said).to.contain(join(directory, 'share/shiplog/primary'));
       await run('curl', ['-sf', `${primary}/set/key?ack=1`, '-d', 'value=kept']);
       expect((await run('curl', ['-sf', `${replica}/get/key`])).stdout).to.equal('kept');
-      expect((await run('curl', ['-sf', `${replica}/console/client/console/chart.js`])).stdout).to.contain(
+      expect((await run('curl', ['-sf', `${replica}/console/console/chart.js`])).stdout).to.contain(
         "from '/console/uplot.js'",
       );
       expect((await run('curl', ['-sf', `${replica}/openapi.json`])).stdout).to.contain('"openapi":"3.1.0"');

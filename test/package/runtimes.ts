@@ -177,7 +177,7 @@ export function testRuntimes(machine: UserMachine): void {
           await local.set('other', 'ö');
           expect(await local.get('other')).toBe('ö');
           await expect(local.set('key', '', { ifPosition: null })).rejects.toThrow(PreconditionFailed);
-          expect((await fetch(local.url + '/console/client/console/main.js')).status).toBe(200);
+          expect((await fetch(local.url + '/console/console/main.js')).status).toBe(200);
           expect((await new ShiplogClient({ ...openAccess(), url: local.url }).status()).role).toBe('replica');
           await local.close();
           await db.close();

@@ -73,7 +73,15 @@ export async function bundleProgram({
   writeFileSync(join(outdir, 'script-worker.ts'), `import ${JSON.stringify(SCRIPT_WORKER)};\n`);
   // Nodes serve the console from its sources, and the OpenAPI description from the docs. `shiplog init`
   // copies files from config.
-  for (const folder of ['lib/client', 'lib/protocol', 'lib/base', 'lib/env', 'docs', 'config']) {
+  for (const folder of [
+    'lib/console',
+    'lib/client',
+    'lib/protocol',
+    'lib/base',
+    'lib/env',
+    'docs',
+    'config',
+  ]) {
     symlinkSync(join(ROOT, folder), join(directory, folder));
   }
 

@@ -9,7 +9,7 @@ const LONGEST = [
   'test/package/installed-package.long.test.ts',
   'test/torture/rows.long.test.ts',
   'test/simulation/mutants/mutants.long.test.ts',
-  'test/client/console/console.long.test.ts',
+  'test/console/console.long.test.ts',
   'test/cluster/failover/any-step.long.test.ts',
   'test/bench/rows/rows.long.test.ts',
   'test/simulation/campaign.long.test.ts',

@@ -1,0 +1,127 @@
+/**
+ * Finds and creates the page's elements, and waits for the user. Keys and values only ever become text nodes.
+ * The page's content security policy forbids turning a string into HTML.
+ */
+import { readableDuration } from '../base/readable-units.ts';
+import { type Address, formatAddress } from './address.ts';
+import type { StoredValue } from './stored-value.ts';
+
+export function byId<Tag extends keyof HTMLElementTagNameMap>(
+  tag: Tag,
+  id: string,
+): HTMLElementTagNameMap[Tag] {
+  return document.querySelector(`${tag}#${id}`)!;
+}
+
+export function element<Tag extends keyof HTMLElementTagNameMap>(
+  tag: Tag,
+  properties: Partial<HTMLElementTagNameMap[Tag]>,
+  ...children: readonly (Node | string)[]
+): HTMLElementTagNameMap[Tag] {
+  const made = Object.assign(document.createElement(tag), properties);
+  made.append(...children);
+  return made;
+}
+
+/** Shows a message. Unchanged text is not rewritten, so that a screen reader does not announce it again. */
+export function say(note: HTMLElement, text: string, tone: 'good' | 'bad' | '' = ''): void {
+  if (note.textContent !== text) note.textContent = text;
+  note.className = tone;
+}
+
+/** Escapes control characters, and the bidirectional marks that would reorder the surrounding text. */
+export function visible(key: string): string {
+  return key.replaceAll(
+    /[\p{Cc}\p{Bidi_Control}]/gu,
+    (mark) => `\\u${mark.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
+export function code(text: string): HTMLElement {
+  return element('code', {}, visible(text));
+}
+
+export function keysUnder(prefix: string): string {
+  return prefix === '' ? 'all keys' : `the keys under ${visible(prefix)}`;
+}
+
+/** Replaces the rows of a table. A table without rows is hidden. */
+export function fillTable(id: string, rows: readonly (readonly (Node | string)[])[]): void {
+  const table = byId('table', id);
+  table.hidden = rows.length === 0;
+  const shown = table.tBodies[0] ?? table.createTBody();
+  const body = element(
+    'tbody',
+    {},
+    ...rows.map((cells) => element('tr', {}, ...cells.map((cell) => element('td', {}, cell)))),
+  );
+  // Unchanged rows stay, so that a screen reader keeps its place.
+  if (!body.isEqualNode(shown)) shown.replaceWith(body);
+}
+
+/** Underlines a name with a bar, whose length shows a share. */
+export function withBar(name: Node | string, part: number, whole: number): HTMLElement {
+  const bar = element('div', { className: 'bar' }, name);
+  bar.style.setProperty('--share', `${(100 * part) / Math.max(1, whole)}%`);
+  return bar;
+}
+
+/**
+ * Returns a link to a key or a folder. A plain click calls `follow`, so that the rest of the page stays as it
+ * is. The browser handles other clicks, which open a new tab or window.
+ */
+export function link(name: string, address: Address, follow: () => void): HTMLAnchorElement {
+  const onclick = (event: MouseEvent): void => {
+    if (event.ctrlKey || event.metaKey || event.shiftKey) return;
+    event.preventDefault();
+    follow();
+  };
+  return element('a', { href: formatAddress(address), onclick }, visible(name));
+}
+
+/** Returns the time until a deadline by the browser's clock, such as `6d 23h`. */
+export function timeLeft(expires: string): string {
+  const ms = Date.parse(expires) - Date.now();
+  return ms < 1_000 ? '0s' : readableDuration(ms);
+}
+
+/** Returns whether a deadline is over by the browser's clock. */
+export function hasPassed(expires: string): boolean {
+  return Date.parse(expires) <= Date.now();
+}
+
+export function download(key: string, value: StoredValue): void {
+  const isText = typeof value === 'string';
+  const blob = isText
+    ? new Blob([value], { type: 'text/plain' })
+    : new Blob([value.slice()], { type: 'application/octet-stream' });
+  const href = URL.createObjectURL(blob);
+  element('a', { href, download: isText ? `${key}.txt` : key }).click();
+  URL.revokeObjectURL(href);
+}
+
+/** Asks the user to confirm an action. `verb` is the label of the confirming button. */
+export function ask(question: string, verb: string): Promise<boolean> {
+  const dialog = byId('dialog', 'question');
+  byId('h2', 'question-text').textContent = question;
+  byId('button', 'agree').textContent = verb;
+  dialog.returnValue = '';
+  dialog.showModal();
+  return new Promise((resolve) =>
+    dialog.addEventListener('close', () => resolve(dialog.returnValue === 'yes'), { once: true }),
+  );
+}
+
+/**
+ * Resolves when the user next shows, focuses or clicks this page.
+ * @throws the reason of `stop`, if `stop` aborts first.
+ */
+export async function untilUserReturns(stop: AbortSignal): Promise<void> {
+  const waiting = new AbortController();
+  const signal = AbortSignal.any([stop, waiting.signal]);
+  for (const type of ['visibilitychange', 'focus', 'click']) {
+    addEventListener(type, () => document.hidden || waiting.abort(), { signal, capture: true });
+  }
+  if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve));
+  stop.throwIfAborted();
+}

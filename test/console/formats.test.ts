@@ -1,0 +1,16 @@
+import { expect } from 'chai';
+import { momentOf } from '../../lib/console/formats.ts';
+
+describe('a moment that is typed into the console', () => {
+  const now = new Date(2027, 0, 5, 12);
+
+  it('is a time in the local zone', () => {
+    expect(momentOf('09:30', now)).to.equal(new Date(2027, 0, 5, 9, 30).toISOString());
+    expect(momentOf('2026-07-01 23:59:15', now)).to.equal(new Date(2026, 6, 1, 23, 59, 15).toISOString());
+  });
+
+  it('stays as it is if it has another form, or does not exist', () => {
+    const texts = ['5min ago', '1.c04d-42', '2027-02-30 09:30', '25:00'];
+    expect(texts.map((text) => momentOf(text, now))).to.deep.equal(texts);
+  });
+});
