@@ -1,6 +1,6 @@
 import { KIB, MIB } from '../base/limits.ts';
 
-/** The limits of the gateway. docs/redis-gateway.md states them. */
+/** The limits of the gateway. docs/redis-commands.md states them. */
 export const GATEWAY_LIMITS = {
   databaseCount: 1_024,
   connectionsMax: 10_000,
