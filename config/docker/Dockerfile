@@ -46,7 +46,7 @@ VOLUME /var/lib/shiplog
 EXPOSE 4455
 
 # Failures in the start period don't count. It leaves time to recover the log on a slow disk.
-# The timeout includes the start of Node.js, which takes seconds in a throttled container. The node itself gets less.
+# The timeout includes the start of Node.js, which takes seconds in a throttled container. The request itself may take 5 s.
 HEALTHCHECK --interval=10s --timeout=30s --start-period=10m \
     CMD ["node", "/opt/shiplog/config/docker/healthcheck.js"]
 

@@ -197,7 +197,7 @@ tests:
       - { alertname: ShiplogArchiveGap, eval_time: 90m }
       - { alertname: ShiplogArchiveGap, eval_time: 105m, exp_alerts: *gap }
 
-  # The node b takes over without an archive. The cluster of c never had one.
+  # Node b takes over without an archive. The cluster of node c never had an archive.
   - interval: 1m
     input_series:
       - { series: 'shiplog_primary{job="shiplog", instance="a"}', values: 1x9 0x10 }

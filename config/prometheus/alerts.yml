@@ -58,8 +58,8 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is out of step, so its reads may be old.'
 
-      # One import tilts the trend for an hour. So the disk must still be filling: either right now, or in bursts,
-      # which show both in the last half hour and before it.
+      # A single import skews the trend for an hour. So the alert also requires that the disk is still filling: either right
+      # now, or in bursts both during the last half hour and before it.
       - alert: ShiplogDiskFillingUp
         expr: >
           predict_linear(shiplog_disk_free_bytes[1h], 6 * 3600) < 64 * 2^20
@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: 'The archive of {{ $labels.job }} is more than 5 minutes behind. Run shiplog status.'
 
-      # A failing clean-up does not raise the age, and neither does a store that is down while nothing is written.
+      # The archive's age misses two faults: a failing clean-up, and a store that is down while clients write nothing.
       - alert: ShiplogArchiveFailing
         expr: shiplog_archive_failing == 1
         for: 15m
@@ -137,7 +137,7 @@ groups:
         annotations:
           summary: 'A failover left writes behind on {{ $labels.instance }}. Run shiplog salvage show there.'
 
-      # The checks that are left out have alerts of their own.
+      # This alert leaves out the checks that have alerts of their own.
       - alert: ShiplogCheckFailed
         expr: shiplog_check{verdict="failed", check!~"failover|arbiter|table|salvage|versions|certificates"} == 1
         for: 5m
@@ -159,7 +159,7 @@ groups:
         annotations:
           summary: 'The token {{ $labels.token }} uses {{ $value | humanizePercentage }} of its quota. Run shiplog du.'
 
-      # A full cache is normal. One that stays far above its bound is not.
+      # A full cache is normal, so this alert fires only if a cache stays far above its bound.
       - alert: ShiplogBoundExceeded
         expr: max by (job, prefix) (shiplog_eviction_used_bytes / shiplog_eviction_bound_bytes) >= 1.5
         for: 10m

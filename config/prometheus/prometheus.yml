@@ -1,5 +1,5 @@
-# One job for each cluster, with a name that begins with "shiplog": the alerts count primaries by job.
-# Files are relative to this one.
+# Give each cluster one job, with a name that begins with "shiplog", because the alerts count primaries by job.
+# Paths are relative to this file.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -10,7 +10,7 @@ rule_files:
 scrape_configs:
   - job_name: shiplog
     authorization:
-      # A token of the scope "monitor", without that word.
+      # This file holds a token of the scope "monitor", without the name of the scope before it.
       credentials_file: shiplog.token
     # For nodes with certificates:
     # scheme: https

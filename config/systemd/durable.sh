@@ -1,5 +1,5 @@
-# Changes files for the install scripts in such a way that a power cut leaves the old content or the new one. A running
-# node, which may read a file at any time, needs the same. Nothing here syncs all disks, because another one may hang.
+# The install scripts change files with these functions, so that a power cut leaves either the old content or the new. A running
+# node, which may read a file at any time, never sees a partial one either. No function syncs all disks, because an unrelated disk may hang.
 
 # Gives the finished file $1.new the name $1.
 commit_file() {

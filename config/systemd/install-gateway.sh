@@ -35,12 +35,12 @@ has_stray_socket() {
   has_own_address && [ $had_socket = no ] && [ -L $socket_link ]
 }
 
-# A drop-in can also name other files than the copies that a reload renews.
+# A reload renews only the copies in /run/shiplog-gateway. A drop-in may make the gateway read other files.
 can_reload() {
   grep -qsF /run/shiplog-gateway/urls "/proc/$(main_pid)/cmdline"
 }
 
-# A reload does not try the token, so the nodes are asked first. A cluster that is away is no obstacle.
+# A reload does not test the token, so this function asks the nodes first. An unreachable cluster passes the check.
 check_token() {
   if as_unit "$program" get redis/0/ --url "$(cat urls)" --token-file write.token --ca-file ca.pem 2>&1 |
     grep -q 'does not know the access token'; then
@@ -51,12 +51,12 @@ check_token() {
 copy_files() {
   for file in $changed; do back_up "$(readlink -m "$target/$file")"; done
   [ -e $target ] || mkdir -m 700 $target
-  # A file keeps its owner and mode, by which the application may read it, too.
+  # Each file keeps its owner and mode, because the application may rely on them to read it.
   for file in $changed; do overwrite_file "$file" "$target/$file"; done
   sync $target
 }
 
-# With credentials, an old systemd can't run the unit's ExecStartPre=. Only a drop-in of the operator may need them.
+# An old systemd can't run ExecStartPre= in a unit with credentials. The unit has them only for an operator's drop-in.
 omit_unused_credentials() {
   drop_in=$units/$unit.service.d/00-old-systemd.conf
   back_up "$drop_in"

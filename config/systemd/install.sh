@@ -16,7 +16,7 @@ CDPATH='' cd -- "$(dirname -- "$0")"
 . ./program.sh
 . ./removal.sh
 
-# All nodes of a machine use the same copy of these.
+# All nodes on a machine share one copy of these files.
 shared_files='ca.pem tokens aws-credentials bucket-ca.pem
   arbiter-credentials arbiter-ca.pem arbiter.client.pem arbiter.client.key'
 
@@ -36,7 +36,7 @@ install_node() {
   check_configuration
   if has_account && [ -e "$archive" ]; then check_archive; fi
 
-  # Up to here, the machine is as it was.
+  # The steps above have changed nothing on the machine.
   if [ -z "$outdated" ] && runs_other_program; then upgrade; else install_and_start; fi
   record_changes
   echo "$PWD holds secrets, and this machine no longer needs it."
@@ -59,7 +59,7 @@ read_arguments() {
     shift
   done
   [ $uninstall = no ] || [ $use_package = no ] || fail "--uninstall does not go with --use-package"
-  # The last node of a cluster waits in vain for a successor.
+  # An uninstall waits only briefly, because the last node of a cluster has no successor to wait for.
   if [ $uninstall = yes ]; then wait_s=${wait_s:-10}; else wait_s=${wait_s:-120}; fi
 }
 
@@ -82,7 +82,7 @@ option_in() {
   sed -n "s/^ *\"$2\": *\"\([^\"]*\)\".*/\1/p" "$1"
 }
 
-# Returns true if the machine has the file with another content, and may not lose it. An empty file is no loss.
+# Returns true if the installed file $1 differs from the one in this folder, unless it is empty or --replace was given.
 differs() {
   [ "$replace" = no ] && [ -s "/etc/shiplog/$1" ] && ! cmp -s "$1" "/etc/shiplog/$1"
 }
@@ -127,8 +127,8 @@ prepare_restore() {
   echo "The first node restores the data once all nodes run. 'journalctl -u $unit' says what this one does."
 }
 
-# Sets $files to those that the machine takes from this folder. The file `changes` has a line for each change by
-# `shiplog init`, with the checksum of the content before. So a file with such a checksum holds no edit of the operator.
+# Sets $files to the files that the machine takes from this folder. The file `changes` has a line for each change by `shiplog init`,
+# with the checksum of the earlier content. If an installed file has such a checksum, the operator has not edited it.
 choose_files() {
   files=
   for file in $shared_files "$name.key" "$name.pem" "$name.json"; do
@@ -190,7 +190,7 @@ upgrade() {
     fail "nothing was installed. To upgrade although writes may fail, run 'systemctl stop $unit' first"
 
   after_old_start() {
-    # The link is back, and the staged program may have moved to its release.
+    # The link points to the old release again, and the staged program may have moved to $release.
     if is_older "$version" "$installed" || [ ! -e "$release" ]; then guide=$home/bin/shiplog; else guide=$release/bin/shiplog; fi
     end_turn "$guide"
   }
@@ -271,7 +271,7 @@ install_all() {
   install_program
   install_file shiplog.sysusers.conf /usr/lib/sysusers.d/shiplog.conf -m 644
   systemd-sysusers shiplog.conf
-  # The account is on the disk before any file that belongs to it.
+  # The account has to reach the disk before any file that it owns.
   sync -f /etc
   if [ $account = root ]; then
     (cd / && as_unit runuser -u shiplog -- "$program" --version >/dev/null) || fail "the account shiplog can't run $program"

@@ -1,7 +1,7 @@
-# The part that the install scripts of nodes and of the Redis gateway share: it checks and installs shiplog.tgz.
+# The install scripts of nodes and of the Redis gateway share these functions, which check and install shiplog.tgz.
 #
 # Each package gets a directory in /opt/shiplog-releases, and /opt/shiplog is a link to one of them. A process keeps
-# to the directory that it was started from, so nothing changes under it.
+# using the directory that it was started from, so an upgrade does not change the files of a running program.
 . ./durable.sh
 . ./trial.sh
 
@@ -126,7 +126,7 @@ runs_other_program() {
 
 # Returns true if a process runs the program in the directory $1. $2 is its id, or a pattern of ids.
 runs_from() {
-  # As an argument, the text would be found in grep's own command line. Only `maps` follows a directory that has moved.
+  # grep reads the path from a pipe, or it would match its own command line. Only `maps` shows the new name of a moved directory.
   echo "$1/" | grep -qsFf - /proc/$2/cmdline /proc/$2/maps
 }
 

@@ -1,5 +1,5 @@
-# What the install scripts do for --uninstall. Each step may be repeated. The data stays, and so do the accounts,
-# because a new account might get another user id.
+# The install scripts use these functions for --uninstall. Each step is safe to repeat. The data stays, and so do the
+# accounts, because a new account might get another user id.
 
 uninstall_node() {
   if [ -e "$configuration" ]; then data=$(option_in "$configuration" dataDir); else data=$(option_in "$name.json" dataDir); fi
@@ -35,7 +35,7 @@ uninstall_gateway() {
   echo "Its keys stay in the cluster, and its token stays valid."
 }
 
-# With an arbiter, a primary hands over as it stops. Without one, it takes the steps of an upgrade.
+# With an arbiter, a primary hands over as it stops. Without an arbiter, this function hands over as an upgrade does.
 hand_over() {
   systemctl is-active --quiet "$unit" && grep -qs '"peers"' "$configuration" || return 0
   [ -z "$(option_in "$configuration" arbiter)" ] || return 0

@@ -1,5 +1,5 @@
-# The install scripts make their changes during a trial. If a script ends before end_trial, the machine gets back its
-# files and its program, and $unit its state. Data and accounts stay, as they do for --uninstall.
+# The install scripts make their changes between begin_trial and end_trial. If a script ends in between, it restores the
+# machine's files, its program and the state of $unit. Data and accounts stay, as they do for --uninstall.
 
 # $1 says what $unit needs once its old files are back: `start`, `reload` or `nothing`. $2 is the unit's file, and
 # further arguments are other files that the script may change.
@@ -80,7 +80,7 @@ roll_back() {
       ;;
     nothing) echo "install.sh: the changes of this run are undone, and $unit is stopped." >&2 ;;
   esac
-  # The new release goes last, because after_old_start may run it.
+  # The new release is removed last, because after_old_start may run it.
   [ -z "$new_release" ] || remove_unused_release "$new_release"
   LC_ALL=C sort -ru "$stage/missing" | xargs -r -d '\n' rmdir 2>/dev/null
 }
@@ -111,7 +111,8 @@ restore_files() {
   done
 }
 
-# Another unit's script has moved the link on, and that unit's data may need the new release. So only $unit goes back.
+# Pins $unit to its old release. The link stays, because another unit's script has changed it, and that unit's data may need
+# the new release.
 pin_release() {
   {
     echo '# An upgrade of this unit has failed. The next one removes this file.'

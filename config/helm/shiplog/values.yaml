@@ -1,6 +1,6 @@
 # docs/kubernetes.md explains how to install and operate this chart.
 
-# The number of nodes, with the primary. With three, writes have two copies also while one pod restarts.
+# The number of nodes, including the primary. With three, writes still get two copies while one pod restarts.
 replicas: 3
 
 # No image is published: build one with config/docker/Dockerfile, and push it to your registry.
@@ -24,7 +24,7 @@ resources:
 
 # More options of the nodes, as in docs/reference.md. A change restarts the pods one at a time.
 config:
-  # A failover keeps only writes at this level or more.
+  # Only writes at this level or a higher one are sure to survive a failover.
   ackDefault: step
 
 # More host names under which clients write, such as that of an Ingress. The chart adds those of its Services.
@@ -58,10 +58,10 @@ redis:
   tls:
     # A Secret with tls.crt and tls.key for the name of that Service. Clients then connect with rediss://.
     existingSecret: ''
-  # The budget for commands and replies. They can reach 1.5 times as much, and a memory limit also has to leave room
-  # for Node.js and its garbage.
+  # The memory budget for commands and replies. They can take 1.5 times this amount. A container's memory limit also has
+  # to leave room for Node.js and its garbage.
   memory: 256MiB
-  # Answers reads of frequently used keys from the gateway's memory. They are never stale.
+  # The gateway answers reads of frequently used keys from its own memory. These answers are never stale.
   nearCache: true
   resources:
     requests:
@@ -105,7 +105,7 @@ priorityClassName: ''
 podLabels: {}
 podAnnotations: {}
 
-# These two meet the Pod Security level "restricted". On OpenShift, set the three ids to null.
+# These two contexts meet the Pod Security level "restricted". On OpenShift, set the three ids to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001

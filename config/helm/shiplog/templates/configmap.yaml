@@ -9,7 +9,7 @@ data:
   config.json: |
     {{- $options := include "shiplog.options" . | fromJson }}
     {{- $addresses := include "shiplog.addresses" . | fromJson }}
-    {{- /* A running node takes new bounds over, so they are not among the options that restart the pods. */}}
+    {{- /* A running node reloads the bounds, so they are not among the options that restart the pods. */}}
     {{- with .Values.evict }}
     {{- $_ := set $options "evict" . }}
     {{- end }}

@@ -3,7 +3,7 @@
 {{- $selector := dict "app.kubernetes.io/name" "shiplog-redis" "app.kubernetes.io/instance" .Release.Name }}
 {{- $passwordSecret := (.Values.redis.password).existingSecret }}
 {{- $tlsSecret := (.Values.redis.tls).existingSecret }}
-{{- /* A pinned image of these releases has a gateway without metrics. */}}
+{{- /* The gateway of releases 0.23 to 0.25 has no metrics, and image.tag may pin one of them. */}}
 {{- $hasMetrics := not (regexMatch "^v?0[.]2[345][.]" (toString .Values.image.tag)) }}
 {{- $urls := list }}
 {{- range until (int .Values.replicas) }}
@@ -128,7 +128,7 @@ metadata:
     {{- include "shiplog.labels" . | nindent 4 }}
     app.kubernetes.io/component: redis
 spec:
-  # A gateway keeps a write that its client gave up from overtaking the next one, if it sees both.
+  # A client stays with one gateway. A gateway can keep an abandoned write from overtaking the next one only if it sees both writes.
   sessionAffinity: ClientIP
   selector:
     {{- toYaml $selector | nindent 4 }}

@@ -61,7 +61,7 @@ spec:
             periodSeconds: 1
             timeoutSeconds: 5
             failureThreshold: 600
-          # /healthz would not do: it fails while a node fetches a snapshot, and a restart would not help.
+          # The probe avoids /healthz, which fails while a node fetches a snapshot. A restart would not help that node.
           livenessProbe:
             httpGet: { path: /livez, port: http, scheme: {{ $probeScheme }} }
             periodSeconds: 10
