@@ -9,11 +9,14 @@ import { skipNaming } from '../support/requires.ts';
 
 const SMALL = { 'segment-bytes': '64KiB', 'checkpoint-operations': 100 } as const;
 
-/**
- * docs/production.md, "Upgrade", says the same in words. The last two: of a version that is just being
- * released, the last one is itself.
- */
-for (const release of releases().slice(0, 2)) {
+/** The manual promises that every release from this one on runs beside this version during an upgrade. */
+const OLDEST_VERSION = '0.18.0';
+const OLDEST_INDEX = releases().findIndex(({ version }) => version === OLDEST_VERSION);
+const PROMISED = releases().slice(0, OLDEST_INDEX + 1);
+/** Restarts and failovers take long, so only the previous release and the oldest go through them. */
+const FULLY_TESTED = new Set([PROMISED[0], PROMISED.at(-1)]);
+
+for (const release of PROMISED) {
   describe(`a cluster of ${release.version} and this version`, function () {
     let cluster: TestCluster;
     let previous: string;
@@ -25,6 +28,7 @@ for (const release of releases().slice(0, 2)) {
       cluster = await TestCluster.create();
       previous = checkOut(release, join(cluster.directory, 'previous'));
     });
+    afterEach(() => Promise.all(cluster.nodes.map((node) => node.kill())));
     after(() => cluster?.dispose());
 
     async function promote(node: NodeProcess): Promise<void> {
@@ -34,7 +38,7 @@ for (const release of releases().slice(0, 2)) {
       await eventually(async () => (await node.status()).role === 'primary');
     }
 
-    /** What both versions say of it. */
+    /** Returns those fields of the table's digest that every release has. */
     async function tableOf(node: NodeProcess, lsn: number): Promise<unknown> {
       const { position, rowCount, sha256 } = JSON.parse(await node.digest(lsn)) as Record<string, unknown>;
       return { position, rowCount, sha256 };
@@ -62,12 +66,28 @@ for (const release of releases().slice(0, 2)) {
       }
     }
 
-    it('is equal with the old one as primary and with the new one, through switchovers in both directions', async () => {
+    it('replicates and forwards writes in both directions, and hands over through an arbiter', async () => {
+      const flags = { arbiter: `file://${cluster.directory}/handovers`, 'ack-default': 'step' };
+      const old = await cluster.start('first', flags, previous);
+      const fresh = await cluster.start('second', { ...flags, follow: old.url });
+      expect((await old.status()).version).to.equal(release.version);
+      await cluster.inStep();
+      await expectTogether(old, [fresh], 'old-primary');
+      expect(await fresh.promote()).to.equal(true);
+      await cluster.inStep();
+      await expectTogether(fresh, [old], 'new-primary');
+      expect(await old.promote()).to.equal(true);
+      await cluster.inStep();
+      await expectTogether(old, [fresh], 'old-again');
+    });
+
+    if (!FULLY_TESTED.has(release)) return;
+
+    it('joins from a snapshot of the other version, switches over without an arbiter, and opens its data', async () => {
       const old = await cluster.start('old', SMALL, previous);
       await old.fill(300, { prefix: 'before' });
       // Each begins with a snapshot of the other version.
       const fresh = await cluster.start('new', { follow: old.url, ...SMALL });
-      expect((await old.status()).version).to.equal(release.version);
       await expectTogether(old, [fresh], 'old-primary');
       await promote(fresh);
       const late = await cluster.start('late', { follow: fresh.url, ...SMALL }, previous);
