@@ -85,7 +85,7 @@ describe('every command', () => {
     );
   }
 
-  it('runs without a word if its line is valid', () => {
+  it('runs without a warning if its command line is valid', () => {
     const lines = forEachOption((option) => [[option.long!, samplesFor(option)[0]!]]);
     const troubled = [...commands.map(validLine), ...lines].filter((words) => {
       const outcome = run(words);

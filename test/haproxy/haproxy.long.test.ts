@@ -190,7 +190,7 @@ describe('HAProxy with config/haproxy.cfg', function () {
     expect(await two.get('key')).to.equal(undefined);
   });
 
-  it('lets nobody promote, forget, fetch logs or ask peers through it', async () => {
+  it('refuses the calls that promote, forget, fetch logs or ask peers', async () => {
     for (const [method, path] of [
       ['POST', '/promote'],
       ['POST', '/forget?node=two'],

@@ -81,7 +81,7 @@ describe('a cluster with access tokens', () => {
     expect(await c.get('key299')).to.equal('299');
   });
 
-  it('lets nobody in who has no token, or another one', async () => {
+  it('refuses a request with no token or an unknown one', async () => {
     const a = await start('a');
     await a.set('k', 'v');
     for (const authorization of ['', 'Bearer nobody']) {

@@ -234,7 +234,7 @@ describe('a write', () => {
 });
 
 describe('a replica', () => {
-  it('counts only when every other replica has stored that it is there', async () => {
+  it('counts only once every other replica has stored its membership', async () => {
     const {
       cluster,
       machines: [a, b],

@@ -3,7 +3,7 @@ import { sleep } from '../../lib/env/time/clock.ts';
 import { promote, stateOf, threeNodes, untilEqual } from '../cluster/failover/three-nodes.ts';
 
 describe('a former primary whose start is slow', () => {
-  it('follows the new primary, although it hears of it before it has a role', async () => {
+  it('follows the new primary, even if it learns of that primary before it has a role', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(3);
     await untilEqual(cluster, a, b, c);

@@ -96,7 +96,7 @@ export function testInProject(machine: UserMachine): void {
     });
   });
 
-  it('names commands in its messages that are there', async () => {
+  it('names only existing commands in its messages', async () => {
     const port = await freePort(CLUSTER_PORTS);
     const failure = await run(
       installed('.bin/shiplog'),

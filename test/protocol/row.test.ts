@@ -23,7 +23,7 @@ describe('a row', () => {
     expect(new Set(rows.map((row) => digestOf(...row))).size).to.equal(rows.length);
   });
 
-  it('has the same digest as in releases without deadlines where it has none', () => {
+  it('has the same digest as in releases without deadlines, if it has no deadline', () => {
     expect([digestOf('a', '1', 2), digestOf('key', 'x'.repeat(100), 2 ** 33)]).to.deep.equal([
       4_173_745_876, 975_221_446,
     ]);

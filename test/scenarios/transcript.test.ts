@@ -81,7 +81,7 @@ describe('a transcript', () => {
     assertJudged(commands('machines a', 'start a', 'end without a: it is made of cheese'));
   });
 
-  it('is rewritten only where somebody asks for it, and never where CI is set', () => {
+  it('is rewritten only on request, and never if CI is set', () => {
     expect(isUpdateWanted({})).to.equal(false);
     expect(isUpdateWanted({ CI: '1' })).to.equal(false);
     expect(isUpdateWanted({ UPDATE_TRANSCRIPTS: '1' })).to.equal(true);

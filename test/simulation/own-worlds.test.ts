@@ -6,7 +6,7 @@ import { effort } from '../support/effort.ts';
 
 describe('keys that expire, in the simulation', () => {
   for (const seed of effort({ quick: [1], full: [1, 2, 3] })) {
-    it(`live as long as they were to, on every node, whatever happens (seed ${seed})`, async () => {
+    it(`live until their deadlines on every node, under all faults (seed ${seed})`, async () => {
       const { violations, counters } = await runSimulation({ seed, plan: EXPIRING_KEYS });
       expect(violations.map(({ code, message }) => `${code}: ${message}`)).to.deep.equal([]);
       expect(counters.operations).to.be.greaterThan(100);
@@ -36,7 +36,7 @@ describe('renewals, in the simulation', () => {
 
 describe('replicas in step, in the simulation', () => {
   for (const seed of effort({ quick: [1], full: [1, 2, 3] })) {
-    it(`show all that was answered, whatever happens (seed ${seed})`, async () => {
+    it(`show every acknowledged write, under all faults (seed ${seed})`, async () => {
       const { violations, counters } = await runSimulation({ seed, plan: { ...IN_STEP, operations: 600 } });
       expect(violations.map(({ code, message }) => `${code}: ${message}`)).to.deep.equal([]);
       expect(counters.calmOperations, 'reads of nodes in step').to.be.greaterThan(500);
@@ -49,7 +49,7 @@ describe('replicas in step, in the simulation', () => {
 
 describe('pages of keys, in the simulation', () => {
   for (const seed of effort({ quick: [1], full: [1, 2, 3] })) {
-    it(`miss nothing that was there throughout and show nothing twice, on whatever nodes (seed ${seed})`, async () => {
+    it(`list each key that existed throughout exactly once, from any node (seed ${seed})`, async () => {
       const { violations, counters } = await runSimulation({ seed, plan: LISTED_KEYS });
       expect(violations.map(({ code, message }) => `${code}: ${message}`)).to.deep.equal([]);
       expect(counters.calmOperations, 'lists that came to their end').to.be.greaterThan(50);
@@ -58,7 +58,7 @@ describe('pages of keys, in the simulation', () => {
 });
 
 describe('watchers, in the simulation', () => {
-  it('get each change once and in order on whatever nodes, or hear why not (slow)', async () => {
+  it('get each change once and in order from any node, or an error that explains the gap (slow)', async () => {
     const seen = noCounts();
     const isAllSeen = (): boolean =>
       seen.watchedBatches > 1_000 && seen.compactedWatches > 0 && seen.lostWatches > 0 && seen.promotions > 0;

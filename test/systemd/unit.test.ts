@@ -135,7 +135,7 @@ describe('config/systemd/shiplog@.service', () => {
     });
   });
 
-  it('starts the launcher, which is there and executable', () => {
+  it('starts a launcher that exists and is executable', () => {
     const [program, ...args] = settingNamed('ExecStart').split(' ');
     expect(program).to.match(/^\/opt\/shiplog\//);
     accessSync(program!.replace('/opt/shiplog', PROJECT), constants.X_OK);
@@ -146,7 +146,7 @@ describe('config/systemd/shiplog@.service', () => {
     expect(settingsNamed('ExecReload')).to.include('/bin/kill -HUP $MAINPID');
   });
 
-  it('does not restart a node that somebody has to look at first, and restarts all others', () => {
+  it('restarts a node, unless its exit code calls for an operator', () => {
     const restart: Readonly<Record<ExitReason, boolean>> = {
       ok: true,
       failed: true,

@@ -16,7 +16,7 @@ describe('Watermark', () => {
     expect(woken).to.have.members([6, 7, 8, 20]);
   });
 
-  it('does not let anybody wait for what is there', async () => {
+  it('does not wait for a level that it has reached', async () => {
     await new Watermark('durable', 5).reached(5);
   });
 

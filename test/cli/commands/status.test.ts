@@ -315,7 +315,7 @@ describe('status', () => {
     expect(stderr).to.include('/none');
   });
 
-  it('shows all members that one node knows, and of several URLs these nodes', async () => {
+  it('shows all members for one URL, and only the named nodes for several URLs', async () => {
     const silent = await silentUrl();
     const url = await start(tableRoute({ name: 'p', members: () => [silent] }));
     const other = await start(tableRoute({ name: 'o' }));

@@ -3,7 +3,7 @@ import { ShiplogError } from '../../../lib/base/errors.ts';
 import { MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
 
 describe('a node whose data can not be replaced, since the snapshot is of another cluster', () => {
-  it('opens what it has again, and can be stopped at any moment of that (slow)', async () => {
+  it('reopens its own data, and can be stopped at any moment while it does (slow)', async () => {
     const undisturbed = await reopen(-1);
     expect(undisturbed.state).to.equal('diverged');
     for (let call = undisturbed.bootstrappingAt + 1; call <= undisturbed.divergedAt; call += 1) {

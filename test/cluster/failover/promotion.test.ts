@@ -529,7 +529,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('names the better node also where that one became a member while its target was away', async () => {
+  it('names the better node, even if that node joined while the target was away', async () => {
     const { cluster, a, b, c } = await withNewcomer();
     await a.fill(50, 'later');
     await untilEqual(cluster, a, b);
@@ -654,7 +654,7 @@ describe('a promotion', () => {
   });
 
   for (const who of ['a', 'c'] as const) {
-    it(`that was forced on ${who === 'a' ? 'the old primary' : 'another replica'} since the new one had failed at once is not stopped by that one's return`, async () => {
+    it(`that was forced on ${who === 'a' ? 'the old primary' : 'another replica'} after the new primary failed at once survives the return of that primary`, async () => {
       const nodes = await threeNodes();
       const { cluster, a, b, c } = nodes;
       await a.fill(10);

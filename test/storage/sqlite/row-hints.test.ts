@@ -50,7 +50,7 @@ describe('RowHints', () => {
     expect(hintedShare(small, KEY_COUNT)).to.be.within(0.01, 0.05);
   });
 
-  it('has none for row ids that it can not hold', () => {
+  it('has no hint for row ids that it can not hold', () => {
     for (const rowId of [-1, 0, 2 ** 24, 2 ** 32 + 1]) {
       hints.set('key', rowId);
       expect(hints.find('key'), `row ${rowId}`).to.equal(0);

@@ -870,7 +870,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       });
     });
 
-    it('can be closed twice and says so to those who call it after', async () => {
+    it('can be closed twice, and refuses calls afterwards', async () => {
       await Promise.all([store.close(), store.close()]);
       await store.close();
       const error = await store.apply([log.beginEpoch(1)]).then(

@@ -61,7 +61,7 @@ function checkpointerUnderTest(
 }
 
 describe('Checkpointer', () => {
-  it('begins after so many operations, not before', async () => {
+  it('begins after the configured number of operations, not before', async () => {
     const { points, apply } = checkpointerUnderTest();
     await apply(99);
     expect(points).to.deep.equal([]);

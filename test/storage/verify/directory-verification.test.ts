@@ -332,7 +332,7 @@ describe('verifyDirectory', () => {
       expect(verification.log.endState.state).to.equal('clean');
     });
 
-    it('a database file that is none, and one that is missing', async () => {
+    it('a file that is no database, and a missing database file', async () => {
       await takeStopped();
       await writeFile(`${path}/gen-000001/store.sqlite`, 'x'.repeat(10_000));
       expect(messages(await verify(path))[0]).to.match(/store\.sqlite: file is not a database$/);

@@ -28,7 +28,7 @@ describe('AckBoundFile', () => {
     expect((await open()).current).to.include({ sinceLsn: 12 });
   });
 
-  it('withdraws a bound durably on a full disk, and does without the next one', async () => {
+  it('withdraws a bound durably on a full disk, and skips the next bound', async () => {
     const file = await open();
     disk.setCapacity(0);
     file.set({ ...BOUND, sinceLsn: 12 });

@@ -176,7 +176,7 @@ describe('a disk that fails under the log', () => {
       expect((await openWal(full.crash({ survives: 'nothing' }))).end).to.deep.equal(log.end);
     });
 
-    it('takes what there is room for, and writes no zeros ahead in the last space', async () => {
+    it('accepts the writes that still fit, and does not fill the last free space with zeros', async () => {
       wal = await openWal(disk, { segmentBytes: 1 << 14 });
       const group = [frame([put('large', 'x'.repeat(2000))])];
       const groupBytes = 40 + 48 + 8 + 'large'.length + 2000;
