@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 
 import { missingOf } from '../support/requires.ts';
-import { withFigures } from './runner/figures.ts';
+import { withFigures, withSummary } from './runner/figures.ts';
 import { ProgressReport, isClean, renderDetails, renderTable } from './runner/report.ts';
 import { JOBS_DEFAULT, type RowReport, runInTurn, runRow } from './runner/row-run.ts';
 import type { Row } from './runner/row.ts';
@@ -13,7 +13,8 @@ import { type RunLength, type Stage, stagesOf } from './runner/stages.ts';
 import { ROWS } from './rows/rows.ts';
 
 const ROOT = new URL('../../', import.meta.url);
-const FIGURES = new URL('docs/reliability.md', ROOT);
+const FIGURES = new URL('test/torture/README.md', ROOT);
+const SUMMARY = new URL('docs/reliability.md', ROOT);
 const PROGRAM_PATHS = ['bin', 'lib', 'package-lock.json', ':!*.md'];
 
 const HELP = `npm run torture -- [--only ROW[,ROW]] [--rounds N] [--long|--release|--short] [--jobs N] [--seed S] [--minutes N] [--directory D] [--record]
@@ -29,7 +30,8 @@ missing and no refused one is there. Exit code 1 on any loss, 2 when it can't ru
   --jobs       clusters at once, each with a share of the rounds (default: ${JOBS_DEFAULT}, two for each processor)
   --seed       repeats the choices of an earlier run (not its timing)
   --minutes    repeats the run with the next seed, until it fails or this time is over; the last run goes to its end
-  --record     writes each row into docs/reliability.md when the row ends; runs of the same commit are added up
+  --record     writes each row into test/torture/README.md when it ends, and the sums into docs/reliability.md;
+               runs of the same commit are added up
   --directory  on the disk to test (default: ${tmpdir()})
 
 With TEST_PROGRAM=DIRECTORY, the nodes and the operator's commands are those of another installed checkout.
@@ -89,8 +91,9 @@ async function main(): Promise<number> {
 }
 
 function record(report: RowReport, commit: string): void {
-  const reports = [report];
-  writeFileSync(FIGURES, withFigures(readFileSync(FIGURES, 'utf8'), { commit, rows: ROWS, reports }));
+  const figures = withFigures(readFileSync(FIGURES, 'utf8'), { commit, rows: ROWS, reports: [report] });
+  writeFileSync(FIGURES, figures);
+  writeFileSync(SUMMARY, withSummary(readFileSync(SUMMARY, 'utf8'), figures));
 }
 
 /** Returns the last commit that changed the program, so that a change to tests or docs outdates no result. */

@@ -24,7 +24,7 @@ async function run(rig: Rig): Promise<RowReport> {
       "A program keeps incrementing a counter through [Shiplog's client](client.md), while the primary goes down and the replica takes over.",
       'The table shows how long the slowest request took. The program saw no error and no wrong count.',
       '',
-      'The arbiter, which records which node is the primary, is a local directory in this benchmark.',
+      'The arbiter is a local directory in this benchmark.',
       'With a remote arbiter, a failover takes longer by a few round trips to that arbiter.',
       '',
       ...table(['the primary is', 'slowest request'], rows),

@@ -114,7 +114,7 @@ export function renderRestore(run: RestoreRun, { keys }: RowsOptions): RowReport
   });
   return {
     lines: [
-      `\`shiplog restore\` rebuilds a database of ${whole(TABLE_FACTOR * keys)} keys from the archive, which is Shiplog's continuous backup.`,
+      `\`shiplog restore\` rebuilds a database of ${whole(TABLE_FACTOR * keys)} keys from the archive.`,
       `Each value consists of ${whole(VALUE_BYTES)} random hexadecimal digits. The keys were written in sorted order.`,
       "The archive is a local directory, so its files may be in the operating system's page cache.",
       'After each restore, the data had the same SHA-256 checksum as the original.',

@@ -150,7 +150,7 @@ export function renderUndo(run: UndoRun, { keys, valueBytes }: RowsOptions): Row
   return {
     lines: [
       `\`shiplog undo\` takes ${run.undoS.toFixed(1)} s to bring back ${whole(keys)} deleted keys among ${whole(TABLE_FACTOR * keys)} keys in total. A preview with \`--dry-run\` takes ${run.previewS.toFixed(1)} s.`,
-      `Each value is ${valueBytes} bytes long. The single node can use all cores, and its archive (the continuous backup) is on the same disk as its data.`,
+      `Each value is ${valueBytes} bytes long. The single node can use all cores, and its archive is on the same disk as its data.`,
       `Meanwhile, ${WRITERS} clients overwrite other keys. The table shows how much the undo slows these clients down:`,
       '',
       ...table(['', 'writes/s', 'longest wait'], rows),

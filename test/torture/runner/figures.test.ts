@@ -1,6 +1,7 @@
+import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 
-import { withFigures } from './figures.ts';
+import { withFigures, withSummary } from './figures.ts';
 import type { RowReport } from './row-run.ts';
 
 const rows = [{ name: 'pause' }, { name: 'clock' }];
@@ -54,5 +55,17 @@ describe('withFigures', () => {
     const reports = [{ ...RUN, failures: [new Error('no start')] }];
     const changed = withFigures(DOCUMENT, { commit: 'aaaaaaa', rows, reports });
     expect(changed).to.equal(DOCUMENT.replace('9,412 | 0 | 2', '9,412 | 0 | 3'));
+  });
+});
+
+describe('withSummary', () => {
+  it('sums up the table in the manual, and counts only the campaigns that have run', () => {
+    const page = readFileSync(new URL('../../../docs/reliability.md', import.meta.url), 'utf8');
+    expect(withSummary(page, DOCUMENT)).to.include(
+      '\nAt commit aaaaaaa, 2 of the 2 campaigns ran 5 rounds in all, with 0 lost writes and 2 other failures.\n',
+    );
+    expect(withSummary(page, NEW_TABLE)).to.include(
+      '1 of the 2 campaigns ran 100 rounds in all, with 1 lost',
+    );
   });
 });

@@ -1,11 +1,13 @@
 /**
- * Writes results into the table in docs/reliability.md. The table shows one commit. Runs of that commit add
- * up, so a long run can be made in parts, and a run that passes never hides one that failed.
+ * Writes results into the table in test/torture/README.md, and their sums into docs/reliability.md. The table shows
+ * one commit. Runs of that commit add up, so a long run can be made in parts, and a run that passes never hides
+ * one that failed.
  */
 import type { RowReport } from './row-run.ts';
 import { type Row, lostOf, phantomOf } from './row.ts';
 
 const TABLE = /^\| campaign, at (?<commit>[^|]+) \|.*\n(?:\|.*\n)*/m;
+const SUMMARY = /^At commit .*, \d+ of the \d+ campaigns ran .*$/m;
 
 type ListedRow = Pick<Row, 'name'>;
 
@@ -38,6 +40,22 @@ export function withFigures(document: string, { commit, rows, reports }: Recorde
     '',
   ].join('\n');
   return oldTable === null ? `${document}\n${table}` : document.replace(TABLE, table);
+}
+
+/** Returns the page with its sentence of sums renewed from the table in `document`. */
+export function withSummary(page: string, document: string): string {
+  if (!SUMMARY.test(page)) throw new Error(`The page has no sentence that matches ${SUMMARY}`);
+  const table = TABLE.exec(document)!;
+  const lines = table[0].trimEnd().split('\n').slice(2).map(parseLine);
+  const [rounds, , lost, failures] = NO_FIGURES.map((_, column) =>
+    lines.reduce((sum, figures) => sum + figures[column]!, 0).toLocaleString('en'),
+  );
+  const ranCount = lines.filter(([ownRounds]) => ownRounds! > 0).length;
+  return page.replace(
+    SUMMARY,
+    `At commit ${table.groups!['commit']}, ${ranCount} of the ${lines.length} campaigns ran ${rounds} rounds in all, ` +
+      `with ${lost} lost writes and ${failures} other failures.`,
+  );
 }
 
 function figuresOf(report: RowReport | undefined): Figures {
