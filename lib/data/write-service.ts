@@ -46,7 +46,7 @@ import type { FillRules } from '../write/fills/fill-rules.ts';
 import { type GuardedCommit, type GuardedOutcome, commitGuarded } from '../write/guarded-commit.ts';
 import type { RecallGate, RecallWait } from '../write/loans/recall-gate.ts';
 import type { PageHold, PageKeeper } from '../write/pages/page-keeper.ts';
-import type { QuotaKeeper } from '../write/quota-keeper.ts';
+import type { QuotaKeeper } from '../write/jobs/quota-keeper.ts';
 import type { EngineSource } from './engine-source.ts';
 import { listedOf } from './keys/key-listing.ts';
 import { deleteKeys } from './keys/key-removal.ts';

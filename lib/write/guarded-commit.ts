@@ -2,12 +2,10 @@
  * Writes keys that the caller has looked up, for expiry, eviction, a range delete or an undo. Each key that a
  * client has written since then is skipped, and the others are still written.
  */
-import { ShiplogError, assert } from '../base/errors.ts';
+import { assert } from '../base/errors.ts';
 import { type DataOperation, isExpiry } from '../protocol/operation.ts';
-import { type CommitOutcome, type Guard, type ReachedQuota, callbacksOf } from './commit-request.ts';
+import type { CommitOutcome, Guard, ReachedQuota } from './commit-request.ts';
 import type { GroupCommit } from './group-commit.ts';
-
-type Queue = Pick<GroupCommit, 'execute' | 'queueOperations'>;
 
 export interface GuardedCommit {
   /** The operations, each on a different key. */
@@ -29,7 +27,7 @@ export interface GuardedOutcome {
 }
 
 export async function commitGuarded(
-  queue: Pick<Queue, 'execute'>,
+  queue: Pick<GroupCommit, 'execute'>,
   { operations, shouldWrite, reachedQuota }: GuardedCommit,
 ): Promise<GuardedOutcome> {
   const guard: Guard = (operation, unsyncedWriteOf) =>
@@ -50,22 +48,6 @@ export async function commitGuarded(
   assert(result.outcome === 'written', 'puts and deletes without conditions are not refused');
   const written = operations.filter((_, index) => result.lsns[index] !== null);
   return { written, endLsn: written.length > 0 ? result.endLsn : null };
-}
-
-/**
- * Returns the queue as the node's own deletes use it. They must end when a handover begins, because the handover
- * lets the queue drain, and then appends to the log itself.
- */
-export function upkeepQueue(queue: Queue, isWritable: () => boolean): Queue {
-  return {
-    get queueOperations() {
-      return queue.queueOperations;
-    },
-    execute: (write) => {
-      if (isWritable()) return queue.execute(write);
-      callbacksOf(write).onFailed(new ShiplogError('not-primary', 'this node takes no more writes'));
-    },
-  };
 }
 
 /** A put does not yield to the removal of an expired key, because no client has asked for that removal. */

@@ -1,8 +1,8 @@
 /** Has the store measure the prefixes of quotas and of eviction bounds, which share its one list of meters. */
-import { messageOf } from '../base/errors.ts';
-import type { Logger } from '../env/observe/logger.ts';
-import type { Clock, Timer } from '../env/time/clock.ts';
-import type { PrefixSize, Store } from '../storage/table/store.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
+import type { PrefixSize, Store } from '../../storage/table/store.ts';
 
 export interface MeteredPrefixesOptions {
   readonly store: Pick<Store, 'prefixSizes' | 'meterPrefixes'>;

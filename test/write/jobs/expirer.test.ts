@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { MIB } from '../../lib/base/limits.ts';
-import { Expirer } from '../../lib/write/expirer.ts';
-import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
-import { operationsOf } from '../../lib/protocol/operation-codec.ts';
-import { CommitUnderTest, Gate } from './commit-under-test.ts';
-import { commitSingle } from '../support/execute.ts';
+import { MIB } from '../../../lib/base/limits.ts';
+import { Expirer } from '../../../lib/write/jobs/expirer.ts';
+import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
+import { operationsOf } from '../../../lib/protocol/operation-codec.ts';
+import { CommitUnderTest, Gate } from '../commit-under-test.ts';
+import { commitSingle } from '../../support/execute.ts';
 
 async function expirerUnderTest() {
   const test = await CommitUnderTest.create();

@@ -2,13 +2,13 @@
  * Compares the quotas of tokens with the sizes that the store keeps. Those follow the log by one SQLite
  * transaction, and so do refusals. Replicas keep the sizes too, so a new primary knows them at once.
  */
-import { ShiplogError } from '../base/errors.ts';
-import { MIB } from '../base/limits.ts';
-import { readableBytes } from '../base/readable-units.ts';
-import type { Logger } from '../env/observe/logger.ts';
-import type { Clock } from '../env/time/clock.ts';
-import type { Quota, QuotaStatus } from '../protocol/quota.ts';
-import type { Growth, ReachedQuota } from './commit-request.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { MIB } from '../../base/limits.ts';
+import { readableBytes } from '../../base/readable-units.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { Quota, QuotaStatus } from '../../protocol/quota.ts';
+import type { Growth, ReachedQuota } from '../commit-request.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
 export interface QuotaKeeperOptions {
@@ -18,7 +18,7 @@ export interface QuotaKeeperOptions {
 }
 
 /** A quota with what this node has refused because of it. */
-interface Account extends Quota {
+interface QuotaState extends Quota {
   refusals: number;
   nextWarningMs: number;
   /** The pages that have come ahead of their heads in the period that ends at `untilMs`. */
@@ -32,7 +32,7 @@ const AHEAD_PERIOD_MS = 20_000;
 
 export class QuotaKeeper {
   readonly #options: QuotaKeeperOptions;
-  #accounts: ReadonlyMap<string, Account> = new Map();
+  #states: ReadonlyMap<string, QuotaState> = new Map();
 
   constructor(options: QuotaKeeperOptions) {
     this.#options = options;
@@ -40,35 +40,35 @@ export class QuotaKeeper {
 
   /** Replaces the quotas. */
   apply(quotas: readonly Quota[]): void {
-    const accountOf = (quota: Quota): Account => ({
+    const stateOf = (quota: Quota): QuotaState => ({
       refusals: 0,
       nextWarningMs: -Infinity,
       ahead: { untilMs: -Infinity, bytes: 0 },
-      ...this.#accounts.get(quota.name),
+      ...this.#states.get(quota.name),
       ...quota,
     });
-    this.#accounts = new Map(quotas.map((quota) => [quota.name, accountOf(quota)]));
+    this.#states = new Map(quotas.map((quota) => [quota.name, stateOf(quota)]));
     const prefixes = quotas.flatMap((quota) => quota.prefixes);
     this.#options.meters.choose('quotas', prefixes);
   }
 
   /** Returns the quota of this name if it is used up. */
   reached(name: string | undefined): ReachedQuota | undefined {
-    const account = name === undefined ? undefined : this.#accounts.get(name);
-    if (account === undefined) return undefined;
-    const usedBytes = this.#usedBytes(account);
-    return usedBytes < account.quotaBytes
+    const state = name === undefined ? undefined : this.#states.get(name);
+    if (state === undefined) return undefined;
+    const usedBytes = this.#usedBytes(state);
+    return usedBytes < state.quotaBytes
       ? undefined
-      : { admit: (growth) => this.#admit(account, usedBytes, growth) };
+      : { admit: (growth) => this.#admit(state, usedBytes, growth) };
   }
 
   status(): readonly QuotaStatus[] {
-    return Array.from(this.#accounts.values(), (account) => ({
-      name: account.name,
-      quotaBytes: account.quotaBytes,
-      usedBytes: this.#usedBytes(account),
-      isCounting: this.#isCounting(account.prefixes),
-      refusals: account.refusals,
+    return Array.from(this.#states.values(), (state) => ({
+      name: state.name,
+      quotaBytes: state.quotaBytes,
+      usedBytes: this.#usedBytes(state),
+      isCounting: this.#isCounting(state.prefixes),
+      refusals: state.refusals,
     }));
   }
 
@@ -82,21 +82,21 @@ export class QuotaKeeper {
     return bytes;
   }
 
-  #admit(account: Account, usedBytes: number, { addsData, aheadBytes }: Growth): void {
+  #admit(state: QuotaState, usedBytes: number, { addsData, aheadBytes }: Growth): void {
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs >= account.ahead.untilMs) account.ahead = { untilMs: nowMs + AHEAD_PERIOD_MS, bytes: 0 };
-    if (addsData || account.ahead.bytes + aheadBytes > AHEAD_BYTES_PER_PERIOD) {
-      throw this.#refuse(account, usedBytes);
+    if (nowMs >= state.ahead.untilMs) state.ahead = { untilMs: nowMs + AHEAD_PERIOD_MS, bytes: 0 };
+    if (addsData || state.ahead.bytes + aheadBytes > AHEAD_BYTES_PER_PERIOD) {
+      throw this.#refuse(state, usedBytes);
     }
-    account.ahead.bytes += Math.max(0, aheadBytes);
+    state.ahead.bytes += Math.max(0, aheadBytes);
   }
 
-  #refuse(account: Account, usedBytes: number): ShiplogError {
+  #refuse(state: QuotaState, usedBytes: number): ShiplogError {
     const { clock, logger } = this.#options;
-    const { name, quotaBytes } = account;
-    account.refusals += 1;
-    if (clock.monotonicMs() >= account.nextWarningMs) {
-      account.nextWarningMs = clock.monotonicMs() + WARNING_INTERVAL_MS;
+    const { name, quotaBytes } = state;
+    state.refusals += 1;
+    if (clock.monotonicMs() >= state.nextWarningMs) {
+      state.nextWarningMs = clock.monotonicMs() + WARNING_INTERVAL_MS;
       logger.warn('a token has reached its quota, and may add no data', {
         token: name,
         usedBytes,

@@ -5,17 +5,17 @@
  * The keys are deleted in rounds, with pauses for clients' writes. The faster clients write, the more keys
  * each round deletes, so that deletion keeps up.
  */
-import { NO_REQUEST } from '../protocol/operation.ts';
-import { WRITE_KINDS } from '../protocol/write-level.ts';
-import { type Clock, type Timer, sleep } from '../env/time/clock.ts';
-import { setRestTimer } from '../env/time/ticks.ts';
-import { LogOnce } from '../env/observe/log-once.ts';
-import type { Logger } from '../env/observe/logger.ts';
-import type { Counter } from '../env/observe/metrics.ts';
-import type { DueKey } from '../storage/table/store.ts';
-import type { VisibleTable } from '../storage/table/visible-table.ts';
-import type { GroupCommit } from './group-commit.ts';
-import { commitGuarded } from './guarded-commit.ts';
+import { NO_REQUEST } from '../../protocol/operation.ts';
+import { WRITE_KINDS } from '../../protocol/write-level.ts';
+import { type Clock, type Timer, sleep } from '../../env/time/clock.ts';
+import { setRestTimer } from '../../env/time/ticks.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Counter } from '../../env/observe/metrics.ts';
+import type { DueKey } from '../../storage/table/store.ts';
+import type { VisibleTable } from '../../storage/table/visible-table.ts';
+import type { GroupCommit } from '../group-commit.ts';
+import { commitGuarded } from '../guarded-commit.ts';
 
 export interface ExpirerOptions {
   readonly table: Pick<VisibleTable, 'writeLevel' | 'visible' | 'applied' | 'expiredKeys' | 'hasChanged'>;

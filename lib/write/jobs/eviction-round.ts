@@ -9,22 +9,22 @@
  * Neither keeps a list of keys. So one round removes an excess of any size, and faster writers only make the
  * rounds larger.
  */
-import type { Clock } from '../env/time/clock.ts';
-import { whileOverloaded } from '../env/time/while-overloaded.ts';
-import { type EvictionBound, SPARED_TTL_MS } from '../protocol/eviction-bound.ts';
-import { boundsOf } from '../protocol/key-range.ts';
-import { NO_REQUEST } from '../protocol/operation.ts';
-import { isPageKey } from '../protocol/pages.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { whileOverloaded } from '../../env/time/while-overloaded.ts';
+import { type EvictionBound, SPARED_TTL_MS } from '../../protocol/eviction-bound.ts';
+import { boundsOf } from '../../protocol/key-range.ts';
+import { NO_REQUEST } from '../../protocol/operation.ts';
+import { isPageKey } from '../../protocol/pages.ts';
 import type {
   AgeSample,
   EvictionSlice,
   EvictionSliceRequest,
   Victim,
-} from '../storage/table/eviction-slice.ts';
-import type { Store } from '../storage/table/store.ts';
-import type { VisibleTable } from '../storage/table/visible-table.ts';
-import type { GroupCommit } from './group-commit.ts';
-import { type GuardedOutcome, commitGuarded } from './guarded-commit.ts';
+} from '../../storage/table/eviction-slice.ts';
+import type { Store } from '../../storage/table/store.ts';
+import type { VisibleTable } from '../../storage/table/visible-table.ts';
+import type { GroupCommit } from '../group-commit.ts';
+import { type GuardedOutcome, commitGuarded } from '../guarded-commit.ts';
 
 export interface EvictionParts {
   readonly store: Pick<Store, 'evictionSlice'>;

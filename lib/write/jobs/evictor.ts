@@ -2,19 +2,19 @@
  * Keeps the prefixes of the option `evict` within their bounds. The primary begins an `EvictionRound` whenever a
  * meter shows an excess. Replicas keep the meters too, so a new primary goes on at once. No write is refused.
  */
-import { readableBytes, readableDuration } from '../base/readable-units.ts';
-import { mixText } from '../base/text-hash.ts';
-import { LogOnce } from '../env/observe/log-once.ts';
-import type { Logger } from '../env/observe/logger.ts';
-import type { Timer } from '../env/time/clock.ts';
-import { TICK_MS, setRestTimer } from '../env/time/ticks.ts';
-import type { CheckFailure } from '../protocol/check-document.ts';
+import { readableBytes, readableDuration } from '../../base/readable-units.ts';
+import { mixText } from '../../base/text-hash.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Timer } from '../../env/time/clock.ts';
+import { TICK_MS, setRestTimer } from '../../env/time/ticks.ts';
+import type { CheckFailure } from '../../protocol/check-document.ts';
 import {
   type BoundStatus,
   type EvictionBound,
   SPARED_TTL_MS,
   doubtAbout,
-} from '../protocol/eviction-bound.ts';
+} from '../../protocol/eviction-bound.ts';
 import {
   type EvictionParts,
   EvictionRound,
@@ -31,7 +31,7 @@ export interface EvictorOptions extends EvictionParts {
   readonly isWritable: () => boolean;
 }
 
-interface Account {
+interface BoundState {
   readonly bound: EvictionBound;
   /** Ends the running round when the bound is changed or removed. */
   readonly ending: AbortController;
@@ -56,7 +56,7 @@ const PAUSE_FACTOR = 20;
 
 export class Evictor {
   readonly #options: EvictorOptions;
-  #accounts: readonly Account[] = [];
+  #states: readonly BoundState[] = [];
   #timer: Timer | undefined;
   /** True while no prefix has changed lately. Only a write that reaches SQLite ends that. */
   #isAtRest = false;
@@ -68,21 +68,21 @@ export class Evictor {
 
   /** Is equal on nodes with the same bounds, in any order, and undefined without bounds. Heartbeats carry it. */
   get boundsHash(): number | undefined {
-    if (this.#accounts.length === 0) return undefined;
-    const texts = this.#accounts.map(({ bound }) => textOf(bound));
+    if (this.#states.length === 0) return undefined;
+    const texts = this.#states.map(({ bound }) => textOf(bound));
     return mixText(0, texts.toSorted().join()) >>> 0;
   }
 
   /** Replaces the bounds. */
   apply(bounds: readonly EvictionBound[]): void {
     if (this.#isStopped) return;
-    const before = this.#accounts;
-    this.#accounts = bounds.map((bound) => {
-      const known = before.find((account) => account.bound.prefix === bound.prefix);
+    const before = this.#states;
+    this.#states = bounds.map((bound) => {
+      const known = before.find((state) => state.bound.prefix === bound.prefix);
       if (known !== undefined && textOf(known.bound) === textOf(bound)) return known;
-      return this.#newAccount(bound, known?.evictedKeys ?? 0);
+      return this.#newState(bound, known?.evictedKeys ?? 0);
     });
-    for (const account of before) if (!this.#accounts.includes(account)) account.ending.abort();
+    for (const state of before) if (!this.#states.includes(state)) state.ending.abort();
     const prefixes = bounds.map(({ prefix }) => prefix);
     this.#options.meters.choose('bounds', prefixes);
     this.#schedule();
@@ -95,7 +95,7 @@ export class Evictor {
   }
 
   status(): readonly BoundStatus[] {
-    return this.#accounts.map(({ bound, evictedKeys }) => {
+    return this.#states.map(({ bound, evictedKeys }) => {
       const { bytes: usedBytes, isCounting } = this.#options.meters.sizeOf(bound.prefix);
       return { ...bound, usedBytes, isCounting, evictedKeys };
     });
@@ -103,7 +103,7 @@ export class Evictor {
 
   /** Says why this node, as the primary, can't keep a bound. */
   failure(): CheckFailure | undefined {
-    for (const { bound, spared, warning } of this.#accounts) {
+    for (const { bound, spared, warning } of this.#states) {
       const { prefix, boundBytes } = bound;
       if (this.#options.meters.sizeOf(prefix).bytes <= boundBytes) continue;
       if (warning.reason !== undefined) {
@@ -120,10 +120,10 @@ export class Evictor {
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
-    for (const { ending } of this.#accounts) ending.abort();
+    for (const { ending } of this.#states) ending.abort();
   }
 
-  #newAccount(bound: EvictionBound, evictedKeys: number): Account {
+  #newState(bound: EvictionBound, evictedKeys: number): BoundState {
     const { logger } = this.#options;
     const doubt = doubtAbout(bound);
     if (doubt !== undefined) logger.warn(doubt);
@@ -136,7 +136,7 @@ export class Evictor {
   #schedule(): void {
     this.#timer?.cancel();
     this.#watchBacklog();
-    if (this.#accounts.length === 0) return;
+    if (this.#states.length === 0) return;
     this.#timer = setRestTimer(this.#options.clock, this.#isAtRest ? TICK_MS : INTERVAL_MS, () => {
       this.#schedule();
       this.#beginDueRounds();
@@ -151,12 +151,12 @@ export class Evictor {
     const { meters, table, clock, isWritable } = this.#options;
     const nowMs = clock.monotonicMs();
     let isAtRisk = false;
-    this.#isAtRest = this.#accounts.length > 0;
-    for (const account of this.#accounts) {
-      const { bound, spared } = account;
+    this.#isAtRest = this.#states.length > 0;
+    for (const state of this.#states) {
+      const { bound, spared } = state;
       const { bytes } = meters.sizeOf(bound.prefix);
-      if (bytes !== account.lastChange?.bytes) account.lastChange = { bytes, atMs: nowMs };
-      const hasChanged = nowMs - account.lastChange.atMs < ACTIVE_MS;
+      if (bytes !== state.lastChange?.bytes) state.lastChange = { bytes, atMs: nowMs };
+      const hasChanged = nowMs - state.lastChange.atMs < ACTIVE_MS;
       if (hasChanged) this.#isAtRest = false;
       const isActive = hasChanged && !isCrowded(bound, spared);
       isAtRisk ||=
@@ -167,28 +167,28 @@ export class Evictor {
   }
 
   #beginDueRounds(): void {
-    for (const account of this.#accounts) if (this.#isDue(account)) void this.#run(account);
+    for (const state of this.#states) if (this.#isDue(state)) void this.#run(state);
   }
 
-  #isDue({ bound, isRunning, pause }: Account): boolean {
+  #isDue({ bound, isRunning, pause }: BoundState): boolean {
     const { meters, clock, isWritable } = this.#options;
     const { bytes } = meters.sizeOf(bound.prefix);
     if (this.#isStopped || isRunning || bytes <= bound.boundBytes || !isWritable()) return false;
     return pause === undefined || clock.monotonicMs() >= pause.untilMs || bytes > pause.untilBytes;
   }
 
-  async #run(account: Account): Promise<void> {
+  async #run(state: BoundState): Promise<void> {
     const { meters, clock, isWritable } = this.#options;
-    const { bound, ending, warning } = account;
+    const { bound, ending, warning } = state;
     const begunMs = clock.monotonicMs();
     const usedBytes = meters.sizeOf(bound.prefix).bytes;
-    const onEvicted = (keyCount: number): void => void (account.evictedKeys += keyCount);
+    const onEvicted = (keyCount: number): void => void (state.evictedKeys += keyCount);
     let hasSucceeded = false;
-    account.isRunning = true;
+    state.isRunning = true;
     try {
       const round = new EvictionRound(this.#options, { bound, usedBytes, signal: ending.signal, onEvicted });
       const { hadVictims, ...spared } = await round.run();
-      account.spared = spared;
+      state.spared = spared;
       hasSucceeded = hadVictims && !isCrowded(bound, spared);
       warning.end();
     } catch (error) {
@@ -196,8 +196,8 @@ export class Evictor {
       if (!ending.signal.aborted && isWritable()) warning.note(error, { prefix: bound.prefix });
     }
     const nowMs = clock.monotonicMs();
-    account.isRunning = false;
-    account.pause = hasSucceeded
+    state.isRunning = false;
+    state.pause = hasSucceeded
       ? undefined
       : {
           untilMs: nowMs + Math.max(PAUSE_MS_MIN, PAUSE_FACTOR * (nowMs - begunMs)),
