@@ -24,17 +24,18 @@ import type { LogNeeds } from '../storage/wal/retention.ts';
 import { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { AckSettings } from '../write/ack-policy.ts';
 import type { Acknowledgements } from '../write/acknowledgements.ts';
-import { upkeepQueue } from '../write/jobs/upkeep-queue.ts';
-import { Evictor } from '../write/jobs/evictor.ts';
 import { FillRules } from '../write/fills/fill-rules.ts';
-import { Expirer } from '../write/jobs/expirer.ts';
 import { GroupCommit } from '../write/group-commit.ts';
-import { Lender, type LendingTerms } from '../write/loans/lender.ts';
-import type { RecallGate } from '../write/loans/recall-gate.ts';
+import type { BackgroundJob } from '../write/jobs/background-job.ts';
+import { Evictor } from '../write/jobs/evictor.ts';
+import { Expirer } from '../write/jobs/expirer.ts';
 import { MeteredPrefixes } from '../write/jobs/metered-prefixes.ts';
-import { PageKeeper } from '../write/pages/page-keeper.ts';
 import { PageSweeper } from '../write/jobs/page-sweeper.ts';
 import { QuotaKeeper } from '../write/jobs/quota-keeper.ts';
+import { upkeepQueue } from '../write/jobs/upkeep-queue.ts';
+import { Lender, type LendingTerms } from '../write/loans/lender.ts';
+import type { RecallGate } from '../write/loans/recall-gate.ts';
+import { PageKeeper } from '../write/pages/page-keeper.ts';
 import { missingArchiveCheck } from './archive-standby.ts';
 import { Archiving } from './archiving.ts';
 import type { NodeOptions } from './node-options.ts';
@@ -116,9 +117,7 @@ export class OpenGeneration {
   /** This is undefined if the node has no archive. */
   readonly archiving: Archiving | undefined;
   readonly #options: OpenGenerationOptions;
-  readonly #expirer: Expirer;
-  readonly #sweeper: PageSweeper;
-  readonly #meters: MeteredPrefixes;
+  readonly #jobs: readonly BackgroundJob[];
   #downstream: Downstream | undefined;
 
   private constructor(options: OpenGenerationOptions, engine: Engine) {
@@ -161,37 +160,26 @@ export class OpenGeneration {
       onWithdrawn: () => options.acknowledgements.noteChange(),
     });
     const isWritable = (): boolean => options.mayCommit() && !options.isHandingOver();
-    this.#expirer = new Expirer({
+    const parts = {
+      store: engine.store,
       table: engine.table,
-      groupCommit: upkeepQueue(this.groupCommit, isWritable),
+      groupCommit: upkeepQueue(this.gate, isWritable),
       clock: environment.clock,
       logger,
-      expired: metrics.keysExpired,
       isWritable,
+    };
+    const expirer = new Expirer({
+      ...parts,
+      groupCommit: upkeepQueue(this.groupCommit, isWritable),
+      expired: metrics.keysExpired,
       onSecond: options.onSecond,
     });
-    this.#sweeper = new PageSweeper({
-      store: engine.store,
-      table: engine.table,
-      committer: engine.committer,
-      groupCommit: upkeepQueue(this.gate, isWritable),
-      clock: environment.clock,
-      logger,
-      swept: metrics.pagesSwept,
-      isWritable,
-    });
-    this.#meters = new MeteredPrefixes({ store: engine.store, clock: environment.clock, logger });
-    this.quotas = new QuotaKeeper({ meters: this.#meters, clock: environment.clock, logger });
+    const sweeper = new PageSweeper({ ...parts, committer: engine.committer, swept: metrics.pagesSwept });
+    const meters = new MeteredPrefixes(parts);
+    this.quotas = new QuotaKeeper({ ...parts, meters });
     this.quotas.apply(options.quotas());
-    this.evictor = new Evictor({
-      store: engine.store,
-      table: engine.table,
-      groupCommit: upkeepQueue(this.gate, isWritable),
-      meters: this.#meters,
-      clock: environment.clock,
-      logger,
-      isWritable,
-    });
+    this.evictor = new Evictor({ ...parts, meters });
+    this.#jobs = [expirer, sweeper, this.evictor, meters];
     this.fillRules = new FillRules({
       table: engine.table,
       ackPolicy: options.acknowledgements,
@@ -225,9 +213,7 @@ export class OpenGeneration {
     });
     const opened = new OpenGeneration(options, engine);
     noteApplied = () => {
-      opened.#expirer.noteApplied();
-      opened.#sweeper.noteApplied();
-      opened.evictor.noteApplied();
+      for (const job of opened.#jobs) job.wake();
     };
     logNeeds = () => opened.#logNeeds;
     return opened;
@@ -454,10 +440,7 @@ export class OpenGeneration {
     if (this.archiving !== undefined) await this.archiving.close();
     this.dropFollowers(reason);
     this.#downstream = undefined;
-    this.#expirer.stop();
-    this.#sweeper.stop();
-    this.evictor.stop();
-    this.#meters.stop();
+    for (const job of this.#jobs) job.stop();
     if (this.lender.hasLoans) await this.lender.endLeases();
     this.engine.beginClose();
     await this.groupCommit.close();

@@ -6,8 +6,7 @@ import { readableBytes, readableDuration } from '../../base/readable-units.ts';
 import { mixText } from '../../base/text-hash.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
-import type { Timer } from '../../env/time/clock.ts';
-import { TICK_MS, setRestTimer } from '../../env/time/ticks.ts';
+import { TICK_MS } from '../../env/time/ticks.ts';
 import type { CheckFailure } from '../../protocol/check-document.ts';
 import {
   type BoundStatus,
@@ -15,6 +14,7 @@ import {
   SPARED_TTL_MS,
   doubtAbout,
 } from '../../protocol/eviction-bound.ts';
+import { BackgroundJob, type PlannedPass } from './background-job.ts';
 import {
   type EvictionParts,
   EvictionRound,
@@ -54,15 +54,14 @@ const PAUSE_MS_MIN = 5_000;
 /** A pause is this many times as long as its round, so that futile scans of a large prefix cost little. */
 const PAUSE_FACTOR = 20;
 
-export class Evictor {
+export class Evictor extends BackgroundJob {
   readonly #options: EvictorOptions;
   #states: readonly BoundState[] = [];
-  #timer: Timer | undefined;
   /** True while no prefix has changed lately. Only a write that reaches SQLite ends that. */
   #isAtRest = false;
-  #isStopped = false;
 
   constructor(options: EvictorOptions) {
+    super(options.clock);
     this.#options = options;
   }
 
@@ -75,7 +74,7 @@ export class Evictor {
 
   /** Replaces the bounds. */
   apply(bounds: readonly EvictionBound[]): void {
-    if (this.#isStopped) return;
+    if (this.stopping.aborted) return;
     const before = this.#states;
     this.#states = bounds.map((bound) => {
       const known = before.find((state) => state.bound.prefix === bound.prefix);
@@ -85,12 +84,12 @@ export class Evictor {
     for (const state of before) if (!this.#states.includes(state)) state.ending.abort();
     const prefixes = bounds.map(({ prefix }) => prefix);
     this.#options.meters.choose('bounds', prefixes);
-    this.#schedule();
+    this.replan();
   }
 
   /** Begins the rounds that are due. Call this whenever writes reach SQLite, because that moves the meters. */
-  noteApplied(): void {
-    if (this.#isAtRest && !this.#isStopped) this.#schedule();
+  override wake(): void {
+    if (this.#isAtRest) this.replan();
     this.#beginDueRounds();
   }
 
@@ -117,9 +116,8 @@ export class Evictor {
     return undefined;
   }
 
-  stop(): void {
-    this.#isStopped = true;
-    this.#timer?.cancel();
+  override stop(): void {
+    super.stop();
     for (const { ending } of this.#states) ending.abort();
   }
 
@@ -133,14 +131,14 @@ export class Evictor {
   }
 
   /** A round can also become due without a write: by a promotion, a new bound, or the end of a pause. */
-  #schedule(): void {
-    this.#timer?.cancel();
+  protected plan(): PlannedPass | undefined {
     this.#watchBacklog();
-    if (this.#states.length === 0) return;
-    this.#timer = setRestTimer(this.#options.clock, this.#isAtRest ? TICK_MS : INTERVAL_MS, () => {
-      this.#schedule();
+    if (this.#states.length === 0) return undefined;
+    const run = (): void => {
+      this.replan();
       this.#beginDueRounds();
-    });
+    };
+    return { restMs: this.#isAtRest ? TICK_MS : INTERVAL_MS, meetsTicks: true, run };
   }
 
   /**
@@ -173,7 +171,7 @@ export class Evictor {
   #isDue({ bound, isRunning, pause }: BoundState): boolean {
     const { meters, clock, isWritable } = this.#options;
     const { bytes } = meters.sizeOf(bound.prefix);
-    if (this.#isStopped || isRunning || bytes <= bound.boundBytes || !isWritable()) return false;
+    if (this.stopping.aborted || isRunning || bytes <= bound.boundBytes || !isWritable()) return false;
     return pause === undefined || clock.monotonicMs() >= pause.untilMs || bytes > pause.untilBytes;
   }
 
@@ -203,7 +201,7 @@ export class Evictor {
           untilMs: nowMs + Math.max(PAUSE_MS_MIN, PAUSE_FACTOR * (nowMs - begunMs)),
           untilBytes: meters.sizeOf(bound.prefix).bytes + HEADROOM_SHARE * bound.boundBytes,
         };
-    this.noteApplied();
+    this.wake();
   }
 }
 

@@ -7,8 +7,7 @@
  */
 import { NO_REQUEST } from '../../protocol/operation.ts';
 import { WRITE_KINDS } from '../../protocol/write-level.ts';
-import { type Clock, type Timer, sleep } from '../../env/time/clock.ts';
-import { setRestTimer } from '../../env/time/ticks.ts';
+import { type Clock, sleep } from '../../env/time/clock.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Counter } from '../../env/observe/metrics.ts';
@@ -16,6 +15,7 @@ import type { DueKey } from '../../storage/table/store.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { GroupCommit } from '../group-commit.ts';
 import { commitGuarded } from '../guarded-commit.ts';
+import { BackgroundJob, type PlannedPass } from './background-job.ts';
 
 export interface ExpirerOptions {
   readonly table: Pick<VisibleTable, 'writeLevel' | 'visible' | 'applied' | 'expiredKeys' | 'hasChanged'>;
@@ -40,43 +40,24 @@ const KEYS_PER_BATCH = 512;
  */
 const BATCHES_PER_ROUND_MAX = 16;
 
-export class Expirer {
+export class Expirer extends BackgroundJob {
   readonly #options: ExpirerOptions;
   readonly #warning: LogOnce;
-  #timer: Timer | undefined;
-  #isRunning = false;
-  readonly #stopping = new AbortController();
 
   constructor(options: ExpirerOptions) {
+    super(options.clock);
     this.#options = options;
     this.#warning = new LogOnce(options.logger, 'expired keys could not be deleted; trying again');
-    this.noteApplied();
+    this.wake();
   }
 
-  /**
-   * Schedules a search for expired keys, unless one is pending or no key has ever had an expiry time. Call
-   * this whenever writes reach SQLite, because one of them may be the first with an expiry time.
-   */
-  noteApplied(): void {
-    if (
-      this.#timer !== undefined ||
-      this.#isRunning ||
-      this.#stopping.signal.aborted ||
-      this.#options.table.writeLevel < WRITE_KINDS.expiry.level
-    ) {
-      return;
-    }
-    this.#timer = setRestTimer(this.#options.clock, INTERVAL_MS, () => void this.#run());
-  }
-
-  stop(): void {
-    this.#stopping.abort(new Error('the table is closing'));
-    this.#timer?.cancel();
+  /** The expirer has nothing to do until a key has had an expiry time. */
+  protected plan(): PlannedPass | undefined {
+    if (this.#options.table.writeLevel < WRITE_KINDS.expiry.level) return undefined;
+    return { restMs: INTERVAL_MS, meetsTicks: true, run: () => this.#run() };
   }
 
   async #run(): Promise<void> {
-    this.#timer = undefined;
-    this.#isRunning = true;
     this.#options.onSecond();
     try {
       await this.#deleteExpired();
@@ -84,18 +65,15 @@ export class Expirer {
     } catch (error) {
       // Only warn, because the next pass finds the same keys again. Do not warn if this node is stopping or
       // is no longer the primary: the failure is expected then.
-      if (!this.#stopping.signal.aborted && this.#options.isWritable()) this.#warning.note(error);
+      if (!this.stopping.aborted && this.#options.isWritable()) this.#warning.note(error);
     }
-    this.#isRunning = false;
-    this.noteApplied();
   }
 
   async #deleteExpired(): Promise<void> {
     const { table, clock, isWritable } = this.#options;
-    const { signal } = this.#stopping;
     let last: DueKey | undefined;
     let batchCount = 1;
-    while (isWritable() && !signal.aborted) {
+    while (isWritable() && !this.stopping.aborted) {
       const begunMs = clock.monotonicMs();
       const begunLsn = table.visible.lsn;
       const foundAtLsn = table.applied.lsn;
@@ -104,7 +82,7 @@ export class Expirer {
       last = due.at(-1);
       const deletedCount = await this.#delete(due, foundAtLsn);
       // Pause for as long as this round took, so that deleting expired keys uses at most half of the time.
-      await sleep(clock, clock.monotonicMs() - begunMs, signal);
+      await sleep(clock, clock.monotonicMs() - begunMs, this.stopping);
       // Let the next round delete about two keys for each write that clients made during this round. Every
       // written key may expire later, so deleting has to be faster than writing.
       const clientWrites = table.visible.lsn - begunLsn - deletedCount;

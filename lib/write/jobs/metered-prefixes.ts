@@ -1,8 +1,9 @@
 /** Has the store measure the prefixes of quotas and of eviction bounds, which share its one list of meters. */
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
-import type { Clock, Timer } from '../../env/time/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
 import type { PrefixSize, Store } from '../../storage/table/store.ts';
+import { BackgroundJob, type PlannedPass } from './background-job.ts';
 
 export interface MeteredPrefixesOptions {
   readonly store: Pick<Store, 'prefixSizes' | 'meterPrefixes'>;
@@ -13,47 +14,51 @@ export interface MeteredPrefixesOptions {
 const RECOUNT_DELAY_MS = 10_000;
 const UNCOUNTED: PrefixSize = { bytes: 0, isCounting: true };
 
-export class MeteredPrefixes {
+export class MeteredPrefixes extends BackgroundJob {
   readonly #options: MeteredPrefixesOptions;
-  readonly #prefixes: Record<'quotas' | 'bounds', readonly string[]> = { quotas: [], bounds: [] };
-  /** Ends the count for the present prefixes. */
-  #counting = new AbortController();
-  #recount: Timer | undefined;
+  #chosen: Readonly<Record<'quotas' | 'bounds', readonly string[]>> = { quotas: [], bounds: [] };
+  #hasCountFailed = false;
 
   constructor(options: MeteredPrefixesOptions) {
+    super(options.clock);
     this.#options = options;
   }
 
   /** Replaces the prefixes of one purpose. Only new prefixes have to be counted. */
   choose(purpose: 'quotas' | 'bounds', prefixes: readonly string[]): void {
-    if (prefixes.length === 0 && this.#prefixes[purpose].length === 0) return;
-    this.#prefixes[purpose] = prefixes;
-    this.stop();
-    this.#counting = new AbortController();
-    void this.#count(Object.values(this.#prefixes).flat(), this.#counting.signal);
+    if (this.stopping.aborted || (prefixes.length === 0 && this.#chosen[purpose].length === 0)) return;
+    this.#chosen = { ...this.#chosen, [purpose]: prefixes };
+    void this.#count();
+    this.replan();
   }
 
   sizeOf(prefix: string): PrefixSize {
     return this.#options.store.prefixSizes.get(prefix) ?? UNCOUNTED;
   }
 
-  stop(): void {
-    this.#counting.abort();
-    this.#recount?.cancel();
+  /** A count begins with each choice. The loop only repeats a count that has failed. */
+  protected plan(): PlannedPass | undefined {
+    if (!this.#hasCountFailed) return undefined;
+    return { restMs: RECOUNT_DELAY_MS, meetsTicks: false, run: () => this.#count() };
   }
 
-  async #count(prefixes: readonly string[], signal: AbortSignal): Promise<void> {
-    const { store, clock, logger } = this.#options;
+  async #count(): Promise<void> {
+    const { store, logger } = this.#options;
+    const chosen = this.#chosen;
+    const prefixes = Object.values(chosen).flat();
+    const isWanted = (): boolean => chosen === this.#chosen && !this.stopping.aborted;
+    this.#hasCountFailed = false;
     try {
       do {
         await store.meterPrefixes(prefixes);
-      } while (!signal.aborted && prefixes.some((prefix) => this.sizeOf(prefix).isCounting));
+      } while (isWanted() && prefixes.some((prefix) => this.sizeOf(prefix).isCounting));
     } catch (error) {
-      if (signal.aborted) return;
+      if (!isWanted()) return;
       logger.warn('the use of quotas and bounds could not be counted; trying again', {
         reason: messageOf(error),
       });
-      this.#recount = clock.setTimer(RECOUNT_DELAY_MS, () => void this.#count(prefixes, signal));
+      this.#hasCountFailed = true;
+      this.wake();
     }
   }
 }

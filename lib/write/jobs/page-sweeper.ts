@@ -9,7 +9,7 @@ import { type KeyBounds, boundsOf } from '../../protocol/key-range.ts';
 import { type NamedPages, pagesOf } from '../../protocol/page-walk.ts';
 import { PAGE_MARK, splitPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
-import { type Clock, type Timer, sleep } from '../../env/time/clock.ts';
+import { type Clock, sleep } from '../../env/time/clock.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Counter } from '../../env/observe/metrics.ts';
@@ -18,6 +18,7 @@ import type { KeyPage, Store } from '../../storage/table/store.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { GroupCommit } from '../group-commit.ts';
 import { commitGuarded } from '../guarded-commit.ts';
+import { BackgroundJob, type PlannedPass } from './background-job.ts';
 import { PagedHeads } from './paged-heads.ts';
 
 export interface PageSweeperOptions {
@@ -48,33 +49,27 @@ const KEYS_PER_LISTING = 1_024;
 const PAGES_PER_BATCH = 128;
 const WORK_MS_MAX = 10;
 
-export class PageSweeper {
+export class PageSweeper extends BackgroundJob {
   readonly #options: PageSweeperOptions;
   readonly #warning: LogOnce;
-  readonly #stopping = new AbortController();
-  #timer: Timer | undefined;
   /** Only a primary follows the log. */
   #following: { readonly heads: PagedHeads; readonly stop: () => void } | undefined;
   /** The rest of a scan for heads. A pass that ends early leaves it to the next. */
   #unscanned: KeyBounds | undefined;
 
   constructor(options: PageSweeperOptions) {
+    super(options.clock);
     this.#options = options;
     this.#warning = new LogOnce(options.logger, 'orphaned pages could not be deleted; trying again');
-    this.noteApplied();
+    this.wake();
   }
 
-  /** Schedules a pass, unless one is pending or the table has never had a page. */
-  noteApplied(): void {
-    const { store, table, clock } = this.#options;
-    if (!store.hasHadPages || this.#timer !== undefined || this.#stopping.signal.aborted) return;
+  /** The sweeper has nothing to do until the table has had a page. */
+  protected plan(): PlannedPass | undefined {
+    const { store, table } = this.#options;
+    if (!store.hasHadPages) return undefined;
     const throughLsn = table.visible.lsn;
-    this.#timer = clock.setTimer(INTERVAL_MS, () => void this.#run(throughLsn));
-  }
-
-  stop(): void {
-    this.#stopping.abort(new Error('the table is closing'));
-    this.#timer?.cancel();
+    return { restMs: INTERVAL_MS, meetsTicks: false, run: () => this.#run(throughLsn) };
   }
 
   async #run(throughLsn: number): Promise<void> {
@@ -82,22 +77,16 @@ export class PageSweeper {
     if (!isWritable()) {
       this.#following?.stop();
       this.#following = undefined;
-    } else {
-      try {
-        await this.#sweep({
-          heads: this.#followLog(),
-          throughLsn,
-          orphans: new Map(),
-          restedMs: clock.monotonicMs(),
-        });
-        this.#warning.end();
-      } catch (error) {
-        // A head with orphans stays a suspect, so the next pass finds them again.
-        if (this.#mayGoOn) this.#warning.note(error);
-      }
+      return;
     }
-    this.#timer = undefined;
-    this.noteApplied();
+    try {
+      const heads = this.#followLog();
+      await this.#sweep({ heads, throughLsn, orphans: new Map(), restedMs: clock.monotonicMs() });
+      this.#warning.end();
+    } catch (error) {
+      // A head with orphans stays a suspect, so the next pass finds them again.
+      if (this.#mayGoOn) this.#warning.note(error);
+    }
   }
 
   #followLog(): PagedHeads {
@@ -111,7 +100,7 @@ export class PageSweeper {
   }
 
   get #mayGoOn(): boolean {
-    return !this.#stopping.signal.aborted && this.#options.isWritable();
+    return !this.stopping.aborted && this.#options.isWritable();
   }
 
   async #sweep(pass: Pass): Promise<void> {
@@ -200,7 +189,7 @@ export class PageSweeper {
     const { clock } = this.#options;
     const workedMs = clock.monotonicMs() - pass.restedMs;
     if (workedMs < WORK_MS_MAX) return;
-    await sleep(clock, workedMs, this.#stopping.signal);
+    await sleep(clock, workedMs, this.stopping);
     pass.restedMs = clock.monotonicMs();
   }
 }

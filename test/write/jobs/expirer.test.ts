@@ -42,7 +42,7 @@ describe('the expirer', () => {
     );
     await test.clock.until(setFor('later', 3_600_000));
     await test.clock.advance(100);
-    expirer.noteApplied();
+    expirer.wake();
     const { lsn } = test.wal.end;
     await test.clock.advance(10_000);
     const frames = await test.clock.until(deletesAfter(lsn));
@@ -61,7 +61,7 @@ describe('the expirer', () => {
     const applies = new Gate();
     test.gate.beforeApply = () => applies.pass();
     await test.clock.until(test.put('large', 'x'.repeat(2 * MIB)));
-    expirer.noteApplied();
+    expirer.wake();
     await test.clock.advance(5_000);
     expect(await test.clock.until(deletesAfter(0))).to.deep.equal([['session']]);
     expirer.stop();
@@ -73,7 +73,7 @@ describe('the expirer', () => {
     const setMany = (prefix: string, count: number, ttlMs: number): Promise<unknown> =>
       Promise.all(Array.from({ length: count }, (_, index) => setFor(`${prefix}${index}`, ttlMs)));
     await test.clock.until(setMany('old', 8_000, 500));
-    expirer.noteApplied();
+    expirer.wake();
     // Each round writes 2,000 keys. A fixed batch of 512 deletes for each group would need sixteen rounds.
     let rounds = 0;
     await test.clock.advance(999);
@@ -87,22 +87,12 @@ describe('the expirer', () => {
     expirer.stop();
   });
 
-  it('has nothing to do, and no timer, while no key expires', async () => {
-    const { test, expirer, state } = await expirerUnderTest();
-    await test.clock.until(test.put('k', 'v'));
-    const { timerCount } = test.clock;
-    expirer.noteApplied();
-    await test.clock.advance(5_000);
-    expect(test.clock.timerCount).to.be.at.most(timerCount);
-    expect(state.seconds).to.equal(0);
-  });
-
   it('deletes nothing on a replica, where the log comes from elsewhere', async () => {
     const { test, expirer, state, setFor, deletesAfter } = await expirerUnderTest();
     state.isWritable = false;
     await test.clock.until(setFor('k', 1_000));
     await test.clock.advance(100);
-    expirer.noteApplied();
+    expirer.wake();
     await test.clock.advance(5_000);
     expect(await test.clock.until(deletesAfter(0))).to.deep.equal([]);
     expect(state.seconds).to.be.greaterThan(2);

@@ -1,0 +1,62 @@
+/**
+ * The loop of a background job: it plans a pass, rests, runs the pass, and plans the next one. A job without
+ * work has no timer, and a job that has stopped never starts again.
+ */
+import type { Clock, Timer } from '../../env/time/clock.ts';
+import { setRestTimer } from '../../env/time/ticks.ts';
+
+export interface PlannedPass {
+  readonly restMs: number;
+  /** If true, the rest may end early, to share a wake-up with other periodic work (see env/time/ticks.ts). */
+  readonly meetsTicks: boolean;
+  /** Does the work. It handles its own failures. */
+  readonly run: () => Promise<void> | void;
+}
+
+export abstract class BackgroundJob {
+  readonly #clock: Clock;
+  readonly #stopping = new AbortController();
+  /** The timer of the pass that is pending or running. */
+  #timer: Timer | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Starts the loop unless it is going. Call this whenever writes reach SQLite, because they may bring work. */
+  wake(): void {
+    if (this.#timer === undefined) this.replan();
+  }
+
+  stop(): void {
+    this.#stopping.abort(new Error('the table is closing'));
+    this.#timer?.cancel();
+  }
+
+  /** Returns the next pass, or undefined if the job has nothing to do until it is woken. */
+  protected abstract plan(): PlannedPass | undefined;
+
+  protected get stopping(): AbortSignal {
+    return this.#stopping.signal;
+  }
+
+  /** Plans the next pass now, in place of a pending one. */
+  protected replan(): void {
+    if (this.stopping.aborted) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    const pass = this.plan();
+    if (pass === undefined) return;
+    const onDue = (): void => void this.#run(pass);
+    this.#timer = pass.meetsTicks
+      ? setRestTimer(this.#clock, pass.restMs, onDue)
+      : this.#clock.setTimer(pass.restMs, onDue);
+  }
+
+  async #run(pass: PlannedPass): Promise<void> {
+    const timer = this.#timer;
+    await pass.run();
+    // A plan that was made during the pass stays.
+    if (this.#timer === timer) this.replan();
+  }
+}

@@ -1,0 +1,90 @@
+import { expect } from 'chai';
+import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
+import type { BackgroundJob } from '../../../lib/write/jobs/background-job.ts';
+import { Evictor } from '../../../lib/write/jobs/evictor.ts';
+import { Expirer } from '../../../lib/write/jobs/expirer.ts';
+import { MeteredPrefixes } from '../../../lib/write/jobs/metered-prefixes.ts';
+import { PageSweeper } from '../../../lib/write/jobs/page-sweeper.ts';
+import { effort } from '../../support/effort.ts';
+import { commitSingle } from '../../support/execute.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { collectionOf } from '../../support/paged-collection.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
+import { CommitUnderTest } from '../commit-under-test.ts';
+
+/** A job gets a clock of its own. So its timers can be counted, and a pass hangs while the store's time stands. */
+function partsOf({ gate: { store }, table, committer, groupCommit, warnings }: CommitUnderTest) {
+  const logger = { ...SILENT_LOGGER, warn: (message: string) => void warnings.push(message) };
+  return { store, table, committer, groupCommit, logger, clock: new FakeClock(), isWritable: () => true };
+}
+
+const UNREAD = { increment: () => {} };
+const BROKEN_METERS = { prefixSizes: new Map(), meterPrefixes: () => Promise.reject(new Error('I/O error')) };
+
+/** Each function returns a job, and the call that configures it if it has one. */
+const JOBS: Record<string, (parts: ReturnType<typeof partsOf>) => [BackgroundJob, (() => void)?]> = {
+  'the expirer': (parts) => [new Expirer({ ...parts, expired: UNREAD, onSecond: () => {} })],
+  'the sweeper': (parts) => [new PageSweeper({ ...parts, swept: UNREAD })],
+  'the evictor': (parts) => {
+    const evictor = new Evictor({ ...parts, meters: new MeteredPrefixes(parts) });
+    return [evictor, () => evictor.apply([{ prefix: 'cache/', boundBytes: 10, evictsAll: true }])];
+  },
+  'the count for quotas': (parts) => {
+    const meters = new MeteredPrefixes({ ...parts, store: BROKEN_METERS });
+    return [meters, () => meters.choose('quotas', ['cache/'])];
+  },
+};
+
+/** Writes a key that expires, an orphaned page, and a key beyond the bound. */
+async function writeWork(test: CommitUnderTest): Promise<void> {
+  const writes = [
+    commitSingle(test.groupCommit, { kind: 'timed-put', key: 'brief', value: 'v', expiry: { ttlMs: 1 } }),
+    commitSingle(test.groupCommit, collectionOf('set', ['member']).pages[1]!),
+    test.put('cache/entry', 'value'),
+  ];
+  await test.clock.until(Promise.all(writes));
+  await test.clock.advance(10);
+}
+
+for (const [name, create] of Object.entries(JOBS)) {
+  describe(`the loop of ${name}`, () => {
+    it('has no timer without work, one with work, and none after a stop at any moment', async () => {
+      for (let seed = 1; seed <= effort({ quick: 3, full: 20 }); seed += 1) {
+        const random = new SeededRandom(seed);
+        const test = await CommitUnderTest.create();
+        const parts = partsOf(test);
+        const { clock } = parts;
+        const [job, configure = () => {}] = create(parts);
+        const steps: readonly (() => Promise<void> | void)[] = [
+          () => job.wake(),
+          configure,
+          () => writeWork(test),
+          () => test.clock.advance(10),
+          () => clock.advance(random.below(12_000)),
+        ];
+        const stress = async (timerCountMax: number): Promise<void> => {
+          for (let count = 0; count < 20; count += 1) {
+            await random.pick(steps)();
+            expect(clock.timerCount, `timers with seed ${seed}`).to.be.at.most(timerCountMax);
+          }
+        };
+
+        await test.clock.until(test.put('plain', 'value'));
+        job.wake();
+        expect(clock.timerCount, 'timers without work').to.equal(0);
+
+        await writeWork(test);
+        configure();
+        job.wake();
+        await clock.settle();
+        expect(clock.timerCount, 'timers with work').to.equal(1);
+        await stress(1);
+
+        job.stop();
+        const warnings = [...test.warnings];
+        await stress(0);
+        expect(test.warnings, `warnings with seed ${seed}`).to.deep.equal(warnings);
+      }
+    });
+  });
+}
