@@ -149,25 +149,29 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
   });
   const generation: GenerationSlot = new GenerationSlot({
     node,
+    live,
     directory,
-    members,
     time,
     role,
     fullDisk,
     acknowledgements,
     keepsStep,
     freeBytes,
-    onConfirmed: () => minAppliedChanges.fire(),
-    askMembers: () => failover.askBriefly(),
-    longLeases,
-    isHandingOver: () => role.state === 'handing-over',
-    fence: () => arbitration?.awaited,
     earlyMark,
-    mayStreamEarly: (nodeId) => arbitration?.mayStreamEarly(nodeId) === true,
-    hasRecord: () => arbitration?.status().record != null,
-    mayArchive: () => arbitration === undefined || arbitration.proof.isProven,
     lastHeartbeat: () => upstream.lastHeartbeat,
-    queueBytesMax: () => live().queueBytesMax,
+    downstream: {
+      members,
+      askMembers: () => failover.askBriefly(),
+      onConfirmed: () => minAppliedChanges.fire(),
+      fence: () => arbitration?.awaited,
+      longLeases,
+      earlyMark,
+      mayStreamEarly: (nodeId) => arbitration?.mayStreamEarly(nodeId) === true,
+    },
+    archiving: {
+      mayArchive: () => arbitration === undefined || arbitration.proof.isProven,
+      hasRecord: () => arbitration?.status().record != null,
+    },
     lendingTerms: lendingTermsOf({
       role,
       members,
@@ -176,9 +180,6 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
       keepsStep,
       leases: () => generation.downstream?.leases,
     }),
-    quotas: () => live().quotas ?? [],
-    bounds: () => live().bounds ?? [],
-    ackSettings: live,
   });
   role.changes.listen(() => {
     generation.current?.archiving?.noteRole(role.state);

@@ -12,26 +12,20 @@ import type { Role } from '../cluster/role.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import { isSameCorrection } from '../protocol/clock-correction.ts';
 import { POSITION_ZERO, formatPosition } from '../protocol/position.ts';
-import type { Engine } from '../storage/engine.ts';
+import type { Engine, EngineOptions } from '../storage/engine.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
 import type { ArchiveFacts } from '../storage/directory/identity.ts';
-import { OpenGeneration, type OpenGenerationOptions } from './open-generation.ts';
+import { type ArchivingNeeds, OpenGeneration, type OpenGenerationOptions } from './open-generation.ts';
 
-/** Callers do not pass these options. `GenerationSlot` supplies them when it opens a generation. */
-type DerivedOption =
-  | 'onSecond'
-  | 'onClocksCompared'
-  | 'mayCommit'
-  | 'keepsLog'
-  | 'isEnding'
-  | 'onFailed'
-  | 'onTableMoved'
-  | 'saveArchivedIn';
+/** `GenerationSlot` supplies or completes these groups of options when it opens a generation. */
+type DerivedGroup = 'role' | 'clocks' | 'engine' | 'archiving';
 
-export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, DerivedOption> {
+export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, DerivedGroup> {
   readonly role: Pick<Role, 'state' | 'failure' | 'fail'>;
   readonly fullDisk: FullDiskPolicy;
-  readonly earlyMark: Pick<EarlyMark, 'isInherited' | 'remove'>;
+  readonly earlyMark: Pick<EarlyMark, 'remove'>;
+  readonly freeBytes: EngineOptions['freeBytes'];
+  readonly archiving: Omit<ArchivingNeeds, 'saveArchivedIn'>;
 }
 
 /**
@@ -73,19 +67,21 @@ export class GenerationSlot implements CurrentGeneration {
 
   async open(): Promise<void> {
     assert(this.#open === undefined, 'another generation is open');
-    const { role, directory } = this.#options;
+    const { role, directory, freeBytes, archiving } = this.#options;
     this.#open = await OpenGeneration.open({
       ...this.#options,
-      onSecond: () => this.#saveClockOffset(),
-      onClocksCompared: () => this.#saveClockCorrections(),
-      mayCommit: () => this.#mayCommit(),
-      // Keep the whole log while the node is starting, or is shut out of the cluster ("fenced"). It may be a
-      // former primary whose log holds the only copy of some writes.
-      keepsLog: () => isResuming(role.state) || directory.identity.fence !== null,
-      isEnding: () => isEnding(role.state),
-      onFailed: (error) => role.fail(error),
-      onTableMoved: () => this.#saveTableFileMark(),
-      saveArchivedIn: (facts) => this.#saveArchivedIn(facts),
+      role: { mayCommit: () => this.#mayCommit(), isHandingOver: () => role.state === 'handing-over' },
+      clocks: { onSecond: () => this.#saveClockOffset(), onCompared: () => this.#saveClockCorrections() },
+      engine: {
+        freeBytes,
+        // Keep the whole log while the node is starting, or is shut out of the cluster ("fenced"). It may be
+        // a former primary whose log holds the only copy of some writes.
+        keepsLog: () => isResuming(role.state) || directory.identity.fence !== null,
+        isEnding: () => isEnding(role.state),
+        onFailed: (error) => role.fail(error),
+        onTableMoved: () => this.#saveTableFileMark(),
+      },
+      archiving: { ...archiving, saveArchivedIn: (facts) => this.#saveArchivedIn(facts) },
     }).catch((error: unknown) => {
       // If the node fails during the log replay, `error` only says that the replay was aborted. Throw the
       // cause of the node's failure instead.

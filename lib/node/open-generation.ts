@@ -5,24 +5,17 @@
  * An engine works on one generation: a database, plus the log of the writes that came after it.
  */
 import type { ArchiveOptions } from '../archive/archive-options.ts';
-import type { MemberList } from '../cluster/membership/member-list.ts';
-import { Downstream } from '../cluster/replication/downstream.ts';
-import type { EarlyMark } from '../cluster/replication/early-mark.ts';
+import { Downstream, type DownstreamOptions } from '../cluster/replication/downstream.ts';
 import { neededAfterLsn } from '../cluster/replication/log-holder.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
-import type { HolderFence } from '../cluster/step/holder-fence.ts';
-import type { LongLeases } from '../cluster/step/long-leases.ts';
 import { type Check, triedCheck } from '../protocol/check-document.ts';
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import type { EvictionBound } from '../protocol/eviction-bound.ts';
-import type { Quota } from '../protocol/quota.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import type { ArchiveFacts } from '../storage/directory/identity.ts';
-import { Engine } from '../storage/engine.ts';
+import { Engine, type EngineOptions } from '../storage/engine.ts';
 import type { ClusterTime } from '../storage/table/cluster-time.ts';
 import type { LogNeeds } from '../storage/wal/retention.ts';
 import { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
-import type { AckSettings } from '../write/ack-policy.ts';
 import type { Acknowledgements } from '../write/acknowledgements.ts';
 import { FillRules } from '../write/fills/fill-rules.ts';
 import { GroupCommit } from '../write/group-commit.ts';
@@ -37,67 +30,57 @@ import { Lender, type LendingTerms } from '../write/loans/lender.ts';
 import type { RecallGate } from '../write/loans/recall-gate.ts';
 import { PageKeeper } from '../write/pages/page-keeper.ts';
 import { missingArchiveCheck } from './archive-standby.ts';
-import { Archiving } from './archiving.ts';
-import type { NodeOptions } from './node-options.ts';
+import { Archiving, type ArchivingOptions } from './archiving.ts';
+import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 import { Renewer } from '../write/renewer.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import { judgeFormats } from '../protocol/format-gate.ts';
 
 export interface OpenGenerationOptions {
   readonly node: NodeOptions;
+  readonly live: () => LiveNodeOptions;
   readonly directory: DataDirectory;
   readonly time: ClusterTime;
-  /** Is called once a second while any key has a TTL. */
-  readonly onSecond: () => void;
-  /** Is called once a second, after the clock corrections were brought up to date. */
-  readonly onClocksCompared: () => void;
-  readonly members: MemberList;
   /** Holds the writes that wait for confirmations from replicas. */
   readonly acknowledgements: Acknowledgements;
-  /**
-   * Is called when a replica has applied more of the log, or when the primary stops waiting for a replica.
-   * Either event may end a write's wait for replicas.
-   */
-  readonly onConfirmed: () => void;
-  /** Sends this node's state to the other members and asks for theirs. It waits only briefly for answers. */
-  readonly askMembers: () => Promise<void>;
-  /** Returns the demands of automatic failover on a primary, or undefined if this node has no arbiter. */
-  readonly fence: () => HolderFence | undefined;
-  readonly longLeases: LongLeases | undefined;
-  readonly isHandingOver: () => boolean;
-  readonly earlyMark: Pick<EarlyMark, 'isInherited'>;
-  /** Returns true if this follower may be sent a group that is not synced yet. */
-  readonly mayStreamEarly: (nodeId: string) => boolean;
-  /** Returns false while this process may be a clone, or may run on a disk that was rolled back. */
-  readonly mayArchive: () => boolean;
-  /** Returns true once this node has seen a record in its arbiter. */
-  readonly hasRecord: () => boolean;
   /** Returns the last heartbeat that this node received from its upstream. */
   readonly lastHeartbeat: () => HeartbeatFrame | undefined;
-  /** Returns true if this node may append writes to the log's current epoch. */
-  readonly mayCommit: () => boolean;
-  readonly queueBytesMax: () => number;
-  readonly lendingTerms: LendingTerms;
-  readonly quotas: () => readonly Quota[];
-  readonly bounds: () => readonly EvictionBound[];
-  readonly ackSettings: () => AckSettings;
   /**
    * Returns true if this node is configured for `ack=step`. At that ack level, a write waits until every
    * up-to-date replica can serve it. A replica counts as up to date while it holds a lease from the primary.
    */
   readonly keepsStep: () => boolean;
-  /**
-   * Returns the free disk space in bytes. If space is low, this function first deletes unused snapshots. That
-   * is better than deleting log records that replicas still need.
-   */
-  readonly freeBytes: () => Promise<number>;
-  readonly keepsLog: () => boolean;
-  /** Returns true if the node is stopping or has failed, which aborts the replay of the log. */
-  readonly isEnding: () => boolean;
-  /** Is called when the log or the table has failed, so that the node must stop. */
-  readonly onFailed: (error: unknown) => void;
-  readonly onTableMoved: () => Promise<void>;
-  readonly saveArchivedIn: (facts: ArchiveFacts) => void;
+  readonly role: RoleNeeds;
+  readonly clocks: ClockListeners;
+  readonly engine: Pick<EngineOptions, 'freeBytes' | 'keepsLog' | 'isEnding' | 'onFailed' | 'onTableMoved'>;
+  readonly downstream: DownstreamNeeds;
+  readonly archiving: ArchivingNeeds;
+  readonly lendingTerms: LendingTerms;
+}
+
+interface RoleNeeds {
+  /** Returns true if this node may append writes to the log's current epoch. */
+  readonly mayCommit: () => boolean;
+  readonly isHandingOver: () => boolean;
+}
+
+interface ClockListeners {
+  /** Is called once a second while any key has a TTL. */
+  readonly onSecond: () => void;
+  /** Is called once a second, after the clock corrections were brought up to date. */
+  readonly onCompared: () => void;
+}
+
+type DownstreamNeeds = Pick<
+  Required<DownstreamOptions>,
+  'members' | 'askMembers' | 'onConfirmed' | 'fence' | 'longLeases' | 'earlyMark' | 'mayStreamEarly'
+>;
+
+export interface ArchivingNeeds extends Pick<ArchivingOptions, 'saveArchivedIn'> {
+  /** Returns false while this process may be a clone, or may run on a disk that was rolled back. */
+  readonly mayArchive: () => boolean;
+  /** Returns true once this node has seen a record in its arbiter. */
+  readonly hasRecord: () => boolean;
 }
 
 /** Keeps the whole log. This applies until the node knows how much log its followers need. */
@@ -122,11 +105,12 @@ export class OpenGeneration {
 
   private constructor(options: OpenGenerationOptions, engine: Engine) {
     const { environment, logger, metrics } = options.node;
+    const { live, role } = options;
     this.#options = options;
     this.engine = engine;
     this.#downstream = this.#newDownstream();
-    const writableEpoch = (): EpochRef | undefined =>
-      options.mayCommit() ? engine.history.current : undefined;
+    const writableEpoch = (): EpochRef | undefined => (role.mayCommit() ? engine.history.current : undefined);
+    const queueBytesMax = (): number => live().queueBytesMax;
     this.groupCommit = new GroupCommit({
       committer: engine.committer,
       table: engine.table,
@@ -135,7 +119,7 @@ export class OpenGeneration {
       metrics,
       logger,
       writableEpoch,
-      queueBytesMax: options.queueBytesMax,
+      queueBytesMax,
       admitLargeFrame: () => this.downstream?.knownWrites.admit('largeFrames'),
       renewer: options.node.logTouchedValues === true ? undefined : this.#newRenewer(),
       refusalOfPuts: () => engine.diskReserve.refusal(),
@@ -146,7 +130,7 @@ export class OpenGeneration {
       metrics,
       engine,
       groupCommit: this.groupCommit,
-      queueBytesMax: options.queueBytesMax,
+      queueBytesMax,
       terms: options.lendingTerms,
     });
     this.gate = this.lender.gate;
@@ -159,7 +143,7 @@ export class OpenGeneration {
       awaitsReplicas: () => options.keepsStep() || options.acknowledgements.isInUse,
       onWithdrawn: () => options.acknowledgements.noteChange(),
     });
-    const isWritable = (): boolean => options.mayCommit() && !options.isHandingOver();
+    const isWritable = (): boolean => role.mayCommit() && !role.isHandingOver();
     const parts = {
       store: engine.store,
       table: engine.table,
@@ -172,21 +156,21 @@ export class OpenGeneration {
       ...parts,
       groupCommit: upkeepQueue(this.groupCommit, isWritable),
       expired: metrics.keysExpired,
-      onSecond: options.onSecond,
+      onSecond: options.clocks.onSecond,
     });
     const sweeper = new PageSweeper({ ...parts, committer: engine.committer, swept: metrics.pagesSwept });
     const meters = new MeteredPrefixes(parts);
     this.quotas = new QuotaKeeper({ ...parts, meters });
-    this.quotas.apply(options.quotas());
+    this.quotas.apply(live().quotas ?? []);
     this.evictor = new Evictor({ ...parts, meters });
     this.#jobs = [expirer, sweeper, this.evictor, meters];
     this.fillRules = new FillRules({
       table: engine.table,
       ackPolicy: options.acknowledgements,
-      settings: options.ackSettings,
+      settings: live,
       isWritable,
     });
-    this.applyBounds(options.bounds());
+    this.applyBounds(live().bounds ?? []);
     this.archiving = options.node.archive && this.#newArchiving(options.node.archive);
   }
 
@@ -200,15 +184,11 @@ export class OpenGeneration {
     let logNeeds = (): LogNeeds => KEEP_ALL;
     let noteApplied = (): void => {};
     const engine = await Engine.open({
+      ...options.engine,
       node: options.node,
       current: options.directory.current!,
       time: options.time,
       logNeeds: () => logNeeds(),
-      freeBytes: options.freeBytes,
-      keepsLog: options.keepsLog,
-      isEnding: options.isEnding,
-      onFailed: options.onFailed,
-      onTableMoved: options.onTableMoved,
       onApplied: () => noteApplied(),
     });
     const opened = new OpenGeneration(options, engine);
@@ -258,7 +238,7 @@ export class OpenGeneration {
       return [triedCheck('eviction', { cause, remedy: 'give all nodes the same option evict' })];
     }
     if (boundsHash === undefined) return [];
-    return [triedCheck('eviction', this.#options.mayCommit() ? this.evictor.failure() : undefined)];
+    return [triedCheck('eviction', this.#options.role.mayCommit() ? this.evictor.failure() : undefined)];
   }
 
   /** Returns the last heartbeat if this replica may take over by itself, and so needs the primary's settings. */
@@ -281,9 +261,10 @@ export class OpenGeneration {
   }
 
   #newDownstream(): Downstream {
-    const { node, directory, members, acknowledgements, onConfirmed, askMembers } = this.#options;
+    const { node, directory, acknowledgements, role, engine, downstream } = this.#options;
     const { environment, logger, metrics } = node;
     return new Downstream({
+      ...downstream,
       wal: this.engine.wal,
       disk: environment.disk,
       clock: environment.clock,
@@ -293,12 +274,11 @@ export class OpenGeneration {
       clusterId: this.engine.clusterId,
       nodeId: directory.identity.nodeId,
       nodeName: node.name,
-      members,
       heartbeat: () => this.#heartbeat(),
       // Without an arbiter, the bound is of no use to followers. The primary may break it for a write that
       // they have long received, by answering it as `alone`, and a failover need not keep such a write.
       ackBound: () => (node.arbiter === undefined ? undefined : this.engine.ackBound.current),
-      onFailed: this.#options.onFailed,
+      onFailed: engine.onFailed,
       onSweep: () => this.#compareClocks(),
       visibleWriteLevel: () => Math.max(this.engine.table.writeLevel, this.engine.wal.writeLevel),
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
@@ -308,23 +288,18 @@ export class OpenGeneration {
       onConfirmed: () => {
         acknowledgements.noteChange();
         this.ackBoundKeeper.refresh();
-        onConfirmed();
+        downstream.onConfirmed();
       },
       keepsStep: () => this.#keepsStep,
       primaryNeededAfterLsn: () => this.#primaryNeededAfterLsn,
-      askMembers,
-      fence: this.#options.fence,
-      earlyMark: this.#options.earlyMark,
-      mayStreamEarly: this.#options.mayStreamEarly,
-      longLeases: this.#options.longLeases,
-      isHandingOver: this.#options.isHandingOver,
+      isHandingOver: role.isHandingOver,
       failoverAfterMs: node.failoverAfterMs,
       hasWaitingWrites: () => acknowledgements.waiterCount > 0,
     });
   }
 
   #compareClocks(): void {
-    const { time, onClocksCompared } = this.#options;
+    const { time, clocks } = this.#options;
     const { sender, followers } = this.#downstream!;
     for (const stream of sender.streams.values()) {
       const follower = followers.ofStream(stream);
@@ -332,11 +307,12 @@ export class OpenGeneration {
       time.ofDay.noteFollower(follower.nodeId, follower.name, stream.clockAheadMs);
     }
     time.ofDay.review();
-    onClocksCompared();
+    clocks.onCompared();
   }
 
   #newArchiving(archive: ArchiveOptions): Archiving {
-    const { node, directory, time, mayArchive, hasRecord, saveArchivedIn } = this.#options;
+    const { node, directory, time } = this.#options;
+    const { mayArchive, hasRecord, saveArchivedIn } = this.#options.archiving;
     const { clusterId, wal, store, table } = this.engine;
     const sharesName = node.arbiter?.url.split('?')[0] === archive.store.url.split('?')[0];
     return new Archiving({
