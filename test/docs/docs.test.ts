@@ -14,13 +14,15 @@ import { dirname, join, resolve } from 'node:path';
 import { expect } from 'chai';
 import manifest from '../../package.json' with { type: 'json' };
 import { requires } from '../support/requires.ts';
-import { TypingShell } from './typing-shell.ts';
+import { ConsoleExample } from './console-example.ts';
+import { type TypedLine, TypingShell } from './typing-shell.ts';
 
 /**
  * The manual, typed by a new user: every line of the blocks fenced `sh`, from top to bottom, the README
  * first, then each page of docs/, in a copy of the project with nothing but what git tracks. A page has a
  * shell of its own, and the cluster that `npm start` in the README has started. `# → text` behind a line is
- * its whole output. Blocks fenced `console` need another machine, or root: they are not typed.
+ * its whole output. Blocks fenced `console` are typed too, unless `ConsoleExample` finds a reason not to.
+ * An example with `npm start` replaces the README's cluster by a new one, so the pages with one come last.
  */
 const PROJECT = resolve(import.meta.dirname, '../..');
 const PAGES = ['README.md', ...globSync('docs/*.md', { cwd: PROJECT }).toSorted()].map((name) => {
@@ -29,20 +31,16 @@ const PAGES = ['README.md', ...globSync('docs/*.md', { cwd: PROJECT }).toSorted(
     language: language!,
     code: code!,
   }));
-  return {
-    name,
-    text,
-    blocks,
-    lines: blocks
-      .filter((block) => block.language === 'sh')
-      .flatMap((block) => block.code.split('\n').filter((line) => line.trim() !== '')),
-  };
+  return { name, text, blocks };
 });
 const README = PAGES[0]!;
+const README_LINES = README.blocks.flatMap(({ language, code }) => (language === 'sh' ? linesOf(code) : []));
 
 describe('the manual', () => {
   let directory: string;
   let cluster: ChildProcess | undefined;
+  /** `npm start` prints the primary's process id, for which an example says PID. */
+  let primaryPid: string | undefined;
 
   before(() => {
     directory = mkdtempSync(join(tmpdir(), 'shiplog-manual-'));
@@ -58,19 +56,14 @@ describe('the manual', () => {
   });
 
   after(async () => {
-    if (cluster?.pid !== undefined && cluster.exitCode === null) {
-      // npm exits before the nodes have made their last upload. The output closes only when they have ended.
-      const ended = new Promise((done) => cluster!.once('close', done));
-      process.kill(-cluster.pid, 'SIGTERM');
-      await ended;
-    }
+    await stopCluster();
     rmSync(directory, { recursive: true, force: true });
   });
 
   it('opens with the two commands and the calls of the brief', () => {
-    expect(README.lines[0]).to.match(/^npm start\b/);
+    expect(README_LINES[0]).to.match(/^npm start\b/);
     expect(README.text).to.match(/^```console\n\$ npm test\b/m);
-    expect(README.lines.length).to.be.greaterThan(4);
+    expect(README_LINES.length).to.be.greaterThan(4);
   });
 
   it('has the directory data/ in a fresh clone, since examples write into it', () => {
@@ -113,55 +106,94 @@ describe('the manual', () => {
     expect(missing).to.deep.equal([]);
   });
 
-  for (const { name, blocks, lines } of PAGES) {
-    describe(name, () => {
-      it(`has these blocks that are not typed: ${blocks
-        .filter((block) => block.language === 'console')
-        .map((block) => block.code.trim().split('\n')[0])
-        .join(' · ')}`, () => {
-        expect(
-          blocks.filter(
-            ({ language }) => !['sh', 'console', 'json', 'yaml', 'js', 'ts', ''].includes(language),
-          ),
-        ).to.deep.equal([]);
-      });
-    });
+  it('fences its blocks only with known languages, so that no misspelt one goes untyped', () => {
+    const known = ['sh', 'console', 'json', 'yaml', 'js', 'ts', ''];
+    const blocks = PAGES.flatMap((page) => page.blocks);
+    expect(blocks.filter(({ language }) => !known.includes(language))).to.deep.equal([]);
+  });
 
+  const startingPages = PAGES.filter((page) => page !== README && /^\$ npm start/m.test(page.text));
+  for (const { name, blocks } of [
+    ...PAGES.filter((page) => !startingPages.includes(page)),
+    ...startingPages,
+  ]) {
     describe(name === README.name ? `${name}, typed` : `${name}, typed (slow)`, () => {
       let shell: TypingShell;
       before(async function () {
         shell = new TypingShell(directory);
         requires(this, 'curl');
-        // A run that leaves out the README's tests still needs its cluster and its keys.
-        if (name !== README.name && cluster === undefined) {
-          for (const line of README.lines) await type(shell, line);
-        }
+        if (name !== README.name) await ensureCluster(shell);
       });
       after(() => shell.end());
 
-      for (const [index, line] of lines.entries()) {
-        it(`line ${index + 1} works: ${parseLine(line).command}`, () => type(shell, line));
+      for (const { language, code } of blocks) {
+        if (language === 'sh') {
+          for (const line of linesOf(code)) it(`runs ${parseLine(line).command}`, () => type(shell, line));
+        }
+        if (language !== 'console') continue;
+        const example = new ConsoleExample(code);
+        if (example.reasonNotToType !== undefined) continue;
+        it(`runs the example ${example.commands[0]} (slow)`, async function () {
+          if (code.includes('valkey-cli')) requires(this, 'valkey-server');
+          await ensureCluster(shell);
+          await example.typeWith(async (command) => {
+            const { stdout, stderr } = await run(shell, command.replace(/\bPID\b/, primaryPid ?? 'PID'));
+            return stdout + stderr;
+          });
+        });
       }
     });
   }
 
+  /** A run that leaves out the README's lines still needs their cluster and their keys. */
+  async function ensureCluster(shell: TypingShell): Promise<void> {
+    if (cluster !== undefined) return;
+    for (const line of README_LINES) await type(shell, line);
+  }
+
   async function type(shell: TypingShell, line: string): Promise<void> {
     const { command, expected } = parseLine(line);
-    if (command.startsWith('npm start')) {
-      cluster = startCluster(directory, command);
-      await ready(cluster);
-      return;
-    }
-    let output = await run(shell, command);
+    let output = (await run(shell, command)).stdout;
     if (expected === undefined) return;
     // A replica may be behind for a moment, as the manual says: a read that asks for no position may be
     // repeated.
     for (let tries = 0; tries < 100 && isPlainRead(command) && output !== expected; tries += 1) {
-      output = await run(shell, `sleep 0.1; ${command}`);
+      output = (await run(shell, `sleep 0.1; ${command}`)).stdout;
     }
     expect(output).to.equal(expected);
   }
+
+  async function run(shell: TypingShell, command: string): Promise<TypedLine> {
+    if (command.startsWith('npm start')) return await replaceCluster(command);
+    const typed = await shell.type(command, 30_000);
+    expect(typed.code, typed.stderr).to.equal(0);
+    return typed;
+  }
+
+  async function replaceCluster(command: string): Promise<TypedLine> {
+    await stopCluster();
+    for (const path of globSync('data/*', { cwd: directory })) {
+      rmSync(join(directory, path), { recursive: true });
+    }
+    cluster = startCluster(directory, command);
+    const stdout = await ready(cluster);
+    primaryPid = /kill -9 (\d+)/.exec(stdout)?.[1];
+    return { stdout, stderr: '', code: 0 };
+  }
+
+  async function stopCluster(): Promise<void> {
+    if (cluster?.pid !== undefined && cluster.exitCode === null && cluster.signalCode === null) {
+      // npm exits before the nodes have made their last upload. The output closes only when they have ended.
+      const ended = new Promise((done) => cluster!.once('close', done));
+      process.kill(-cluster.pid, 'SIGTERM');
+      await ended;
+    }
+  }
 });
+
+function linesOf(code: string): readonly string[] {
+  return code.split('\n').filter((line) => line.trim() !== '');
+}
 
 function parseLine(line: string): { readonly command: string; readonly expected: string | undefined } {
   const [, command, expected] = /^(.*?)(?:\s+# (?:→ (.*)|.*))?$/.exec(line)!;
@@ -178,12 +210,6 @@ function headingsOf(text: string): readonly string[] {
   );
 }
 
-async function run(shell: TypingShell, command: string): Promise<string> {
-  const { stdout, stderr, code } = await shell.type(command, 30_000);
-  expect(code, stderr).to.equal(0);
-  return stdout;
-}
-
 function isPlainRead(command: string): boolean {
   return command.includes('/get/') && !command.includes('min=');
 }
@@ -193,12 +219,12 @@ function startCluster(directory: string, command: string): ChildProcess {
   return spawn('sh', ['-c', command], { cwd: directory, stdio: ['ignore', 'pipe', 'pipe'], detached: true });
 }
 
-function ready(cluster: ChildProcess): Promise<void> {
+function ready(cluster: ChildProcess): Promise<string> {
   return new Promise((resolve, reject) => {
     let output = '';
     const onData = (data: Buffer): void => {
       output += data.toString();
-      if (output.includes('are ready')) resolve();
+      if (output.includes('are ready')) resolve(output);
     };
     cluster.stdout!.on('data', onData);
     cluster.stderr!.on('data', onData);
