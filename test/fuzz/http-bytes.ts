@@ -60,7 +60,8 @@ export const http: FuzzTarget = {
       limits: { headersTimeoutMs: 400 },
       app: { lingerMs: 50, bodyIdleMs: 400 },
     });
-    server.node.serve = () => Promise.resolve({ status: 200, headers: {}, body: (async function* () {})() });
+    server.stubs.whenMissing();
+    server.stubs.serve(() => Promise.resolve({ status: 200, headers: {}, body: (async function* () {})() }));
     return {
       property: alwaysInTheEnd(fc.tuple(bytes, fc.boolean()), async ([sent, isHalfClosed]) => {
         const { inFlightCount } = server.listener;
@@ -78,7 +79,7 @@ export const http: FuzzTarget = {
         client.socket.resetAndDestroy();
         expect(answers).to.match(/^(HTTP\/1\.1 \d{3} |$)/);
         expect(server.errors, 'logged as an error').to.deep.equal([]);
-        server.node.rows.clear();
+        await server.memory.clear();
         // Requests that are never over fill the node up in the end.
         await untilTrue(
           () => server.listener.inFlightCount <= inFlightCount,

@@ -20,10 +20,10 @@ describe('hostile requests', () => {
   });
 
   afterEach(async () => {
-    expect(server.node.rows.has('smuggled'), 'a smuggled write was carried out').to.equal(false);
+    expect(server.memory.get('smuggled'), 'a smuggled write was carried out').to.equal(undefined);
     expect(server.errors).to.deep.equal([]);
     await server.expectAlive();
-    server.node.rows.clear();
+    await server.memory.clear();
   });
 
   describe('with a framing that two readers could read differently', () => {
@@ -58,7 +58,7 @@ describe('hostile requests', () => {
         await client.send(`POST /set/framing HTTP/1.1\r\n${HOST}${head}\r\n${body}${SMUGGLED}`);
         rawProblemOf(await client.answer(), 400, 'bad-request');
         expect(await client.ended(), 'a second answer').to.equal('');
-        expect(server.node.rows.has('framing')).to.equal(false);
+        expect(server.memory.get('framing')).to.equal(undefined);
         client.close();
       });
     }
@@ -77,7 +77,7 @@ describe('hostile requests', () => {
         );
         rawProblemOf(await client.answer(), 400, 'bad-request');
         expect(await client.ended()).to.equal('');
-        expect(server.node.rows.has('framing')).to.equal(false);
+        expect(server.memory.get('framing')).to.equal(undefined);
         client.close();
       });
     }
@@ -112,7 +112,7 @@ describe('hostile requests', () => {
 
   it('answers garbage behind a good request after that request, not in its place', async () => {
     let release = (): void => {};
-    server.node.beforeWrite = () => new Promise((resolve) => (release = resolve));
+    server.stubs.beforeWrite(() => new Promise<void>((resolve) => (release = resolve)));
     const client = await server.open();
     await client.send(`POST /set/good HTTP/1.1\r\n${HOST}Content-Length: 1\r\n\r\nxGARBAGE\r\n\r\n`);
     await new Promise((resolve) => setTimeout(resolve, 50));
@@ -120,7 +120,7 @@ describe('hostile requests', () => {
     expect((await client.answer())!.body).to.equal('OK');
     rawProblemOf(await client.answer(), 400, 'bad-request');
     client.close();
-    server.node.beforeWrite = () => Promise.resolve();
+    server.stubs.beforeWrite();
   });
 
   describe('about hosts', () => {
@@ -220,7 +220,7 @@ describe('hostile requests', () => {
       rawProblemOf(await client.answer(), 408, 'head-timeout');
       await client.send('\r\nx');
       await server.expectAlive();
-      expect(server.node.rows.has('late')).to.equal(false);
+      expect(server.memory.get('late')).to.equal(undefined);
       client.close();
     });
 
@@ -260,7 +260,7 @@ describe('hostile requests', () => {
         expect(
           (await server.raw(`POST /set/${key} HTTP/1.1\r\n${HOST}Content-Length: 3\r\n\r\nval`))!.body,
         ).to.equal('OK');
-        expect([...server.node.rows.keys()]).to.deep.equal([decodeURIComponent(key)]);
+        expect(await server.memory.keys()).to.deep.equal([decodeURIComponent(key)]);
         expect((await server.raw(`GET /get/${key} HTTP/1.1\r\n${HOST}\r\n`))!.body).to.equal('val');
         expect((await server.raw(`DELETE /del/${key} HTTP/1.1\r\n${HOST}\r\n`))!.body).to.equal('OK');
       });
@@ -361,7 +361,8 @@ describe('hostile requests', () => {
   });
 
   async function expectNo500(requests: fc.Arbitrary<string | Buffer>, numRuns: number): Promise<void> {
-    server.node.serve = () => Promise.resolve({ status: 200, headers: {}, body: (async function* () {})() });
+    server.stubs.whenMissing();
+    server.stubs.serve(() => Promise.resolve({ status: 200, headers: {}, body: (async function* () {})() }));
     await fc.assert(
       fc.asyncProperty(requests, async (bytes) => {
         const client = await server.open();
@@ -372,6 +373,6 @@ describe('hostile requests', () => {
       }),
       { numRuns },
     );
-    server.node.rows.delete('smuggled');
+    await server.memory.clear();
   }
 });

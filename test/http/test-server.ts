@@ -17,8 +17,10 @@ import { CallAccounting } from '../../lib/http/data/call-accounting.ts';
 import { DataCalls } from '../../lib/http/data/data-calls.ts';
 import { SlowCalls } from '../../lib/http/traffic/slow-calls.ts';
 import { TrafficMeter } from '../../lib/http/traffic/traffic-meter.ts';
+import type { Node } from '../../lib/node/node.ts';
 import type { AccessToken } from '../../lib/protocol/access-token.ts';
-import { FakeNode } from './fake-node.ts';
+import { MemoryNode, type MemoryNodeOptions } from './memory-node.ts';
+import { NodeStubs } from './node-stubs.ts';
 import { type RawAnswer, RawClient } from './raw-client.ts';
 
 export interface TestServerOptions {
@@ -27,15 +29,17 @@ export interface TestServerOptions {
   readonly limits?: Partial<ListenerLimits>;
   /** Default: with the fast path, as it is served. */
   readonly isFast?: boolean;
-  readonly node?: FakeNode;
+  readonly node?: MemoryNodeOptions;
   readonly tokens?: readonly AccessToken[];
   /** With an identity it speaks HTTPS. */
   readonly tls?: TlsCredentials;
 }
 
-/** A real listener with the real application around a fake node. */
+/** A real listener with the real application around a real node on a memory disk. */
 export class TestServer {
-  readonly node: FakeNode;
+  readonly memory: MemoryNode;
+  readonly node: Node;
+  readonly stubs: NodeStubs;
   readonly listener: HttpListener;
   readonly streams: OpenStreams;
   readonly port: number;
@@ -46,11 +50,13 @@ export class TestServer {
   readonly #access: { guard: AccessGuard };
 
   private constructor(
-    parts: Pick<TestServer, 'node' | 'listener' | 'streams' | 'port' | 'url' | 'errors'>,
+    parts: Pick<TestServer, 'memory' | 'listener' | 'streams' | 'port' | 'url' | 'errors'>,
     access: { guard: AccessGuard },
   ) {
     this.#access = access;
-    this.node = parts.node;
+    this.memory = parts.memory;
+    this.node = parts.memory.node;
+    this.stubs = new NodeStubs(this.node);
     this.listener = parts.listener;
     this.streams = parts.streams;
     this.port = parts.port;
@@ -63,10 +69,12 @@ export class TestServer {
     app = {},
     limits = {},
     isFast = true,
-    node = new FakeNode(),
+    node: nodeOptions,
     tokens,
     tls = NO_TLS,
   }: TestServerOptions = {}): Promise<TestServer> {
+    const memory = await MemoryNode.start(nodeOptions);
+    const { node } = memory;
     const streams = new OpenStreams();
     const errors: { message: string; fields: LogFields | undefined }[] = [];
     const logger: Logger = {
@@ -116,7 +124,7 @@ export class TestServer {
     });
     const { port } = await listener.listen();
     const url = `${tls.identity === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
-    return new TestServer({ node, listener, streams, port, url, errors }, access);
+    return new TestServer({ memory, listener, streams, port, url, errors }, access);
   }
 
   /** Undefined = everything is open. */
@@ -152,7 +160,7 @@ export class TestServer {
 
   /** Whatever was sent before: the server is still there and answers. */
   async expectAlive(): Promise<void> {
-    const key = `alive-${this.node.lsn}`;
+    const key = `alive-${this.memory.lsn}`;
     const set = await this.post(`/set/${key}`, 'yes');
     expect(await set.text()).to.equal('OK');
     const get = await this.fetch(`/get/${key}`);
@@ -161,6 +169,7 @@ export class TestServer {
 
   async stop(): Promise<void> {
     await this.listener.close({ graceMs: 200 });
+    this.memory.stop();
   }
 }
 

@@ -28,8 +28,8 @@ import { executeSingle } from './execute.ts';
 import { asText } from './as-text.ts';
 
 export class MemoryCluster {
-  readonly clock = new FakeClock();
-  readonly network = new MemoryNetwork(this.clock);
+  readonly clock: FakeClock;
+  readonly network: MemoryNetwork;
   /** The arbiter of the machines whose `usesArbiter` is set. */
   readonly arbiter = new MemoryArbiter();
   /** The archive's store for the machines whose `archive` is set. */
@@ -39,7 +39,9 @@ export class MemoryCluster {
   /** What stands between a node and the network. */
   readonly handlerOf: (node: Node) => TransportHandler;
 
-  constructor(seed = 1, handler: (node: Node) => TransportHandler = handlerOf) {
+  constructor(seed = 1, handler: (node: Node) => TransportHandler = handlerOf, clock = new FakeClock()) {
+    this.clock = clock;
+    this.network = new MemoryNetwork(clock);
     this.handlerOf = handler;
     this.random = new SeededRandom(seed);
   }
@@ -87,7 +89,7 @@ export class Machine {
   stores: MemoryStores;
   readonly #cluster: MemoryCluster;
   readonly #options: Partial<NodeOptions>;
-  readonly #random: SeededRandom;
+  readonly random: SeededRandom;
   disk: MemoryDisk;
   logger: Logger = SILENT_LOGGER;
   metrics = noMetrics();
@@ -108,7 +110,7 @@ export class Machine {
     this.name = name;
     this.url = `http://${name}`;
     this.disk = disk;
-    this.#random = new SeededRandom(cluster.random.below(1_000_000));
+    this.random = new SeededRandom(cluster.random.below(1_000_000));
     this.stores = this.#newStores();
   }
 
@@ -141,7 +143,7 @@ export class Machine {
     this.#incarnation = { clock, transport };
     this.metrics = noMetrics();
     const node = await Node.start({
-      environment: { clock, disk: this.disk, random: this.#random, transport },
+      environment: { clock, disk: this.disk, random: this.random, transport },
       logger: this.logger,
       metrics: this.metrics,
       stores: this.stores,
@@ -207,7 +209,7 @@ export class Machine {
   crash(
     options: CrashOptions = {},
     next: Partial<MemoryDiskOptions> = {},
-    keepTransactions = (atRisk: number): number => this.#random.below(atRisk + 1),
+    keepTransactions = (atRisk: number): number => this.random.below(atRisk + 1),
   ): void {
     this.#endProcess();
     this.disk = this.disk.crash(options, next);
@@ -249,7 +251,7 @@ export class Machine {
 
   /** Puts another disk into a machine that is down; an empty one where none is given. */
   mount(image: DiskImage | undefined, next: Partial<MemoryDiskOptions> = {}): void {
-    this.disk = image?.disk.kill(next) ?? new MemoryDisk({ seed: this.#random.below(1_000_000), ...next });
+    this.disk = image?.disk.kill(next) ?? new MemoryDisk({ seed: this.random.below(1_000_000), ...next });
     this.stores = this.#newStores();
     if (image !== undefined) this.stores.copyFrom(image.stores);
   }

@@ -69,7 +69,7 @@ describe('ShiplogClient', () => {
     const { transport, clock } = environment;
     const value = `${'x'.repeat(KIB - 1)}\n`.repeat(LIMITS.valueBytesMax / KIB);
     await new ShiplogClient({ transport, clock, url: server.url }).set('text', value);
-    expect(server.node.rows.get('text')!.value === value).to.equal(true);
+    expect(server.memory.get('text') === value).to.equal(true);
     await server.stop();
   });
 

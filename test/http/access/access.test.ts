@@ -69,7 +69,7 @@ for (const isFast of [false, true]) {
       await late.send(`POST /set/k HTTP/1.1\r\n${HOST}Content-Length: 10\r\n\r\nhal`);
       rawProblemOf(await late.answer(), 401, 'token-required');
       late.close();
-      expect(server.node.rows.size).to.equal(0);
+      expect(await server.memory.keys()).to.deep.equal([]);
     });
 
     it('judges each request of a connection by what it shows itself', async () => {
@@ -123,10 +123,10 @@ for (const isFast of [false, true]) {
       const [admin, , writer] = TOKENS;
       const shown = Promise.withResolvers<void>();
       const asked = Promise.withResolvers<void>();
-      changing.node.whenMissing = () => {
+      changing.stubs.whenMissing(() => {
         asked.resolve();
         return shown.promise;
-      };
+      });
       const answer = changing.fetch('/set/key?min=1.0001-99999&wait=5s', {
         method: 'POST',
         body: 'value',
@@ -136,20 +136,20 @@ for (const isFast of [false, true]) {
       changing.useTokens([admin!]);
       shown.resolve();
       await problemOf(await answer, 401, 'token-required');
-      expect(changing.node.read('key')).to.equal(undefined);
+      expect(changing.memory.get('key')).to.equal(undefined);
       await changing.stop();
     });
 
     it('breaks off streams whose token is gone, and leaves the others', async () => {
       const changing = await TestServer.start({ isFast, tokens: TOKENS });
-      changing.node.serve = async (request) => ({
+      changing.stubs.serve(async (request) => ({
         status: 200,
         headers: {},
         body: (async function* () {
           yield Buffer.from('first');
           await new Promise((resolve) => request.signal!.addEventListener('abort', resolve));
         })(),
-      });
+      }));
       const [admin, replication] = TOKENS;
       const open = async ({ secret }: AccessToken): Promise<Response> =>
         changing.fetch('/wal?after=0', { headers: { authorization: `Bearer ${secret}` } });

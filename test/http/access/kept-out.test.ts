@@ -31,7 +31,7 @@ describe('the memory for request bodies', () => {
 
   it('is not taken by requests that wait for their turn, and bear no token', async () => {
     const shown = Promise.withResolvers<void>();
-    server.node.whenMissing = () => shown.promise;
+    server.stubs.whenMissing(() => shown.promise);
     const client = await server.open();
     // Any answer that is not out yet does; one that nobody reads, too, and that takes no token.
     await client.send(
@@ -59,7 +59,7 @@ describe('the memory for request bodies', () => {
 
   it('is bounded for heads that wait for their turn, too (slow)', async () => {
     const shown = Promise.withResolvers<void>();
-    server.node.whenMissing = () => shown.promise;
+    server.stubs.whenMissing(() => shown.promise);
     const clients = await Promise.all(Array.from({ length: 4 }, () => server.open()));
     const heap = (): number => {
       collectGarbage();

@@ -37,7 +37,7 @@ describe('the use of a token that gets a successor', () => {
   it('lasts as long as a stream that began before the reload', async () => {
     const body = new PassThrough();
     body.write('frame');
-    server.node.serveLog = () => Promise.resolve({ status: 200, headers: {}, body });
+    server.node.peers.serveLog = () => Promise.resolve({ status: 200, headers: {}, body });
     const response = await server.fetch('/wal?after=0&name=embedded', { headers });
     server.useTokens(TOKENS);
     await clock.advance(11_000);

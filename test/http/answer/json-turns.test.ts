@@ -27,10 +27,11 @@ describe('large values as JSON', () => {
         await client.answer();
       }
       let bytesBefore: number | undefined;
-      const { health } = server.node;
-      server.node.health = () => {
+      const { report } = server.node;
+      const health = report.health.bind(report);
+      report.health = () => {
         bytesBefore = largeAnswers.usedBytes;
-        return health.call(server.node);
+        return health();
       };
       for (const [index, client] of clients.entries()) {
         client.socket.write(index < 3 ? request : `GET /healthz ${ASK}`);

@@ -14,7 +14,7 @@ describe('a body in chunks of one byte', () => {
   beforeEach(async () => {
     server = await TestServer.start();
     shown = Promise.withResolvers<void>();
-    server.node.whenMissing = () => shown.promise;
+    server.stubs.whenMissing(() => shown.promise);
   });
   afterEach(() => server.stop());
 

@@ -251,10 +251,9 @@ class Side {
   }
 
   static async open(isFast: boolean, tls: TlsCredentials): Promise<Side> {
-    const node = new StillNode();
     const requestBodies = new BodyBudget(BUDGET_BYTES);
-    const server = await TestServer.start({ isFast, node, tls, app: { requestBodies, lingerMs: 50 } });
-    return new Side(server, node, requestBodies);
+    const server = await TestServer.start({ isFast, tls, app: { requestBodies, lingerMs: 50 } });
+    return new Side(server, new StillNode(server), requestBodies);
   }
 
   /** Everything over one connection. */

@@ -20,7 +20,7 @@ describe('a connection that was passed to node:http', () => {
 
   beforeEach(async () => {
     server = await TestServer.start();
-    server.node.rows.set('k', { value: 'v', position: server.node.visiblePosition() });
+    await server.memory.put('k', 'v');
     const accepted = new Promise<Socket>((resolve) => {
       const onSocket = (message: unknown): void => {
         unsubscribe('net.server.socket', onSocket);
@@ -42,7 +42,7 @@ describe('a connection that was passed to node:http', () => {
 
   it('stops its client while an import waits for the disk, and takes every line then (slow)', async () => {
     const gate = Promise.withResolvers<void>();
-    server.node.beforeWrite = () => gate.promise;
+    server.stubs.beforeWrite(() => gate.promise);
     const lines = Array.from(
       { length: 40_000 },
       (_, index) => `{"key":"k${index}","value":"${`${index} `.repeat(100)}"}\n`,
@@ -57,7 +57,7 @@ describe('a connection that was passed to node:http', () => {
     await sent;
     // Where it takes long the answer begins before the last lines are written.
     expect(await client.ended()).to.match(/^HTTP\/1\.1 200 [^]*"type":"done","lines":40000,/);
-    const written = server.node.batches.flat();
+    const written = server.stubs.batches.flat();
     expect(written).to.have.length(40_000);
     for (const [index, { operation }] of written.entries()) {
       expect(
@@ -72,7 +72,7 @@ describe('a connection that was passed to node:http', () => {
   it('streams the log while confirmations come, each when it is sent', async () => {
     const confirmed: string[] = [];
     let wake = (): void => {};
-    server.node.serve = ({ target, body }) =>
+    server.stubs.serve(({ target, body }) =>
       Promise.resolve({
         status: 200,
         headers: {},
@@ -89,7 +89,8 @@ describe('a connection that was passed to node:http', () => {
             }
           }
         })(),
-      });
+      }),
+    );
     await client.send(`POST /peer/confirm HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n`);
     expect((await client.answer({ bodiless: true }))!.status).to.equal(200);
     const response = await server.fetch('/wal?after=0');
@@ -116,7 +117,7 @@ describe('a connection that was passed to node:http', () => {
 
   for (const route of ['/mget', '/set/other']) {
     it(`answers 400 if the client half-closes within the body of ${route}, even if min is not reached`, async () => {
-      server.node.whenMissing = () => new Promise(() => {});
+      server.stubs.whenMissing(() => new Promise(() => {}));
       client.socket.end(
         `POST ${route}?min=1.c04d-1000 HTTP/1.1\r\n${HOST}Content-Type: application/json\r\n` +
           'Content-Length: 14\r\n\r\n{"keys":["k"]',
@@ -175,12 +176,13 @@ describe('a connection that was passed to node:http', () => {
     }
 
     it('but stays where this Node does not tell that a request has ended', async () => {
-      const { health } = server.node;
+      const { report } = server.node;
+      const health = report.health.bind(report);
       let parser: { finish?: unknown } = {};
-      server.node.health = () => {
+      report.health = () => {
         ({ parser } = socket as unknown as { readonly parser: typeof parser });
         parser.finish = undefined;
-        return health.call(server.node);
+        return health();
       };
       await client.send(`GET /healthz HTTP/1.1\r\n${HOST}\r\n`);
       expect((await client.answer())!.status).to.equal(200);

@@ -24,7 +24,7 @@ describe('a connection on the fast path', () => {
 
   async function start(options: TestServerOptions = {}): Promise<void> {
     server = await TestServer.start(options);
-    server.node.rows.set('k', { value: 'v', position: server.node.visiblePosition() });
+    await server.memory.put('k', 'v');
     client = await server.open();
   }
 
@@ -51,7 +51,7 @@ describe('a connection on the fast path', () => {
 
     it('also where a request says that it is the last', async () => {
       await start();
-      const release = holdWrites();
+      const release = server.stubs.holdWrites();
       await client.send(SET + SET.replace(HOST, `${HOST}Connection: Close\r\n`));
       await until(() => server.listener.inFlightCount === 2);
       await client.send(SET.replace('/k', '/late'));
@@ -61,7 +61,7 @@ describe('a connection on the fast path', () => {
         [await client.answer(), await client.answer()].map((answer) => answer!.headers['connection']),
       ).to.deep.equal(['keep-alive', 'close']);
       expect(await client.ended()).to.equal('');
-      expect(server.node.rows.has('late')).to.equal(false);
+      expect(server.memory.get('late')).to.equal(undefined);
       expect(
         (await server.raw(GET.replace(HOST, `${HOST}Connection: close\r\n`)))!.headers['connection'],
       ).to.equal('close');
@@ -103,14 +103,14 @@ describe('a connection on the fast path', () => {
       );
       expect((await client.answer())!.body).to.equal('v');
       expect((await client.answer())!.body).to.equal('OK');
-      expect(server.node.rows.get('large')!.value).to.equal(value);
+      expect(server.memory.get('large')).to.equal(value);
       expect(fallbacks('large-body')).to.equal(1);
     });
   });
 
   it('answers in the order of requests, whatever is known first', async () => {
     await start();
-    const release = holdWrites();
+    const release = server.stubs.holdWrites();
     await client.send(SET + GET + GET);
     await until(() => server.listener.inFlightCount === 1);
     let early = '';
@@ -126,7 +126,7 @@ describe('a connection on the fast path', () => {
 
   it('takes a bounded number of requests while none is answered', async () => {
     await start();
-    const release = holdWrites();
+    const release = server.stubs.holdWrites();
     await client.send(SET.repeat(2_000));
     await until(() => server.listener.inFlightCount === PENDING_MAX);
     await turns(20);
@@ -169,12 +169,9 @@ describe('a connection on the fast path', () => {
         const clients = [client];
         while (clients.length < 150) clients.push(await server.open());
         await until(() => accepted.length === clients.length);
+        await server.memory.putAll(clients.map((_, index) => ({ key: keyOf(index), value: `of ${index}` })));
         const memory = Buffer.alloc(4 * KIB);
         for (const [index, socket] of accepted.entries()) {
-          server.node.rows.set(keyOf(index), {
-            value: `of ${index}`,
-            position: server.node.visiblePosition(),
-          });
           socket.push(
             memory.subarray(0, memory.write(GET.replace('/k', `/${encodeURIComponent(keyOf(index))}`))),
           );
@@ -191,7 +188,7 @@ describe('a connection on the fast path', () => {
 
   it('takes nothing more from a client that does not read its answers (slow)', async () => {
     await start();
-    server.node.rows.set('k', { value: 'v'.repeat(60 * KIB), position: server.node.visiblePosition() });
+    await server.memory.put('k', 'v'.repeat(60 * KIB));
     const requests = 3_000;
     const socket = connect({ port: server.port, host: '127.0.0.1' });
     socket.pause();
@@ -224,7 +221,7 @@ describe('a connection on the fast path', () => {
 
   it('leaves it to others to refuse when too many requests wait', async () => {
     await start({ limits: { waitingRequestsMax: 2 } });
-    const release = holdWrites();
+    const release = server.stubs.holdWrites();
     await client.send(SET + SET);
     await until(() => server.listener.inFlightCount === 2);
     const late = await server.open();
@@ -253,7 +250,7 @@ describe('a connection on the fast path', () => {
   it('gives back what it has reserved, also when its client is gone', async () => {
     const requestBodies = new BodyBudget(1_000);
     await start({ app: { requestBodies } });
-    const release = holdWrites();
+    const release = server.stubs.holdWrites();
     await client.send(SET + SET);
     await until(() => requestBodies.usedBytes === 2);
     client.socket.resetAndDestroy();
@@ -286,7 +283,7 @@ describe('a connection on the fast path', () => {
 
   it('answers a client that has ended its side', async () => {
     await start();
-    const release = holdWrites();
+    const release = server.stubs.holdWrites();
     await client.send(SET + GET);
     client.socket.end();
     await until(() => server.listener.inFlightCount === 1);
@@ -299,7 +296,8 @@ describe('a connection on the fast path', () => {
 
   it('waits with a write while the role changes, and says how that ends', async () => {
     await start();
-    server.node.writeRoute = () => Promise.reject(new ShiplogError('no-primary', 'the primary is changing'));
+    server.node.routing.writeRoute = () =>
+      Promise.reject(new ShiplogError('no-primary', 'the primary is changing'));
     await client.send(SET);
     rawProblemOf(await client.answer(), ERROR_KINDS['no-primary'].status, 'no-primary');
     expect(server.listener.counts.koaRequests).to.equal(0);
@@ -309,8 +307,9 @@ describe('a connection on the fast path', () => {
     await start();
     const oddSet = SET.replace(' /', ' http://localhost/');
     for (const code of Object.keys(ERROR_KINDS) as ErrorCode[]) {
-      server.node.beforeWrite = () =>
-        Promise.reject(new ShiplogError(code, `ž ${code}`, { extra: { position: '1.c04d-1' } }));
+      server.stubs.beforeWrite(() =>
+        Promise.reject(new ShiplogError(code, `ž ${code}`, { extra: { position: '1.c04d-1' } })),
+      );
       const answers = [];
       for (const request of [SET, oddSet]) {
         const each = await server.open();
@@ -334,7 +333,7 @@ describe('a connection on the fast path', () => {
 
   it('logs failures of the node as the application does', async () => {
     await start();
-    server.node.beforeWrite = () => Promise.reject(new Error('broken'));
+    server.stubs.beforeWrite(() => Promise.reject(new Error('broken')));
     await client.send(SET);
     rawProblemOf(await client.answer(), 500, 'internal');
     expect(
@@ -381,7 +380,7 @@ describe('a connection on the fast path', () => {
     });
 
     it('but not while a write is under way', async () => {
-      const release = holdWrites();
+      const release = server.stubs.holdWrites();
       await client.send(SET);
       await until(() => server.listener.inFlightCount === 1);
       pass(300_000);
@@ -415,7 +414,7 @@ describe('a connection on the fast path', () => {
   describe('when the listener closes', () => {
     it('answers all it has taken, and ends with the last of them', async () => {
       await start();
-      const release = holdWrites();
+      const release = server.stubs.holdWrites();
       await client.send(SET + SET + SET);
       await until(() => server.listener.inFlightCount === 3);
       const closed = server.listener.close({ graceMs: 10_000 });
@@ -434,7 +433,7 @@ describe('a connection on the fast path', () => {
 
     it('ends at once where it is idle, and lets others finish what has begun', async () => {
       await start();
-      const release = holdWrites();
+      const release = server.stubs.holdWrites();
       const [busy, partial] = await Promise.all([server.open(), server.open()]);
       await busy.send(SET);
       await partial.send(GET.slice(0, 20));
@@ -453,7 +452,7 @@ describe('a connection on the fast path', () => {
 
     it('is not passed to node:http behind a request that said it is the last', async () => {
       await start();
-      server.node.rows.set('k', { value: 'v'.repeat(16_000_000), position: server.node.visiblePosition() });
+      await server.memory.put('k', 'v'.repeat(16_000_000));
       client.socket.pause();
       await client.send(GET.replace(HOST, `${HOST}Connection: close\r\n`));
       await until(() => server.listener.counts.fastRequests === 1);
@@ -467,7 +466,7 @@ describe('a connection on the fast path', () => {
 
     it('is cut after the grace', async () => {
       await start();
-      server.node.beforeWrite = () => new Promise(() => {});
+      server.stubs.beforeWrite(() => new Promise(() => {}));
       await client.send(SET);
       await until(() => server.listener.inFlightCount === 1);
       await server.listener.close({ graceMs: 50 });
@@ -478,14 +477,6 @@ describe('a connection on the fast path', () => {
 
   function fallbacks(reason: FallbackReason): number {
     return server.listener.counts.fallbacks.get(reason)!;
-  }
-
-  /** Makes writes wait; the result lets them go. */
-  function holdWrites(): () => void {
-    let release = (): void => {};
-    const gate = new Promise<void>((resolve) => (release = resolve));
-    server.node.beforeWrite = () => gate;
-    return () => release();
   }
 });
 

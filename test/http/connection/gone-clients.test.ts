@@ -22,10 +22,10 @@ describe('a client that leaves while it waits', () => {
     await server.post('/set/early', 'x'.repeat(100_000));
     const shown = Promise.withResolvers<void>();
     let isWaiting = false;
-    server.node.whenMissing = () => {
+    server.stubs.whenMissing(() => {
       isWaiting = true;
       return shown.promise;
-    };
+    });
     const client = await server.open();
     await client.send(request);
     await until(() => isWaiting);
@@ -42,7 +42,7 @@ describe('a client that leaves while it waits', () => {
   ]) {
     it(`writes nothing: ${request.slice(0, 12)}`, async () => {
       await leaveDuring(request);
-      expect([...server.node.rows.keys()]).to.deep.equal(['early']);
+      expect(await server.memory.keys()).to.deep.equal(['early']);
     });
   }
 
@@ -50,7 +50,7 @@ describe('a client that leaves while it waits', () => {
     server = await TestServer.start();
     const settledRole = Promise.withResolvers<void>();
     let isAsked = false;
-    server.node.writeRoute = async () => {
+    server.node.routing.writeRoute = async () => {
       isAsked = true;
       await settledRole.promise;
       return { kind: 'local' };
@@ -62,7 +62,7 @@ describe('a client that leaves while it waits', () => {
     await settled();
     settledRole.resolve();
     await settled();
-    expect([...server.node.rows.keys()]).to.deep.equal([]);
+    expect(await server.memory.keys()).to.deep.equal([]);
   });
 
   it('gives back the memory for a large answer', async () => {
@@ -84,11 +84,11 @@ describe('a client that leaves while it waits', () => {
   it('stops waiting, so that the limit on waiting requests holds', async () => {
     server = await TestServer.start();
     let waitingCount = 0;
-    server.node.whenMissing = async (_position, _waitMs, signal) => {
+    server.stubs.whenMissing(async (_position, _waitMs, signal) => {
       waitingCount += 1;
       await new Promise<void>((resolve) => signal?.addEventListener('abort', () => resolve()));
       waitingCount -= 1;
-    };
+    });
     const client = await server.open();
     await client.send(requestOf(`GET /get/x?${MIN}`));
     await until(() => waitingCount === 1);

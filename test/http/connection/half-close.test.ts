@@ -1,12 +1,8 @@
 import { expect } from 'chai';
 import { stub } from 'sinon';
-import type { HotReads } from '../../../lib/storage/hot-reads.ts';
 import { settled, until } from '../../support/until.ts';
 import type { RawClient } from '../raw-client.ts';
 import { TestServer } from '../test-server.ts';
-
-/** As much of a node's reads as it takes to see that a position is shown. */
-const SHOWN = { visibleLsn: 41, history: { contains: () => true } } as unknown as HotReads;
 
 /** The fast path leaves requests in HTTP/1.0 to node:http. */
 function requestOf(line: string, body = '', headers = ''): string {
@@ -33,12 +29,11 @@ describe('a client of node:http that closes its sending side', () => {
   for (const query of ['', '?min=1.c04d-41']) {
     it(`gets an answer that takes a while: /set/k${query}`, async () => {
       const answered = Promise.withResolvers<void>();
-      server.node.hotReads = () => SHOWN;
-      server.node.route = { kind: 'forward', primaryUrl: 'http://primary' };
-      server.node.forwardAnswer = async () => {
+      server.stubs.route({ kind: 'forward', primaryUrl: 'http://primary' });
+      server.stubs.forwardAnswer(async () => {
         await answered.promise;
         return { status: 200, headers: {}, body: Buffer.from('OK') };
-      };
+      });
       await sendAndClose(requestOf(`POST /set/k${query}`, 'v'));
       answered.resolve();
       expect(await client.answer()).to.include({ status: 200, body: 'OK' });
@@ -57,17 +52,17 @@ describe('a client of node:http that closes its sending side', () => {
 
   it('has left if its write waits for a position', async () => {
     const shown = Promise.withResolvers<void>();
-    server.node.whenMissing = () => shown.promise;
+    server.stubs.whenMissing(() => shown.promise);
     await sendAndClose(requestOf('POST /set/k?min=1.c04d-1000', 'v'));
     shown.resolve();
     expect(await client.answer()).to.equal(undefined);
     await settled();
-    expect(server.node.rows.size).to.equal(0);
+    expect(await server.memory.keys()).to.deep.equal([]);
   });
 
   it('has left if its write waits for a primary', async () => {
     const elected = Promise.withResolvers<{ kind: 'local' }>();
-    server.node.writeRoute = () => elected.promise;
+    server.node.routing.writeRoute = () => elected.promise;
     await sendAndClose(requestOf('DELETE /del/k'));
     expect(await client.answer()).to.equal(undefined);
   });

@@ -78,7 +78,7 @@ describe('HttpListener', () => {
     await client.send(SET + GET + SET + GET);
     const bodies = [];
     for (let round = 0; round < 4; round += 1) bodies.push((await client.answer())!.body);
-    expect(bodies).to.deep.equal(['OK', 'all is well\n', 'OK', 'all is well\n']);
+    expect(bodies).to.deep.equal(['OK', 'primary\n', 'OK', 'primary\n']);
     client.close();
     await server.stop();
   });
@@ -90,7 +90,7 @@ describe('HttpListener', () => {
       limits: { readAheadBytesMax: 1_000_000 },
     });
     const shown = Promise.withResolvers<void>();
-    server.node.whenMissing = () => shown.promise;
+    server.stubs.whenMissing(() => shown.promise);
     const client = await server.open();
     const puts =
       `POST /set/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 60000\r\n\r\n${'x'.repeat(60_000)}`.repeat(
@@ -114,7 +114,7 @@ describe('HttpListener', () => {
   it('reads no more heads behind a request than there is memory for them', async () => {
     const server = await TestServer.start({ limits: { readAheadBytesMax: 100_000 } });
     const shown = Promise.withResolvers<void>();
-    server.node.whenMissing = () => shown.promise;
+    server.stubs.whenMissing(() => shown.promise);
     const client = await server.open();
     // Each counts for some 12 KB.
     const gets =
@@ -180,7 +180,7 @@ describe('HttpListener', () => {
 
   it('answers 503 above the number of requests that may wait', async () => {
     const server = await TestServer.start({ limits: { waitingRequestsMax: 2 } });
-    const release = holdWrites(server);
+    const release = server.stubs.holdWrites();
     const waiting = await Promise.all([server.open(), server.open()]);
     for (const client of waiting) await client.send(SET);
     await until(() => server.listener.inFlightCount === 2);
@@ -202,7 +202,7 @@ describe('HttpListener', () => {
 
   it('executes nothing that follows a request refused for overload', async () => {
     const server = await TestServer.start({ isFast: false, limits: { waitingRequestsMax: 2 } });
-    const release = holdWrites(server);
+    const release = server.stubs.holdWrites();
     const others = await Promise.all([server.open(), server.open()]);
     for (const client of others) await client.send(SET);
     await until(() => server.listener.inFlightCount === 2);
@@ -215,14 +215,14 @@ describe('HttpListener', () => {
       expect((await other.answer())!.body).to.equal('OK');
       other.close();
     }
-    expect(server.node.read('late')).to.equal(undefined);
+    expect(server.memory.get('late')).to.equal(undefined);
     client.close();
     await server.stop();
   });
 
   it('has nothing left of a connection that asks for a tunnel, whatever waits there', async () => {
     const server = await TestServer.start({ isFast: false });
-    server.node.beforeWrite = () => new Promise(() => {});
+    server.stubs.beforeWrite(() => new Promise(() => {}));
     const client = await server.open();
     await client.send(
       `${SET + SET}GET /export HTTP/1.1\r\nHost: ` +
@@ -245,7 +245,7 @@ describe('HttpListener', () => {
       [upgrading, 'OK'],
       [
         upgrading.replace('POST /set/k', 'GET /healthz').replace('Content-Length: 1\r\n\r\nx', '\r\n'),
-        'all is well\n',
+        'primary\n',
       ],
     ] as const) {
       const client = await server.open();
@@ -254,7 +254,7 @@ describe('HttpListener', () => {
       expect(answer?.body).to.equal(body);
       expect(answer?.headers['connection']).to.equal('close');
       expect(await client.ended()).to.equal('');
-      expect(server.node.read('late')).to.equal(undefined);
+      expect(server.memory.get('late')).to.equal(undefined);
       client.close();
     }
     await server.stop();
@@ -263,7 +263,7 @@ describe('HttpListener', () => {
   describe('close', () => {
     it('finishes what is in flight, takes nothing new and closes idle connections', async () => {
       const server = await TestServer.start();
-      const release = holdWrites(server);
+      const release = server.stubs.holdWrites();
       const [busy, idle, silent] = await Promise.all([server.open(), server.open(), server.open()]);
       await idle.send(GET);
       expect((await idle.answer())!.status).to.equal(200);
@@ -289,7 +289,7 @@ describe('HttpListener', () => {
     for (const isFast of [true, false]) {
       it(`answers all that one connection has asked ${isFast ? 'in front of' : 'behind'} Koa`, async () => {
         const server = await TestServer.start({ isFast });
-        const release = holdWrites(server);
+        const release = server.stubs.holdWrites();
         const client = await server.open();
         await client.send(SET + SET + SET);
         await until(() => server.listener.inFlightCount === 3);
@@ -309,7 +309,7 @@ describe('HttpListener', () => {
 
     it('lets a client that sends on read the answers that it has not read yet', async () => {
       const server = await TestServer.start();
-      const release = holdWrites(server);
+      const release = server.stubs.holdWrites();
       const client = connect({ port: server.port, host: '127.0.0.1' });
       client.write(SET + SET);
       await until(() => server.listener.inFlightCount === 2);
@@ -325,7 +325,7 @@ describe('HttpListener', () => {
       for await (const chunk of client) received += String(chunk);
       expect(received.match(/HTTP\/1.1 200/g)).to.have.length(2);
       await closed;
-      expect(server.node.read('late')).to.equal(undefined);
+      expect(server.memory.get('late')).to.equal(undefined);
     });
 
     it('is not held up by an upload that is broken off', async () => {
@@ -349,7 +349,7 @@ describe('HttpListener', () => {
       reader.socket.pause();
       await reader.send(GET.replace('/healthz', '/get/big'));
       await until(() => server.listener.counts.fastRequests === 1);
-      const release = holdWrites(server);
+      const release = server.stubs.holdWrites();
       const writer = await server.open();
       await writer.send(SET);
       await until(() => server.listener.inFlightCount === 1);
@@ -366,7 +366,7 @@ describe('HttpListener', () => {
 
     it('executes nothing that follows the last request of a connection', async () => {
       const server = await TestServer.start({ isFast: false });
-      const release = holdWrites(server);
+      const release = server.stubs.holdWrites();
       const client = await server.open();
       await client.send(SET);
       await until(() => server.listener.inFlightCount === 1);
@@ -377,7 +377,7 @@ describe('HttpListener', () => {
       expect((await client.answer())!.headers['connection']).to.equal('close');
       expect(await client.ended()).to.equal('');
       await closed;
-      expect(server.node.read('late')).to.equal(undefined);
+      expect(server.memory.get('late')).to.equal(undefined);
       client.close();
     });
 
@@ -385,7 +385,7 @@ describe('HttpListener', () => {
       const server = await TestServer.start();
       let end = (): void => {};
       const ending = new Promise<void>((resolve) => (end = resolve));
-      server.node.serve = () =>
+      server.stubs.serve(() =>
         Promise.resolve({
           status: 200,
           headers: {},
@@ -394,8 +394,9 @@ describe('HttpListener', () => {
             await ending;
             yield Buffer.from('the end');
           })(),
-        });
-      const release = holdWrites(server);
+        }),
+      );
+      const release = server.stubs.holdWrites();
       const [stream, busy] = await Promise.all([server.open(), server.open()]);
       await stream.send('GET /wal HTTP/1.1\r\nHost: localhost\r\n\r\n');
       expect((await stream.answer({ bodiless: true }))!.status).to.equal(200);
@@ -423,7 +424,7 @@ describe('HttpListener', () => {
     it('does not wait for what was asked behind a stream, which goes on until it is ended', async () => {
       const server = await TestServer.start();
       const ending = Promise.withResolvers<void>();
-      server.node.serve = async () => ({ status: 200, headers: {}, body: beforeAndAfter(ending.promise) });
+      server.stubs.serve(async () => ({ status: 200, headers: {}, body: beforeAndAfter(ending.promise) }));
       const client = await server.open();
       await client.send(`GET /wal HTTP/1.1\r\nHost: localhost\r\n\r\n${GET}`);
       await client.answer({ bodiless: true });
@@ -437,11 +438,12 @@ describe('HttpListener', () => {
 
     it('ends what becomes a stream only while it closes: an export that waited for its position', async () => {
       const server = await TestServer.start();
-      const row = { value: 'x', position: server.node.visiblePosition() };
-      for (let index = 0; index < 2_000; index += 1) server.node.rows.set(String(index), row);
+      await server.memory.putAll(
+        Array.from({ length: 2_000 }, (_, index) => ({ key: String(index), value: 'x' })),
+      );
       const shown = Promise.withResolvers<void>();
-      server.node.whenMissing = () => shown.promise;
-      server.node.beforeRow = () => new Promise((resolve) => setTimeout(resolve, 5));
+      server.stubs.whenMissing(() => shown.promise);
+      server.stubs.beforeRow(() => new Promise((resolve) => setTimeout(resolve, 5)));
       const client = await server.open();
       await client.send('GET /export?min=9.abcd-999&wait=5s HTTP/1.1\r\nHost: localhost\r\n\r\n');
       await until(() => server.listener.inFlightCount === 1);
@@ -455,7 +457,7 @@ describe('HttpListener', () => {
 
     it('cuts what is not done within the grace', async () => {
       const server = await TestServer.start();
-      server.node.beforeWrite = () => new Promise(() => {});
+      server.stubs.beforeWrite(() => new Promise(() => {}));
       const client = await server.open();
       await client.send(SET);
       await until(() => server.listener.inFlightCount === 1);
@@ -465,14 +467,6 @@ describe('HttpListener', () => {
     });
   });
 });
-
-/** Makes writes wait; the result lets them go. */
-function holdWrites(server: TestServer): () => void {
-  let release = (): void => {};
-  const gate = new Promise<void>((resolve) => (release = resolve));
-  server.node.beforeWrite = () => gate;
-  return () => release();
-}
 
 async function* beforeAndAfter(moment: Promise<void>): AsyncGenerator<Buffer> {
   yield Buffer.from('before');

@@ -8,15 +8,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 
-import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
 import { KIB } from '../../../lib/base/limits.ts';
 import { NO_TLS, type TlsCredentials } from '../../../lib/env/network/tls-credentials.ts';
-import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
-import { RowCache } from '../../../lib/storage/table/row-cache.ts';
-import type { HotReads } from '../../../lib/storage/hot-reads.ts';
 import { requires } from '../../support/requires.ts';
 import { TestCa, identityIn } from '../../support/test-ca.ts';
-import { FakeNode } from '../fake-node.ts';
 import { RawClient } from '../raw-client.ts';
 import { TestServer } from '../test-server.ts';
 
@@ -24,40 +19,6 @@ const HOST = 'Host: localhost\r\n';
 const KEY_COUNT = 200;
 const CONNECTION_COUNT = 60;
 const ROUNDS = 25;
-
-const HISTORY = EpochHistory.EMPTY.opened({ number: 1, id: 'c04d'.repeat(8) }, { lsn: 0, chain: 0 });
-
-/** Every second row is in memory as bytes. */
-class NodeWithRows extends FakeNode {
-  readonly #cache = new RowCache(32 * KIB * KIB, () => 0);
-
-  constructor() {
-    super();
-    for (let index = 0; index < KEY_COUNT; index += 1) {
-      const value = valueOf(index);
-      const key = Buffer.from(`k${index}`);
-      this.rows.set(`k${index}`, { value, position: this.visiblePosition() });
-      if (index % 2 === 0) {
-        this.#cache.keep(key, 0, key.length, hashOfKey(key, 0, key.length), {
-          value,
-          lsn: this.lsn,
-          expiresAtMs: null,
-        });
-      }
-    }
-  }
-
-  override hotReads(): HotReads {
-    return {
-      rows: this.#cache,
-      history: HISTORY,
-      visibleLsn: this.lsn,
-      timeOfDay: { shownDeadline: (ms) => ms },
-      noteRead: () => {},
-      prefetchFromDisk: () => undefined,
-    };
-  }
-}
 
 /** Most are short, some nearly fill the buffer of answers. */
 function valueOf(index: number): string {
@@ -72,9 +33,13 @@ for (const isSecure of [false, true]) {
     beforeEach(async function () {
       if (isSecure) requires(this, 'openssl');
       server = await TestServer.start({
-        node: new NodeWithRows(),
+        // The cache holds only some of the rows as bytes.
+        node: { cacheBytes: 256 * KIB },
         ...(isSecure && { tls: issuedCredentials() }),
       });
+      await server.memory.putAll(
+        Array.from({ length: KEY_COUNT }, (_, index) => ({ key: `k${index}`, value: valueOf(index) })),
+      );
     });
 
     afterEach(() => server?.stop());

@@ -24,7 +24,7 @@ describe('requests that a connection sends without waiting for answers', () => {
     it(`see the writes before them, on ${path}`, async () => {
       server = await TestServer.start();
       await server.post('/set/k', 'old');
-      server.node.beforeWrite = settled;
+      server.stubs.beforeWrite(settled);
       const client = await server.open();
       await client.send(set('new', query) + GET);
       expect([(await client.answer())!.body, (await client.answer())!.body]).to.deep.equal(['OK', 'new']);
@@ -34,11 +34,11 @@ describe('requests that a connection sends without waiting for answers', () => {
 
   it('are passed on to the primary in their order', async () => {
     server = await TestServer.start();
-    server.node.route = { kind: 'forward', primaryUrl: 'http://primary' };
+    server.stubs.route({ kind: 'forward', primaryUrl: 'http://primary' });
     const arrived: string[] = [];
     const done: string[] = [];
     const first = Promise.withResolvers<void>();
-    server.node.forwardAnswer = async ({ body }) => {
+    server.stubs.forwardAnswer(async ({ body }) => {
       const value = Buffer.from(body as Uint8Array).toString();
       arrived.push(value);
       if (value === '1') await first.promise;
@@ -48,7 +48,7 @@ describe('requests that a connection sends without waiting for answers', () => {
         headers: { 'content-type': 'text/plain', 'shiplog-position': '1.c04d-1' },
         body: Buffer.from('OK'),
       };
-    };
+    });
     const client = await server.open();
     await client.send(set('1') + set('2'));
     await until(() => arrived.length > 0);
@@ -62,7 +62,7 @@ describe('requests that a connection sends without waiting for answers', () => {
 
   it('are answered all, however many come at once (slow)', async () => {
     server = await TestServer.start();
-    server.node.beforeWrite = () => new Promise((resolve) => setImmediate(resolve));
+    server.stubs.beforeWrite(() => new Promise((resolve) => setImmediate(resolve)));
     const client = await server.open();
     // More than may wait in all.
     const count = 12_000;
@@ -73,14 +73,14 @@ describe('requests that a connection sends without waiting for answers', () => {
 
   it('are answered where they had come before the node began to stop, whatever comes later', async () => {
     server = await TestServer.start();
-    server.node.beforeWrite = settled;
+    server.stubs.beforeWrite(settled);
     const client = await server.open();
     await client.send(set('v', '?ack=local').repeat(100));
     await settled();
     const closed = server.listener.close({ graceMs: 20_000 });
     client.socket.write(set('late', '?ack=local').repeat(30_000));
     expect(await answersOf(client, 100)).to.equal(100);
-    expect(server.node.read('k')?.value).to.equal('v');
+    expect(server.memory.get('k')).to.equal('v');
     client.close();
     await closed;
   });
@@ -88,7 +88,7 @@ describe('requests that a connection sends without waiting for answers', () => {
   it('are not cut for those that others send', async () => {
     server = await TestServer.start({ limits: { waitingRequestsMax: 3_000 } });
     const shown = Promise.withResolvers<void>();
-    server.node.whenMissing = () => shown.promise;
+    server.stubs.whenMissing(() => shown.promise);
     const others = await Promise.all(Array.from({ length: 5 }, () => server.open()));
     for (const other of others) {
       await other.send(GET.replace('/k', '/k?min=9.abcd-999&wait=60s') + GET.repeat(1_000));
@@ -104,7 +104,7 @@ describe('requests that a connection sends without waiting for answers', () => {
   it('can not take the places of all others', async () => {
     server = await TestServer.start({ limits: { waitingRequestsMax: 300 } });
     const shown = Promise.withResolvers<void>();
-    server.node.whenMissing = () => shown.promise;
+    server.stubs.whenMissing(() => shown.promise);
     const client = await server.open();
     await client.send('GET /get/x?min=9.abcd-999&wait=60s HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(300));
     await settled();
@@ -163,7 +163,7 @@ describe('requests that a connection sends without waiting for answers', () => {
       server = await TestServer.start({ limits: { headersTimeoutMs: 300 } });
       await server.post('/set/k', 'v');
       const shown = Promise.withResolvers<void>();
-      server.node.whenMissing = () => shown.promise;
+      server.stubs.whenMissing(() => shown.promise);
       const client = await server.open();
       client.socket.write(
         `${GET.replace('/k', '/x?min=9.abcd-999&wait=60s')}${GET.repeat(count)}GET /get/k HT`,
@@ -182,7 +182,7 @@ describe('requests that a connection sends without waiting for answers', () => {
   it('may have no more bodies in memory than are counted, however they are cut', async () => {
     server = await TestServer.start({ limits: { readAheadBytesMax: 1_000_000 } });
     const shown = Promise.withResolvers<void>();
-    server.node.whenMissing = () => shown.promise;
+    server.stubs.whenMissing(() => shown.promise);
     const client = await server.open();
     await client.send('GET /get/k?min=1.0001-99999&wait=60s HTTP/1.1\r\nHost: localhost\r\n\r\n');
     const put = set('x'.repeat(30_000));

@@ -1,10 +1,13 @@
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import type { Position } from '../../../lib/protocol/position.ts';
+import type { WriteRoute } from '../../../lib/cluster/forwarding/forwarded-write.ts';
 import type {
+  Batch,
   BatchResult,
+  PlainSet,
   WriteCondition,
   WriteDurability,
-  PlainSet,
+  WriteRequest,
   WriteResult,
 } from '../../../lib/data/write-api.ts';
 import type { HotReads } from '../../../lib/storage/hot-reads.ts';
@@ -14,24 +17,43 @@ import { textOf, valueOfRange } from '../../../lib/protocol/operation-codec.ts';
 import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
 import { RowCache } from '../../../lib/storage/table/row-cache.ts';
 import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
-import { FakeNode } from '../fake-node.ts';
+import type { TestServer } from '../test-server.ts';
 
 /**
- * A node that nothing changes: what a request gets depends on its key alone, not on what else is under way.
- * So two servers that serve the same requests have to give the same answers, whatever the timing.
+ * Stubs a node so that nothing changes it: what a request gets depends on its key alone, not on what else is
+ * under way. So two servers that serve the same requests have to give the same answers, whatever the timing.
  */
-export class StillNode extends FakeNode {
+export class StillNode {
   readonly written: RequestedOperation[] = [];
-
-  readonly #rows = new StillRows();
+  ready = true;
+  route: WriteRoute = { kind: 'local' };
   hotReadCount = 0;
+  readonly #rows = new StillRows();
+  readonly #position: Position;
 
-  override hotReads(): HotReads | undefined {
+  constructor({ node, stubs }: TestServer) {
+    this.#position = node.reads.visiblePosition();
+    node.reads.hotReads = () => this.#hotReads();
+    node.reads.read = (key) => this.#read(key);
+    node.writes.execute = (write) => this.#execute(write);
+    node.routing.writeRoute = () => {
+      this.#requireReady();
+      return this.route;
+    };
+    stubs.whenMissing();
+    stubs.forwardAnswer(() => Promise.reject(new ShiplogError('no-primary', 'no primary here')));
+  }
+
+  #requireReady(): void {
+    if (!this.ready) throw new ShiplogError('not-ready', 'still loading the first snapshot');
+  }
+
+  #hotReads(): HotReads | undefined {
     if (!this.ready) return undefined;
     return {
       rows: this.#rows,
       history: HISTORY,
-      visibleLsn: this.visiblePosition().lsn,
+      visibleLsn: this.#position.lsn,
       prefetchFromDisk: () => undefined,
       timeOfDay: { shownDeadline: (ms) => ms },
       noteRead: () => {
@@ -40,17 +62,23 @@ export class StillNode extends FakeNode {
     };
   }
 
-  override read(key: string): ReadResult | undefined {
-    if (!this.ready) throw new ShiplogError('not-ready', 'still loading the first snapshot');
+  #read(key: string): ReadResult | undefined {
+    this.#requireReady();
     if (key.startsWith('missing')) return undefined;
     if (key.startsWith('boom')) throw new Error('the fake broke');
     if (key.startsWith('unready')) throw new ShiplogError('not-ready', 'the ä is missing');
     return { value: valueOf(key), position: positionOf(key) };
   }
 
-  override put({ key, value, listener, durability, ttlMs }: PlainSet): void {
+  #execute(write: WriteRequest): void {
+    if (write.kind === 'plain-set') this.#put(write);
+    else if (write.kind === 'batch') this.#writeBatch(write).then(write.onResult, write.onFailed);
+    else this.#write(write.operation, write.condition, write.durability).then(write.onResult, write.onFailed);
+  }
+
+  #put({ key, value, listener, durability, ttlMs }: PlainSet): void {
     const content = { key: textOf(key), value: valueOfRange(value) };
-    this.write(
+    this.#write(
       ttlMs === undefined
         ? { kind: 'put', ...content }
         : { kind: 'timed-put', ...content, expiry: { ttlMs } },
@@ -68,7 +96,7 @@ export class StillNode extends FakeNode {
     );
   }
 
-  override async write(
+  async #write(
     operation: RequestedOperation,
     condition: WriteCondition,
     durability: WriteDurability = {},
@@ -88,7 +116,7 @@ export class StillNode extends FakeNode {
     if (Object.keys(condition).length > 0) {
       return { outcome: 'precondition-failed', current: positionOf(key) };
     }
-    const counted = operation.kind === 'increment' ? { count: String(operation.by) } : {};
+    const counted = countOf(operation);
     if (key.startsWith('memory')) return { outcome: 'written', position: null, ack: 'memory', ...counted };
     return {
       ...counted,
@@ -98,19 +126,26 @@ export class StillNode extends FakeNode {
     };
   }
 
-  /**
-   * One that is sent behind the last answer is carried out by one of the servers only: it must leave nothing
-   * to the next.
-   */
-  override async writeBatch(...batch: Parameters<FakeNode['writeBatch']>): Promise<BatchResult> {
-    const { lsn } = this;
-    try {
-      return await super.writeBatch(...batch);
-    } finally {
-      this.lsn = lsn;
-      this.rows.clear();
-    }
+  /** A batch is decided as on an empty table. */
+  async #writeBatch({ writes, durability }: Batch): Promise<BatchResult> {
+    const index =
+      'payload' in writes ? -1 : writes.findIndex(({ condition }) => condition.ifMatch !== undefined);
+    if (index !== -1) return { outcome: 'precondition-failed', index, current: null };
+    const position = durability.ack === 'memory' ? null : this.#position;
+    const results =
+      'payload' in writes
+        ? Array.from({ length: writes.operationCount }, () => ({ outcome: 'written', position }) as const)
+        : writes.map(({ operation }) =>
+            operation.kind === 'delete'
+              ? ({ outcome: 'absent' } as const)
+              : ({ outcome: 'written', position, ...countOf(operation) } as const),
+          );
+    return { outcome: 'written', position, ack: position === null ? 'memory' : 'local', results };
   }
+}
+
+function countOf(operation: RequestedOperation): { readonly count?: string } {
+  return operation.kind === 'increment' ? { count: String(operation.by) } : {};
 }
 
 /** Every second row that there is has been read before. */

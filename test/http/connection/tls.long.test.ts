@@ -48,7 +48,7 @@ describe('a node that speaks HTTPS', () => {
     const clock = FakeClock.withRealTurns();
     server = await TestServer.start({ tls, clock });
     const value = 'v'.repeat(16_000_000);
-    server.node.rows.set('k', { value, position: server.node.visiblePosition() });
+    await server.memory.put('k', value);
     const client = await open();
     client.socket.pause();
     await client.send(GET.replace(HOST, `${HOST}Connection: close\r\n`));

@@ -4,6 +4,7 @@ import { ShiplogError } from '../../../lib/base/errors.ts';
 import { KIB, LIMITS, MIB } from '../../../lib/base/limits.ts';
 import { formatPosition } from '../../../lib/protocol/position.ts';
 import { BodyBudget } from '../../../lib/base/body-budget.ts';
+import { WITHOUT_DATA } from '../memory-node.ts';
 import { TestServer, problemOf, rawProblemOf } from '../test-server.ts';
 
 describe('the batch route', () => {
@@ -11,6 +12,7 @@ describe('the batch route', () => {
 
   beforeEach(async () => {
     server = await TestServer.start();
+    server.stubs.beforeWrite();
   });
 
   afterEach(async () => {
@@ -48,7 +50,7 @@ describe('the batch route', () => {
         { outcome: 'written', position: '1.c04d-44' },
       ],
     });
-    expect(server.node.batches).to.deep.equal([
+    expect(server.stubs.batches).to.deep.equal([
       [
         { operation: { kind: 'put', key: 'a', value: '1' }, condition: {} },
         { operation: { kind: 'delete', key: 'none' }, condition: {} },
@@ -68,20 +70,19 @@ describe('the batch route', () => {
       { touch: 'b', ttl: 'never', ifMatch: '*' },
     ]);
     expect(response.status).to.equal(200);
-    expect(server.node.batches[1]).to.deep.equal([
+    expect(server.stubs.batches[1]).to.deep.equal([
       { operation: { kind: 'touch', key: 'a', expiry: { ttlMs: 60_000 } }, condition: {} },
       { operation: { kind: 'touch', key: 'b', expiry: undefined }, condition: { ifMatch: '*' } },
     ]);
   });
 
   it('names the position of the batch, not a later one that a failover could lose', async () => {
-    const writeBatch = server.node.writeBatch.bind(server.node);
-    server.node.writeBatch = async (...args) => {
-      const result = await writeBatch(...args);
-      server.node.lsn += 2;
-      return result;
-    };
+    // Two more operations join the group behind the write, so they are visible before its answer.
+    server.stubs.beforeWrite(async () =>
+      setImmediate(() => void server.memory.advanceTo(server.memory.lsn + 2)),
+    );
     expect((await batch([{ set: 'a', value: '1' }])).headers.get('shiplog-position')).to.equal('1.c04d-42');
+    expect(server.memory.lsn).to.equal(44);
   });
 
   it('takes what curl sends without a header, and any key and value', async () => {
@@ -96,14 +97,17 @@ describe('the batch route', () => {
       { 'content-type': 'application/x-www-form-urlencoded' },
     );
     expect(response.status).to.equal(200);
-    expect(server.node.rows.get('a/b\0 ..')!.value).to.equal('\0"😀\uFEFF');
-    expect(server.node.rows.get('__proto__')!.value).to.equal('p');
+    expect(server.memory.get('a/b\0 ..')).to.equal('\0"😀\uFEFF');
+    expect(server.memory.get('__proto__')).to.equal('p');
   });
 
   it('asks for a level, a time and a position as other writes do', async () => {
-    const response = await batch([{ set: 'a', value: '1' }], '?ack=all&timeout=250ms');
+    await server.stop();
+    server = await TestServer.start({ node: { replicaCount: 2 } });
+    server.stubs.beforeWrite();
+    const response = await batch([{ set: 'a', value: '1' }], '?ack=all&timeout=5250ms');
     expect(response.headers.get('shiplog-ack')).to.equal('2');
-    expect(server.node.askedDurability).to.deep.equal({ ack: 'all', timeoutMs: 250 });
+    expect(server.stubs.writes.at(-1)!.durability).to.deep.equal({ ack: 'all', timeoutMs: 5_250 });
     expect(await (await batch([{ set: 'a', value: '1' }, { del: 'x' }], '?ack=memory')).json()).to.deep.equal(
       {
         position: null,
@@ -112,17 +116,17 @@ describe('the batch route', () => {
       },
     );
     const asked: unknown[] = [];
-    server.node.whenMissing = (position, waitMs) => {
+    server.stubs.whenMissing((position, waitMs) => {
       asked.push([formatPosition(position), waitMs]);
       return Promise.reject(new ShiplogError('position-lost', 'gone'));
-    };
+    });
     await problemOf(
       await batch([{ set: 'late', value: '1' }], '?min=1.c04d-999&wait=1s'),
       410,
       'position-lost',
     );
     expect(asked).to.deep.equal([['1.c04d-999', 1_000]]);
-    expect(server.node.rows.has('late')).to.equal(false);
+    expect(server.memory.get('late')).to.equal(undefined);
     await problemOf(await batch([{ set: 'a', value: '1' }], '?skip=1'), 400, 'unknown-parameter');
   });
 
@@ -137,10 +141,10 @@ describe('the batch route', () => {
     expect(response.headers.get('shiplog-position')).to.equal('1.c04d-42');
     const problem = await problemOf(response, 412, 'precondition-failed');
     expect(problem).to.include({ operation: 1, key: 'k', position: '1.c04d-42' });
-    expect(server.node.rows.has('new')).to.equal(false);
+    expect(server.memory.get('new')).to.equal(undefined);
     operations[1]!.ifMatch = '1.c04d-42';
     expect((await batch(operations)).status).to.equal(200);
-    expect(server.node.batches.at(-1)!.map(({ condition }) => condition)).to.deep.equal([
+    expect(server.stubs.batches.at(-1)!.map(({ condition }) => condition)).to.deep.equal([
       { ifNoneMatch: '*' },
       { ifMatch: [{ epochNumber: 1, epochTag: 'c04d', lsn: 42 }] },
       { ifMatch: '*' },
@@ -208,7 +212,7 @@ describe('the batch route', () => {
     ]) {
       await problemOf(await batch([{ set: 'a', value: '1' }], '', headers), 415, 'unsupported-media-type');
     }
-    expect(server.node.batches).to.have.length(0);
+    expect(server.stubs.batches).to.have.length(0);
   });
 
   it('does not repeat in its complaints what it could not read', async () => {
@@ -251,13 +255,13 @@ describe('the batch route', () => {
         `expected at most ${bytesMax} bytes`,
       );
     }
-    expect(server.node.batches).to.have.length(1);
+    expect(server.stubs.batches).to.have.length(1);
   });
 
   it('takes one operation with the largest value, however JSON spells it (slow)', async () => {
     const value = '\u0001'.repeat(LIMITS.valueBytesMax);
     expect((await batch([{ set: 'a', value }])).status).to.equal(200);
-    expect(server.node.rows.get('a')!.value === value).to.equal(true);
+    expect(server.memory.get('a') === value).to.equal(true);
     await problemOf(await batch([{ set: 'a', value: `${value}x` }]), 413, 'value-too-large');
   });
 
@@ -272,7 +276,7 @@ describe('the batch route', () => {
         `operations[1].value is ${Array.isArray(other) ? 'an array' : 'an object'}, expected a string`,
       );
     }
-    expect(server.node.batches).to.have.length(0);
+    expect(server.stubs.batches).to.have.length(0);
   });
 
   it('is guarded, and counted against the memory for bodies', async () => {
@@ -294,18 +298,18 @@ describe('the batch route', () => {
       [new ShiplogError('ack-timeout', 'late', { extra: { position: '1.c04d-9' } }), 504, '1.c04d-9'],
     ] as const;
     for (const [error, status, position] of cases) {
-      server.node.beforeWrite = () => Promise.reject(error);
+      server.stubs.beforeWrite(() => Promise.reject(error));
       const response = await batch([{ set: 'a', value: '1' }]);
       expect(response.headers.get('shiplog-position')).to.equal(position);
       await problemOf(response, status, error.code);
     }
-    server.node.beforeWrite = () => Promise.resolve();
+    server.stubs.beforeWrite();
   });
 
   describe('on a replica', () => {
     it('is forwarded once, whole, with its parameters', async () => {
-      server.node.route = { kind: 'forward', primaryUrl: 'http://primary' };
-      server.node.forwardAnswer = () =>
+      server.stubs.route({ kind: 'forward', primaryUrl: 'http://primary' });
+      server.stubs.forwardAnswer(() =>
         Promise.resolve({
           status: 200,
           headers: {
@@ -314,7 +318,8 @@ describe('the batch route', () => {
             'shiplog-ack': '1',
           },
           body: Buffer.from('{"position":"1.c04d-50"}\n'),
-        });
+        }),
+      );
       const response = await batch([{ set: 'a', value: '1' }], '?ack=1&timeout=1s');
       expect(await response.text()).to.equal('{"position":"1.c04d-50"}\n');
       expect(Object.fromEntries(response.headers)).to.include({
@@ -322,7 +327,7 @@ describe('the batch route', () => {
         'shiplog-ack': '1',
         'content-type': 'application/json',
       });
-      const [{ primaryUrl, write, durability } = expect.fail()] = server.node.forwarded;
+      const [{ primaryUrl, write, durability } = expect.fail()] = server.stubs.forwarded;
       expect([primaryUrl, write.method, write.target, durability]).to.deep.equal([
         'http://primary',
         'POST',
@@ -339,18 +344,18 @@ describe('the batch route', () => {
         503,
         'not-primary',
       );
-      expect(server.node.forwarded).to.have.length(1);
-      server.node.route = { kind: 'local' };
+      expect(server.stubs.forwarded).to.have.length(1);
+      server.stubs.route({ kind: 'local' });
     });
 
     it('is redirected where the configuration says so', async () => {
-      server.node.route = { kind: 'redirect', primaryUrl: 'http://primary/' };
+      server.stubs.route({ kind: 'redirect', primaryUrl: 'http://primary/' });
       const response = await batch([{ set: 'a', value: '1' }], '?ack=1');
       expect([response.status, response.headers.get('location')]).to.deep.equal([
         307,
         'http://primary/batch?ack=1',
       ]);
-      server.node.route = { kind: 'local' };
+      server.stubs.route({ kind: 'local' });
     });
   });
 });
@@ -387,25 +392,24 @@ describe('the mget route', () => {
   });
 
   it('waits for a position, and asks no node that is not ready', async () => {
-    server.node.whenMissing = () => {
-      server.node.lsn = 99;
-      server.node.rows.set('a', { value: 'new', position: server.node.visiblePosition() });
-      return Promise.resolve();
-    };
+    server.stubs.whenMissing(async () => {
+      await server.memory.advanceTo(98);
+      await server.memory.put('a', 'new');
+    });
     expect(await (await mget(['a'], '?min=1.c04d-99')).json()).to.deep.equal({
       position: '1.c04d-99',
       values: [{ key: 'a', value: 'new', position: '1.c04d-99' }],
     });
     await problemOf(await mget(['a'], '?ack=1'), 400, 'unknown-parameter');
-    server.node.ready = false;
-    await problemOf(await mget(['a']), 503, 'not-ready');
-    server.node.ready = true;
+    const joining = await TestServer.start({ node: WITHOUT_DATA });
+    await problemOf(await joining.post('/mget', '{"keys":["a"]}'), 503, 'not-ready');
+    await joining.stop();
   });
 
   it('reads here also on a replica', async () => {
-    server.node.route = { kind: 'redirect', primaryUrl: 'http://primary' };
+    server.stubs.route({ kind: 'redirect', primaryUrl: 'http://primary' });
     expect((await mget(['a'])).status).to.equal(200);
-    server.node.route = { kind: 'local' };
+    server.stubs.route({ kind: 'local' });
   });
 
   it('omits the values on request, and then takes more of them', async () => {

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { stub } from 'sinon';
 import * as fc from 'fast-check';
 
 import { ShiplogError } from '../../../lib/base/errors.ts';
@@ -6,6 +7,7 @@ import { MIB } from '../../../lib/base/limits.ts';
 import { formatPosition } from '../../../lib/protocol/position.ts';
 import { BodyBudget } from '../../../lib/base/body-budget.ts';
 import { until } from '../../support/until.ts';
+import { WITHOUT_DATA } from '../memory-node.ts';
 import { TestServer, problemOf, rawProblemOf } from '../test-server.ts';
 import { ANY_CHARACTER } from '../../support/any-character.ts';
 
@@ -86,7 +88,7 @@ describe('the data routes', () => {
   it('treat PUT as POST', async () => {
     const response = await server.fetch('/set/k', { method: 'PUT', body: 'v' });
     expect(await response.text()).to.equal('OK');
-    expect(server.node.rows.get('k')!.value).to.equal('v');
+    expect(server.memory.get('k')).to.equal('v');
   });
 
   it('take an empty value, and answer one', async () => {
@@ -105,7 +107,7 @@ describe('the data routes', () => {
         'chunked\r\n\r\n2\r\nab\r\n3;x=y\r\ncde\r\n0\r\n\r\n',
     );
     expect(answer!.status).to.equal(200);
-    expect(server.node.rows.get('k')!.value).to.equal('abcde');
+    expect(server.memory.get('k')).to.equal('abcde');
   });
 
   it('answer HEAD with the head of GET', async () => {
@@ -131,12 +133,10 @@ describe('the data routes', () => {
   });
 
   it('name the own position of a write, not a later one that a failover could lose', async () => {
-    const write = server.node.write.bind(server.node);
-    server.node.write = async (...args) => {
-      const result = await write(...args);
-      server.node.lsn += 2;
-      return result;
-    };
+    // Two more operations join the group behind the write, so they are visible before its answer.
+    server.stubs.beforeWrite(async () =>
+      setImmediate(() => void server.memory.advanceTo(server.memory.lsn + 2)),
+    );
     expect((await server.post('/set/k', 'v')).headers.get('shiplog-position')).to.equal('1.c04d-42');
     const conditional = await server.fetch('/set/k', {
       method: 'POST',
@@ -147,17 +147,18 @@ describe('the data routes', () => {
     expect((await server.fetch('/del/k', { method: 'DELETE' })).headers.get('shiplog-position')).to.equal(
       '1.c04d-48',
     );
+    expect(server.memory.lsn).to.equal(50);
   });
 
   it('carry the position on errors too, written fresh', async () => {
     for (const [path, init, lsn] of [
       ['/get/none', {}, 100],
-      ['/get/%zz', {}, 101],
-      ['/set/k', { method: 'GET' }, 102],
-      ['/set/k', { method: 'POST', body: '{', headers: { 'content-type': 'application/json' } }, 103],
-      ['/set/k', { method: 'POST', body: 'v', headers: { origin: 'http://evil.example' } }, 104],
+      ['/get/%zz', {}, 102],
+      ['/set/k', { method: 'GET' }, 104],
+      ['/set/k', { method: 'POST', body: '{', headers: { 'content-type': 'application/json' } }, 106],
+      ['/set/k', { method: 'POST', body: 'v', headers: { origin: 'http://evil.example' } }, 108],
     ] as const) {
-      server.node.lsn = lsn;
+      await server.memory.advanceTo(lsn);
       const response = await server.fetch(path, init);
       expect(response.status).to.be.within(400, 499);
       expect(response.headers.get('shiplog-position'), path).to.equal(`1.c04d-${lsn}`);
@@ -165,15 +166,16 @@ describe('the data routes', () => {
   });
 
   it('answer 503 while there is no consistent state, never 404', async () => {
-    server.node.ready = false;
+    const joining = await TestServer.start({ node: WITHOUT_DATA });
     for (const response of [
-      await server.fetch('/get/k'),
-      await server.post('/set/k', 'v'),
-      await server.fetch('/del/k', { method: 'DELETE' }),
+      await joining.fetch('/get/k'),
+      await joining.post('/set/k', 'v'),
+      await joining.fetch('/del/k', { method: 'DELETE' }),
     ]) {
       expect(response.headers.get('retry-after')).to.match(/^\d+$/);
       await problemOf(response, 503, 'not-ready');
     }
+    await joining.stop();
   });
 
   it('refuse unknown parameters', async () => {
@@ -185,7 +187,7 @@ describe('the data routes', () => {
         `the parameter ${name} is for writes; reads take min, wait and read=step`,
       );
     }
-    expect(server.node.rows.size).to.equal(0);
+    expect(await server.memory.keys()).to.deep.equal([]);
   });
 
   it('refuse to write with a bare question mark behind a key, which would be another key without it', async () => {
@@ -195,27 +197,30 @@ describe('the data routes', () => {
       const answer = await server.raw(`${target} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n`);
       expect(rawProblemOf(answer, 400, 'unknown-parameter')['detail'], target).to.match(/written %3F$/);
     }
-    expect(server.node.rows.get('done')!.value).to.equal('first');
+    expect(server.memory.get('done')).to.equal('first');
     expect((await server.post('/set/done%3F', 'second')).status).to.equal(200);
-    expect(server.node.rows.get('done?')!.value).to.equal('second');
+    expect(server.memory.get('done?')).to.equal('second');
   });
 
   describe('say how durable a write has to be', () => {
     it('by level and timeout, and get the level that was reached', async () => {
+      await server.stop();
+      server = await TestServer.start({ node: { replicaCount: 2 } });
+      server.stubs.beforeWrite();
       for (const [query, asked, reached] of [
         ['', {}, 'local'],
         ['?ack=local', { ack: 'local' }, 'local'],
-        ['?ack=2&timeout=500ms', { ack: 2, timeoutMs: 500 }, '2'],
+        ['?ack=2&timeout=5500ms', { ack: 2, timeoutMs: 5_500 }, '2'],
         ['?timeout=1m&ack=all', { ack: 'all', timeoutMs: 60_000 }, '2'],
       ] as const) {
         const response = await server.post(`/set/k${query}`, 'v');
         expect(await response.text()).to.equal('OK');
-        expect(server.node.askedDurability).to.deep.equal(asked);
+        expect(server.stubs.writes.at(-1)!.durability).to.deep.equal(asked);
         expect(response.headers.get('shiplog-ack')).to.equal(reached);
-        expect(response.headers.get('etag')).to.equal(`"1.c04d-${server.node.lsn}"`);
+        expect(response.headers.get('etag')).to.equal(`"1.c04d-${server.memory.lsn}"`);
       }
       await server.fetch('/del/k?ack=1', { method: 'DELETE' });
-      expect(server.node.askedDurability).to.deep.equal({ ack: 1 });
+      expect(server.stubs.writes.at(-1)!.durability).to.deep.equal({ ack: 1 });
     });
 
     it('and get no ETag for a write that has no position yet', async () => {
@@ -240,7 +245,7 @@ describe('the data routes', () => {
       ]) {
         await problemOf(await server.post(`/set/k?${query}`, 'v'), 400, 'bad-request');
       }
-      expect(server.node.rows.size).to.equal(0);
+      expect(await server.memory.keys()).to.deep.equal([]);
     });
   });
 
@@ -248,8 +253,9 @@ describe('the data routes', () => {
     it('that comes as parameter or as header', async () => {
       await server.post('/set/k', 'v');
       const asked: [string, number][] = [];
-      server.node.whenMissing = async (position, waitMs) =>
-        void asked.push([formatPosition(position), waitMs]);
+      server.stubs.whenMissing(
+        async (position, waitMs) => void asked.push([formatPosition(position), waitMs]),
+      );
       for (const init of [{}, { headers: { 'shiplog-min-position': '2.ab12-99' } }]) {
         const response = await server.fetch(
           `/get/k${init.headers === undefined ? '?min=2.ab12-99&wait=250ms' : ''}`,
@@ -264,27 +270,31 @@ describe('the data routes', () => {
     });
 
     it('that a snapshot has to contain', async () => {
-      server.node.serve = () =>
-        Promise.resolve({ status: 204, headers: {}, body: (async function* () {})() });
+      const serve = stub().resolves({ status: 204, headers: {}, body: (async function* () {})() });
+      server.stubs.serve(serve);
       expect((await server.fetch('/snapshot?min=1.c04d-41')).status).to.equal(204);
-      expect(formatPosition(server.node.askedMin!)).to.equal('1.c04d-41');
-      await problemOf(await server.fetch('/snapshot?min=1.c04d-999&wait=10ms'), 503, 'position-not-reached');
+      expect(formatPosition(serve.lastCall.args[1])).to.equal('1.c04d-41');
+      await problemOf(
+        await server.memory.clock.stepUntil(server.fetch('/snapshot?min=1.c04d-999&wait=10ms')),
+        503,
+        'position-not-reached',
+      );
     });
 
     it('before they write, too', async () => {
-      server.node.whenMissing = () => Promise.reject(new ShiplogError('position-lost', 'gone'));
+      server.stubs.whenMissing(() => Promise.reject(new ShiplogError('position-lost', 'gone')));
       await problemOf(await server.post('/set/k?min=1.c04d-999', 'v'), 410, 'position-lost');
       await problemOf(
         await server.fetch('/del/k?min=1.c04d-999', { method: 'DELETE' }),
         410,
         'position-lost',
       );
-      expect(server.node.rows.size).to.equal(0);
+      expect(await server.memory.keys()).to.deep.equal([]);
       expect(await (await server.post('/set/k?min=1.c04d-41', 'v')).text()).to.equal('OK');
     });
 
     it('and say 503 with Retry-After where it does not come', async () => {
-      const response = await server.fetch('/get/k?min=1.c04d-999&wait=10ms');
+      const response = await server.memory.clock.stepUntil(server.fetch('/get/k?min=1.c04d-999&wait=10ms'));
       expect(response.headers.get('retry-after')).to.match(/^\d+$/);
       await problemOf(response, 503, 'position-not-reached');
     });
@@ -332,7 +342,7 @@ describe('the data routes', () => {
       const response = await server.post('/set/k', 'second', { 'if-match': '"1.c04d-41"' });
       expect(response.headers.get('etag')).to.equal('"1.c04d-42"');
       await problemOf(response, 412, 'precondition-failed');
-      expect(server.node.rows.get('k')!.value).to.equal('first');
+      expect(server.memory.get('k')).to.equal('first');
     });
 
     it('create a key only where there is none', async () => {
@@ -395,7 +405,7 @@ describe('the data routes', () => {
       [new ShiplogError('stopping', 'this node is stopping', { retryAfterS: 7 }), 503, '7'],
     ] as const;
     for (const [error, status, retryAfter] of cases) {
-      server.node.beforeWrite = () => Promise.reject(error);
+      server.stubs.beforeWrite(() => Promise.reject(error));
       const response = await server.post('/set/k', 'v');
       expect(response.headers.get('retry-after')).to.equal(retryAfter);
       expect((await problemOf(response, status, error.code))['detail']).to.equal(error.message);
@@ -409,7 +419,7 @@ describe('the data routes', () => {
       ['not-shown-yet', '1.c04d-99'],
       ['outcome-unknown', '1.c04d-41'],
     ] as const) {
-      server.node.beforeWrite = () => Promise.reject(new ShiplogError(code, 'late', { extra }));
+      server.stubs.beforeWrite(() => Promise.reject(new ShiplogError(code, 'late', { extra })));
       for (const response of [
         await server.post('/set/k', 'v'),
         await server.fetch('/del/k', { method: 'DELETE' }),
@@ -421,13 +431,13 @@ describe('the data routes', () => {
   });
 
   it('hide the details of an internal error from clients, and log them', async () => {
-    server.node.beforeWrite = () => Promise.reject(new TypeError('secret of /var/lib'));
+    server.stubs.beforeWrite(() => Promise.reject(new TypeError('secret of /var/lib')));
     const response = await server.post('/set/k', 'v');
     const problem = await problemOf(response, 500, 'internal');
     expect(JSON.stringify(problem)).not.to.include('secret');
     expect(server.errors).to.have.length(1);
     expect(server.errors[0]!.fields).to.include({ route: '/set/', method: 'POST' });
-    server.node.beforeWrite = () => Promise.resolve();
+    server.stubs.beforeWrite();
     await server.expectAlive();
   });
 
@@ -439,7 +449,7 @@ describe('the data routes', () => {
     expect((await text.text()) === value).to.equal(true);
     const json = await (await server.fetch('/get/k', { headers: { accept: 'application/json' } })).text();
     expect((await server.post('/set/k2', json, { 'content-type': 'application/json' })).status).to.equal(200);
-    expect(server.node.rows.get('k2')!.value === value).to.equal(true);
+    expect(server.memory.get('k2') === value).to.equal(true);
   });
 
   it('keep unread large answers within a budget, and drop clients that do not read', async () => {

@@ -6,7 +6,7 @@ import { TestServer, problemOf } from '../test-server.ts';
 for (const isFast of [true, false]) {
   describe(`keys that expire, ${isFast ? 'on the fast path' : 'behind Koa'}`, () => {
     let server: TestServer;
-    const deadline = (ms: number): string => new Date(server.node.nowMs + ms).toISOString();
+    const deadline = (ms: number): string => new Date(server.memory.clock.wallMs() + ms).toISOString();
     const expiresOf = async (key: string): Promise<string | null> =>
       (await server.fetch(`/get/${key}`, { method: 'HEAD' })).headers.get('shiplog-expires');
 

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { stub } from 'sinon';
 import { failoverStatus } from '../../support/failover-status.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
@@ -7,8 +8,6 @@ describe('/mget with facts=true', () => {
 
   before(async () => {
     server = await TestServer.start();
-    const status = server.node.status();
-    server.node.status = () => ({ ...status, timeMs: 1e9, failover: server.node.failover });
   });
   after(() => server.stop());
 
@@ -18,7 +17,7 @@ describe('/mget with facts=true', () => {
   it('tells the time without reading a key', async () => {
     expect(await read('?facts=true', [])).to.deep.include({
       clusterId: server.node.report.status().clusterId,
-      timeMs: 1e9,
+      timeMs: server.memory.clock.wallMs(),
       failover: null,
       allowedFormats: ['renewals', 'pages'],
       values: [],
@@ -26,7 +25,10 @@ describe('/mget with facts=true', () => {
   });
 
   it('tells whether failover is paused, beside the values', async () => {
-    server.node.failover = failoverStatus({ kind: 'paused', reason: 'an operator has paused it' });
+    const { report } = server.node;
+    const failover = failoverStatus({ kind: 'paused', reason: 'an operator has paused it' });
+    const status = { ...report.status(), failover };
+    stub(report, 'status').returns(status);
     expect(await read('?facts=true', ['none'])).to.deep.include({
       failover: { isPaused: true },
       values: [{ key: 'none', value: null }],

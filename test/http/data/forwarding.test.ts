@@ -11,9 +11,8 @@ describe('writes on a replica', () => {
 
   beforeEach(async () => {
     server = await TestServer.start();
-    server.node.role = 'replica';
-    server.node.route = { kind: 'forward', primaryUrl: PRIMARY };
-    server.node.forwardAnswer = () =>
+    server.stubs.route({ kind: 'forward', primaryUrl: PRIMARY });
+    server.stubs.forwardAnswer(() =>
       Promise.resolve({
         status: 200,
         headers: {
@@ -28,7 +27,8 @@ describe('writes on a replica', () => {
           'content-length': '77',
         },
         body: Buffer.from('OK'),
-      });
+      }),
+    );
   });
 
   afterEach(async () => {
@@ -41,7 +41,7 @@ describe('writes on a replica', () => {
       const operations = [{ del: 'a' }, { set: 'a', base64: body.toString('base64') }];
       await server.post('/batch', JSON.stringify({ operations }), { 'content-type': 'application/json' });
     }
-    const flags = server.node.forwarded.map(({ write }) => write.hasBinaryValue === true);
+    const flags = server.stubs.forwarded.map(({ write }) => write.hasBinaryValue === true);
     expect(flags).to.deep.equal([false, false, true, true]);
   });
 
@@ -54,7 +54,7 @@ describe('writes on a replica', () => {
       cookie: 'c=1',
       'x-other': '1',
     });
-    const { primaryUrl, write } = server.node.forwarded[0]!;
+    const { primaryUrl, write } = server.stubs.forwarded[0]!;
     expect(primaryUrl).to.equal(PRIMARY);
     expect(write.method).to.equal('POST');
     expect(write.target).to.equal('/set/a%2Fb');
@@ -83,7 +83,7 @@ describe('writes on a replica', () => {
 
   it('are answered in full if the primary has sent only the position of a put', async () => {
     const inFull = await server.post('/set/k?ack=local', 'v');
-    server.node.forward = (_url, _write, listener) =>
+    server.node.routing.forward = (_url, _write, listener) =>
       listener.onPut({ epochNumber: 1, epochTag: 'c04d', lsn: 99 });
     for (const query of ['', '?min=1.c04d-1']) {
       const response = await server.post(`/set/k${query}`, 'v');
@@ -99,37 +99,39 @@ describe('writes on a replica', () => {
   });
 
   it('are executed locally if this node has become the primary', async () => {
-    server.node.forward = (_url, _write, listener) => {
-      server.node.route = { kind: 'local' };
+    server.node.routing.forward = (_url, _write, listener) => {
+      server.stubs.route({ kind: 'local' });
       listener.onAnswer('local');
     };
     expect((await server.post('/set/k', 'v')).status).to.equal(200);
-    expect(server.node.rows.get('k')?.value).to.equal('v');
+    expect(server.memory.get('k')).to.equal('v');
   });
 
   it('come back as the primary worded them, where it names an ack that this node does not know', async () => {
-    server.node.forwardAnswer = () =>
+    server.stubs.forwardAnswer(() =>
       Promise.resolve({
         status: 200,
         headers: { 'shiplog-position': '1.c04d-99', etag: '"1.c04d-99"', 'shiplog-ack': 'many' },
         body: Buffer.from('OK'),
-      });
+      }),
+    );
     expect((await server.post('/set/k', 'v')).headers.get('shiplog-ack')).to.equal('many');
   });
 
   it("come back with the primary's refusal too", async () => {
-    server.node.forwardAnswer = () =>
+    server.stubs.forwardAnswer(() =>
       Promise.resolve({
         status: 412,
         headers: { 'content-type': 'application/problem+json' },
         body: Buffer.from('{"code":"precondition-failed"}\n'),
-      });
+      }),
+    );
     const response = await server.fetch('/del/k', { method: 'DELETE' });
     expect(response.status).to.equal(412);
     expect(response.headers.get('shiplog-position')).to.equal('1.c04d-41');
     expect(await response.text()).to.equal('{"code":"precondition-failed"}\n');
-    expect(server.node.forwarded[0]!.write.body).to.equal(undefined);
-    expect(server.node.forwarded[0]!.write.headers).not.to.have.property('content-length');
+    expect(server.stubs.forwarded[0]!.write.body).to.equal(undefined);
+    expect(server.stubs.forwarded[0]!.write.headers).not.to.have.property('content-length');
   });
 
   it('are sent as a path even where the client sent a whole URL', async () => {
@@ -138,7 +140,7 @@ describe('writes on a replica', () => {
       'POST http://localhost:4466/set/k%20x HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx',
     );
     expect((await client.answer())!.status).to.equal(200);
-    expect(server.node.forwarded[0]!.write.target).to.equal('/set/k%20x');
+    expect(server.stubs.forwarded[0]!.write.target).to.equal('/set/k%20x');
     client.close();
   });
 
@@ -154,23 +156,25 @@ describe('writes on a replica', () => {
       403,
       'foreign-origin',
     );
-    expect(server.node.forwarded).to.deep.equal([]);
+    expect(server.stubs.forwarded).to.deep.equal([]);
   });
 
   it('are answered 503 or 504 by what became of them', async () => {
-    server.node.forwardAnswer = () =>
-      Promise.reject(new ShiplogError('no-primary', 'the primary does not answer'));
+    server.stubs.forwardAnswer(() =>
+      Promise.reject(new ShiplogError('no-primary', 'the primary does not answer')),
+    );
     const response = await server.post('/set/k', 'v');
     expect(response.headers.get('retry-after')).to.equal('1');
     await problemOf(response, 503, 'no-primary');
-    server.node.forwardAnswer = () =>
-      Promise.reject(new ShiplogError('outcome-unknown', 'the connection broke after the request was sent'));
+    server.stubs.forwardAnswer(() =>
+      Promise.reject(new ShiplogError('outcome-unknown', 'the connection broke after the request was sent')),
+    );
     await problemOf(await server.post('/set/k', 'v'), 504, 'outcome-unknown');
   });
 
   it('are never forwarded a second time', async () => {
-    for (const route of [server.node.route, { kind: 'redirect', primaryUrl: PRIMARY }] as const) {
-      server.node.route = route;
+    for (const kind of ['forward', 'redirect'] as const) {
+      server.stubs.route({ kind, primaryUrl: PRIMARY });
       await problemOf(
         await server.post('/set/k', 'v', { 'shiplog-forwarded': 'a'.repeat(32) }),
         503,
@@ -182,24 +186,24 @@ describe('writes on a replica', () => {
         'not-primary',
       );
     }
-    expect(server.node.forwarded).to.deep.equal([]);
+    expect(server.stubs.forwarded).to.deep.equal([]);
   });
 
   it('are taken from another node where this one is the primary', async () => {
-    server.node.route = { kind: 'local' };
+    server.stubs.route({ kind: 'local' });
     expect((await server.post('/set/k', 'v', { 'shiplog-forwarded': 'a'.repeat(32) })).status).to.equal(200);
     expect(
       (
         await server.post('/set/k', 'v', {
           'shiplog-forwarded': 'a'.repeat(32),
-          'shiplog-cluster': server.node.clusterId,
+          'shiplog-cluster': server.node.clusterId!,
         })
       ).status,
     ).to.equal(200);
   });
 
   it('are refused where they come from a node of another cluster', async () => {
-    server.node.route = { kind: 'local' };
+    server.stubs.route({ kind: 'local' });
     await problemOf(
       await server.post('/set/k', 'v', {
         'shiplog-forwarded': 'a'.repeat(32),
@@ -208,11 +212,11 @@ describe('writes on a replica', () => {
       421,
       'other-cluster',
     );
-    expect(server.node.read('k')).to.equal(undefined);
+    expect(server.memory.get('k')).to.equal(undefined);
   });
 
   it('are redirected where that is configured', async () => {
-    server.node.route = { kind: 'redirect', primaryUrl: `${PRIMARY}/` };
+    server.stubs.route({ kind: 'redirect', primaryUrl: `${PRIMARY}/` });
     for (const [path, method] of [
       ['/set/a%2Fb', 'POST'],
       ['/del/a%2Fb', 'DELETE'],
@@ -226,7 +230,7 @@ describe('writes on a replica', () => {
   });
 
   it('are redirected to their own key, though it has dot segments', async () => {
-    server.node.route = { kind: 'redirect', primaryUrl: PRIMARY };
+    server.stubs.route({ kind: 'redirect', primaryUrl: PRIMARY });
     const answer = await server.raw('DELETE /del/tmp/../config HTTP/1.1\r\nHost: localhost\r\n\r\n');
     expect(decodeURIComponent(new URL(answer!.headers['location']!).pathname)).to.equal('/del/tmp/../config');
   });

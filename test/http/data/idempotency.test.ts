@@ -32,6 +32,8 @@ describe('an idempotency key', () => {
   }
 
   it('brings the first answer again, with what was reached by then', async () => {
+    await server.stop();
+    server = await TestServer.start({ node: { replicaCount: 1 } });
     expect(await send('POST', '/incr/n', 'a')).to.equal('200 1');
     expect(await send('POST', '/incr/n?ack=1&timeout=5s', 'a', { accept: 'application/json' })).to.equal(
       '200 again "1"',
@@ -47,10 +49,12 @@ describe('an idempotency key', () => {
     const body = '{"operations":[{"incr":"n"}]}';
     expect(await send('POST', '/batch', 'd', { body })).to.match(/^200 .*"value":"2"/);
     expect(await send('POST', '/batch', 'd', { body })).to.match(/^200 again .*"value":"2"/);
-    expect(server.node.rows.get('n')?.value).to.equal('2');
+    expect(server.memory.get('n')).to.equal('2');
   });
 
   it('is of one method, key, value, condition and amount', async () => {
+    await server.stop();
+    server = await TestServer.start({ node: { replicaCount: 1 } });
     expect(await send('POST', '/set/a%2Fb', 'a', { body: 'v' })).to.equal('200 OK');
     expect(
       await send('POST', '/set/a/b?ack=1', 'a', { body: '"v"', 'content-type': 'application/json' }),
@@ -88,8 +92,8 @@ describe('an idempotency key', () => {
   });
 
   it('goes on to the primary', async () => {
-    server.node.route = { kind: 'forward', primaryUrl: 'http://primary' };
-    server.node.forwardAnswer = () =>
+    server.stubs.route({ kind: 'forward', primaryUrl: 'http://primary' });
+    server.stubs.forwardAnswer(() =>
       Promise.resolve({
         status: 200,
         headers: {
@@ -100,9 +104,10 @@ describe('an idempotency key', () => {
           'content-type': 'text/plain',
         },
         body: Buffer.from('OK'),
-      });
+      }),
+    );
     expect(await send('POST', '/set/k', 'a', { body: 'v' })).to.equal('200 again OK');
-    expect(server.node.forwarded[0]!.write.headers['idempotency-key']).to.equal('a');
-    server.node.route = { kind: 'local' };
+    expect(server.stubs.forwarded[0]!.write.headers['idempotency-key']).to.equal('a');
+    server.stubs.route({ kind: 'local' });
   });
 });

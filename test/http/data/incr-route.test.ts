@@ -14,6 +14,8 @@ describe('the increment route', () => {
   });
 
   it('adds, and answers the number with the headers of a write', async () => {
+    await server.stop();
+    server = await TestServer.start({ node: { replicaCount: 1 } });
     const response = await server.post('/incr/hits%2Ftoday', '');
     expect(response.status).to.equal(200);
     expect(Object.fromEntries(response.headers)).to.include({
@@ -31,7 +33,7 @@ describe('the increment route', () => {
       'application/json',
       '-9223372036854775805',
     ]);
-    expect(server.node.rows.get('hits/today')?.value).to.equal('-9223372036854775805');
+    expect(server.memory.get('hits/today')).to.equal('-9223372036854775805');
   });
 
   it('tells why it does not', async () => {
@@ -55,14 +57,14 @@ describe('the increment route', () => {
     expect((await problemOf(await server.post('/incr/new', '5'), 400, 'bad-request'))['detail']).to.match(
       /has a body, expected none/,
     );
-    expect(server.node.rows.has('new')).to.equal(false);
+    expect(server.memory.get('new')).to.equal(undefined);
   });
 
   // redis#4548
   it('limits how often something happens in a time, in one request', async () => {
     const attempt = (): Promise<Response> => server.post('/incr/login/ann?ttl=1m&max=2', '');
     expect([await (await attempt()).text(), await (await attempt()).text()]).to.deep.equal(['1', '2']);
-    server.node.nowMs += 22_500;
+    server.memory.clock.advanceSync(22_500);
     const third = await attempt();
     expect(third.headers.get('retry-after')).to.equal('38');
     expect((await problemOf(third, 429, 'limit-reached'))['detail']).to.match(/above 2/);
@@ -88,7 +90,7 @@ describe('the increment route', () => {
       const attempt = (): Promise<Response> => server.post('/incr/login?window=1m&max=2', '');
       await server.post(path, body);
       expect(await (await attempt()).text()).to.equal('1');
-      server.node.nowMs += 20_000;
+      server.memory.clock.advanceSync(20_000);
       expect(await (await attempt()).text()).to.equal('2');
       const refused = await attempt();
       expect([refused.status, refused.headers.get('retry-after')]).to.deep.equal([429, '40']);
@@ -98,9 +100,12 @@ describe('the increment route', () => {
   it('gives an existing key a deadline with window, and none with ttl', async () => {
     await server.post('/batch', '{"operations":[{"set":"a","value":"5"},{"set":"b","value":"5"}]}');
     await server.post('/batch', '{"operations":[{"incr":"a","ttl":"1m"},{"incr":"b","window":"1m"}]}');
-    expect(server.node.rows.get('a')?.value).to.equal('6');
-    expect(server.node.rows.get('a')?.expiresAtMs ?? null).to.equal(null);
-    expect(server.node.rows.get('b')).to.include({ value: '1', expiresAtMs: server.node.nowMs + 60_000 });
+    expect(server.memory.get('a')).to.equal('6');
+    expect(server.node.reads.read('a')!.expiresAtMs).to.equal(null);
+    expect(server.node.reads.read('b')).to.include({
+      value: '1',
+      expiresAtMs: server.memory.clock.wallMs() + 60_000,
+    });
   });
 
   it('refuses a window without an end, beside ttl, or on a value that is no number', async () => {
@@ -128,7 +133,7 @@ describe('the increment route', () => {
     expect(await statusOf('POST /incr/n')).to.equal(200);
     expect(await statusOf('POST /touch/n?ttl=1h')).to.equal(200);
     expect(await statusOf('POST /incr/n', '1\r\n5\r\n')).to.equal(400);
-    expect(server.node.rows.get('n')?.value).to.equal('1');
+    expect(server.memory.get('n')).to.equal('1');
   });
 
   it('counts in batches', async () => {

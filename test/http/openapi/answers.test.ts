@@ -72,7 +72,7 @@ describe('real answers and the OpenAPI description (slow)', function () {
     primary.accessToken = ADMIN;
     replica = await peer('replica', tokens['token-file'], 'redirect');
     outsider = await peer('outsider', await tokenFile('other-tokens', UNKNOWN), 'reject');
-    await replica.healthy();
+    await replica.ready();
     await eventually(async () => (await replica.request('GET', '/readyz?step')).status === 200);
     await eventually(() => outsider.request('GET', '/healthz').then(Boolean, () => false));
   });

@@ -2,8 +2,10 @@
 import { expect } from 'chai';
 import { BodyBudget } from '../../../lib/base/body-budget.ts';
 import { KIB, MIB } from '../../../lib/base/limits.ts';
+import { collectGarbage } from '../../support/collect-garbage.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { settled, until } from '../../support/until.ts';
+import { WITHOUT_DATA } from '../memory-node.ts';
 import { TestServer, type TestServerOptions, rawProblemOf } from '../test-server.ts';
 
 const HOST = 'Host: localhost\r\n';
@@ -33,7 +35,7 @@ describe('request bodies', () => {
     await start();
     const json = `"${'\\u043f'.repeat(3_000_000)}"`;
     expect((await server.post('/set/k', json, { 'content-type': 'application/json' })).status).to.equal(200);
-    expect(server.node.rows.get('k')!.value === 'п'.repeat(3_000_000)).to.equal(true);
+    expect(server.memory.get('k') === 'п'.repeat(3_000_000)).to.equal(true);
     const answer = await server.raw(
       `POST /set/k HTTP/1.1\r\n${HOST}Content-Type: application/json\r\nContent-Length: ${97 * MIB}\r\n\r\n`,
     );
@@ -64,6 +66,8 @@ describe('request bodies', () => {
       Buffer.alloc(MIB, 'x'),
       Buffer.from('\r\n'),
     ]);
+    // With the nodes of earlier tests in its heap, V8 would collect less often.
+    collectGarbage();
     const before = process.memoryUsage().arrayBuffers;
     let peakBytes = 0;
     for (let sent = 0; sent < 400; sent += 1) {
@@ -84,7 +88,7 @@ describe('request bodies', () => {
     for (let round = 0; round < 4; round += 1) await client.send(tiny);
     await client.send('0\r\n\r\n');
     expect((await client.answer())!.status).to.equal(200);
-    expect(server.node.rows.get('k')!.value).to.have.length(4 * 64 * KIB);
+    expect(server.memory.get('k')).to.have.length(4 * 64 * KIB);
     client.close();
   });
 
@@ -164,7 +168,7 @@ describe('request bodies', () => {
     client.close();
     await until(() => requestBodies.usedBytes === 0);
     expect(server.errors).to.deep.equal([]);
-    expect(server.node.rows.size).to.equal(0);
+    expect(await server.memory.keys()).to.deep.equal([]);
   });
 
   describe('that dribble', () => {
@@ -255,12 +259,12 @@ describe('request bodies', () => {
         expect(await client.ended()).to.equal('');
         client.close();
       }
-      server.node.ready = false;
-      const client = await server.open();
+      const joining = await TestServer.start({ node: WITHOUT_DATA });
+      const client = await joining.open();
       await client.send(`POST /set/k HTTP/1.1\r\n${HOST}${EXPECT}Content-Length: 5\r\n\r\n`);
       rawProblemOf(await client.answer(), 503, 'not-ready');
       client.close();
-      server.node.ready = true;
+      await joining.stop();
     });
   });
 

@@ -109,15 +109,16 @@ describe('a write that comes over the lasting connection of a replica', () => {
   let channel: WriteChannel;
 
   beforeEach(async () => {
-    server = await TestServer.start({ tokens: TOKENS });
-    server.node.serve = () => Promise.resolve({ status: 200, headers: {}, body: bodyOf() });
+    server = await TestServer.start({ tokens: TOKENS, node: { replicaCount: 1 } });
+    server.stubs.whenMissing();
+    server.stubs.serve(() => Promise.resolve({ status: 200, headers: {}, body: bodyOf() }));
     transport = new RealTransport({ clock });
     channel = new WriteChannel({
       transport: new BearerTransport(transport, () => [NODE]),
       clock,
       primaryUrl: server.url,
       nodeId: 'f'.repeat(32),
-      clusterId: server.node.clusterId,
+      clusterId: server.node.clusterId!,
     });
     await until(() => channel.isOpen);
   });
@@ -139,7 +140,8 @@ describe('a write that comes over the lasting connection of a replica', () => {
   }
 
   it('is answered as in a request of its own', async () => {
-    const other = await TestServer.start({ tokens: TOKENS });
+    const other = await TestServer.start({ tokens: TOKENS, node: { replicaCount: 1 } });
+    other.stubs.whenMissing();
     for (const write of WRITES) {
       const { method, target, headers, body } = write;
       const response = await transport.request(other.url, {
@@ -155,14 +157,16 @@ describe('a write that comes over the lasting connection of a replica', () => {
       };
       expect(shown(await pass(write)), `${method} ${target}`).to.deep.equal(shown(alone));
     }
-    expect(server.node.rows).to.deep.equal(other.node.rows);
+    const rowsOf = ({ node }: TestServer): Promise<unknown> =>
+      node.reads.listKeys({ limit: 100, detail: 'value' });
+    expect(await rowsOf(server)).to.deep.equal(await rowsOf(other));
     await other.stop();
   });
 
   it('is refused if this node is not the primary, or if it is not a write', async () => {
-    server.node.route = { kind: 'forward', primaryUrl: 'http://other' };
+    server.stubs.route({ kind: 'forward', primaryUrl: 'http://other' });
     expect(await pass(set('a'))).to.have.property('status', 503);
-    server.node.route = { kind: 'local' };
+    server.stubs.route({ kind: 'local' });
     for (const target of ['/promote', '/forget', '/import', '/peer/state', '/get/a', 'no path']) {
       expect(
         (
@@ -176,11 +180,11 @@ describe('a write that comes over the lasting connection of a replica', () => {
         target,
       ).to.be.oneOf([400, 403, 404]);
     }
-    expect(server.node.rows.size).to.equal(0);
+    expect(await server.memory.keys()).to.deep.equal([]);
   });
 
   it('is not executed if the replica gave up while it waited for a position', async () => {
-    server.node.whenMissing = () => new Promise((resolve) => setTimeout(resolve, 50));
+    server.stubs.whenMissing(() => new Promise((resolve) => setTimeout(resolve, 50)));
     const answer = await new Promise<ForwardedResponse>(
       (resolve, reject) =>
         void channel.send(set('a?min=1.c04d-9999'), 1, {
@@ -189,7 +193,7 @@ describe('a write that comes over the lasting connection of a replica', () => {
           onLost: reject,
         }),
     );
-    expect([answer.status, server.node.rows.size]).to.deep.equal([504, 0]);
+    expect([answer.status, await server.memory.keys()]).to.deep.equal([504, []]);
   });
 
   it('is judged by the tokens that there are when it comes', async () => {
@@ -200,7 +204,7 @@ describe('a write that comes over the lasting connection of a replica', () => {
 
   it('is answered before the node stops, and later ones are known not to be executed', async () => {
     let finish: (() => void) | undefined;
-    server.node.beforeWrite = () => new Promise((resolve) => (finish = resolve));
+    server.stubs.beforeWrite(() => new Promise<void>((resolve) => (finish = resolve)));
     const underWay = pass(set('a'));
     await until(() => finish !== undefined);
     const stopping = server.stop();
@@ -213,6 +217,6 @@ describe('a write that comes over the lasting connection of a replica', () => {
     expect((await underWay).status).to.equal(200);
     expect(await late).to.have.property('mayHaveArrived', false);
     await stopping;
-    expect([...server.node.rows.keys()]).to.deep.equal(['a']);
+    expect(await server.memory.keys()).to.deep.equal(['a']);
   });
 });

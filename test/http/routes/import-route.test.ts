@@ -39,14 +39,15 @@ describe('the import route', () => {
 
   async function start(options: TestServerOptions = {}): Promise<void> {
     server = await TestServer.start(options);
+    server.stubs.beforeWrite();
   }
 
   afterEach(async () => {
     await server.stop();
   });
 
-  const table = (): Map<string, string> =>
-    new Map([...server.node.rows].map(([key, { value }]) => [key, asText(value)]));
+  const table = async (): Promise<Map<string, string | undefined>> =>
+    new Map((await server.memory.keys()).map((key) => [key, asText(server.memory.get(key))]));
   const post = (body: string | Uint8Array<ArrayBuffer>, query = ''): Promise<Response> =>
     server.post(`/import${query}`, body, { 'content-type': 'application/x-ndjson' });
   const documents = async (response: Response): Promise<Document[]> =>
@@ -95,10 +96,10 @@ describe('the import route', () => {
     });
     expect(response.status).to.equal(200);
     expect(await documents(response)).to.deep.equal([
-      { type: 'done', lines: 3_456, position: formatPosition(server.node.visiblePosition()) },
+      { type: 'done', lines: 3_456, position: formatPosition(server.node.reads.visiblePosition()) },
     ]);
-    expect(table()).to.deep.equal(tableOf(lines));
-    const sizes = server.node.batches.map((batch) => batch.length);
+    expect(await table()).to.deep.equal(tableOf(lines));
+    const sizes = server.stubs.batches.map((batch) => batch.length);
     expect(Math.max(...sizes)).to.be.at.most(LIMITS.importBatchOperations);
     expect(sizes.length).to.be.below(40);
     await server.expectAlive();
@@ -108,7 +109,7 @@ describe('the import route', () => {
     await start();
     const lines = Array.from({ length: 3_000 }, (_, index) => `{"del":"key${index}"}`);
     expect((await documents(await post(lines.join('\n'))))[0]).to.include({ type: 'done', lines: 3_000 });
-    expect(Math.max(...server.node.batches.map((batch) => batch.length))).to.be.within(2, 128);
+    expect(Math.max(...server.stubs.batches.map((batch) => batch.length))).to.be.within(2, 128);
   });
 
   it('takes lines that end in CR and LF, a last line without an end, any text, and nothing at all', async () => {
@@ -118,7 +119,7 @@ describe('the import route', () => {
         await post('{"key":"a","value":"\\u0000\\ud83d\\ude00\\n"}\r\n{"key":"__proto__","value":""}'),
       ),
     ).to.deep.include({ type: 'done', lines: 2, position: '1.c04d-43' });
-    expect(table()).to.deep.equal(
+    expect(await table()).to.deep.equal(
       new Map([
         ['a', '\0😀\n'],
         ['__proto__', ''],
@@ -135,16 +136,16 @@ describe('the import route', () => {
     expect(await documents(await post(body))).to.deep.equal([
       { type: 'done', lines: 5, position: '1.c04d-43' },
     ]);
-    expect(table()).to.deep.equal(
+    expect(await table()).to.deep.equal(
       new Map([
         ['a', '1'],
         ['b', '2'],
       ]),
     );
     expect(await problemOf(await post(`${body}oops`), 400, 'bad-json')).to.include({ line: 6, lines: 5 });
-    server.node.rows.clear();
+    await server.memory.clear();
     expect((await documents(await post(body, '?skip=3')))[0]).to.include({ type: 'done', lines: 5 });
-    expect(table()).to.deep.equal(new Map([['b', '2']]));
+    expect(await table()).to.deep.equal(new Map([['b', '2']]));
   });
 
   it('commits by bytes, too, and a large value alone', async () => {
@@ -157,8 +158,8 @@ describe('the import route', () => {
       JSON.stringify({ key: 'last', value: 'v' }),
     ];
     expect((await documents(await post(lines.join('\n')))).at(-1)).to.include({ type: 'done', lines: 42 });
-    expect(table()).to.deep.equal(tableOf(lines));
-    const bytes = server.node.batches.map((batch) =>
+    expect(await table()).to.deep.equal(tableOf(lines));
+    const bytes = server.stubs.batches.map((batch) =>
       batch.reduce(
         (sum, { operation }) => sum + (operation.kind === 'put' ? Buffer.byteLength(operation.value) : 0),
         0,
@@ -175,14 +176,16 @@ describe('the import route', () => {
         await post(`{"key":"${'\\u0001'.repeat(1024)}","value":"${'\\u0000'.repeat(16 * MIB)}"}`),
       ).then((said) => said.at(-1)),
     ).to.include({ type: 'done', lines: 1 });
-    expect(server.node.rows.get('\u0001'.repeat(1024))!.value).to.have.length(16 * MIB);
+    expect(server.memory.get('\u0001'.repeat(1024))).to.have.length(16 * MIB);
   });
 
   it('asks for the level, and for nothing less than a sync', async () => {
-    await start();
+    await start({ node: { replicaCount: 2 } });
     await post('{"key":"a","value":"1"}', '?ack=2&timeout=1s');
-    expect(server.node.askedDurability).to.deep.equal({ ack: 2, timeoutMs: 1_000 });
-    expect(server.node.askedSync).to.equal(true);
+    expect(server.stubs.writes[0]).to.deep.include({
+      durability: { ack: 2, timeoutMs: 1_000 },
+      awaitsSync: true,
+    });
     await problemOf(await post('{"key":"a","value":"1"}', '?ack=memory'), 400, 'bad-request');
     await problemOf(
       await post('{"key":"a","value":"1"}', '?min=1.c04d-999&wait=1ms'),
@@ -205,18 +208,19 @@ describe('the import route', () => {
 
   it('is redirected by a replica that does not forward, and by any replica if it is empty', async () => {
     await start();
+    const forward = spy(server.node.routing, 'forward');
     for (const [kind, body] of [
       ['forward', ''],
       ['redirect', '{"key":"a","value":"1"}'],
     ] as const) {
-      server.node.route = { kind, primaryUrl: 'http://primary:1' };
+      server.stubs.route({ kind, primaryUrl: 'http://primary:1' });
       const response = await post(body, '?skip=0');
       expect([response.status, response.headers.get('location')]).to.deep.equal([
         307,
         'http://primary:1/import?skip=0',
       ]);
     }
-    expect(server.node.forwarded).to.have.length(0);
+    expect(forward.callCount).to.equal(0);
   });
 
   it('stops at a line that is wrong, takes all before it, and says which it was and why', async () => {
@@ -257,7 +261,7 @@ describe('the import route', () => {
       [`{"key":"k","value":"${'x'.repeat(16 * MIB + 1)}"}`, 'value-too-large', /16777217 bytes/],
     ];
     for (const [line, code, detail] of wrong) {
-      server.node.rows.clear();
+      await server.memory.clear();
       const response = await post(
         Buffer.concat([
           Buffer.from(`${good.join('\n')}\n`),
@@ -269,12 +273,12 @@ describe('the import route', () => {
       expect(problem, String(line).slice(0, 80)).to.include({
         line: 1_501,
         lines: 1_500,
-        position: formatPosition(server.node.visiblePosition()),
+        position: formatPosition(server.node.reads.visiblePosition()),
       });
       expect(problem['detail'])
         .to.match(/^line 1501: /)
         .and.to.match(detail);
-      expect(table()).to.deep.equal(tableOf(good));
+      expect(await table()).to.deep.equal(tableOf(good));
     }
     await server.expectAlive();
   });
@@ -283,14 +287,14 @@ describe('the import route', () => {
     await start({ app: { requestBodies: new BodyBudget(8 * MIB) } });
     const { sent, ended, answered } = await upload();
     sent.write('{"key":"a","value":"1"}\n');
-    await until(() => server.node.rows.size === 1);
+    await until(() => server.memory.get('a') !== undefined);
     const piece = Buffer.alloc(MIB, 'x');
     for (let count = 0; count < 20; count += 1) sent.write(piece);
     const response = await answered;
     expect(response.statusCode).to.equal(503);
     sent.destroy();
     await ended;
-    expect(table()).to.deep.equal(new Map([['a', '1']]));
+    expect(await table()).to.deep.equal(new Map([['a', '1']]));
   });
 
   describe('of an export', () => {
@@ -306,21 +310,21 @@ describe('the import route', () => {
       expect(await documents(await post([header, footer.replace('2', '0')].join('\n')))).to.deep.equal([
         { type: 'done', lines: 2, position: '1.c04d-43' },
       ]);
-      expect(server.node.batches.flat()).to.have.length(2);
+      expect(server.stubs.batches.flat()).to.have.length(2);
     });
 
     it('resumes after the skipped lines, and still recognizes the header', async () => {
       await start();
       for (const skip of [0, 1, 2, 3, 4]) {
-        server.node.rows.clear();
+        await server.memory.clear();
         expect(
           await documents(await post([header, ...rows, footer].join('\n'), `?skip=${skip}`)),
         ).to.deep.include({
           type: 'done',
           lines: 4,
-          position: formatPosition(server.node.visiblePosition()),
+          position: formatPosition(server.node.reads.visiblePosition()),
         });
-        expect(table()).to.deep.equal(tableOf(rows.slice(Math.max(0, skip - 1))));
+        expect(await table()).to.deep.equal(tableOf(rows.slice(Math.max(0, skip - 1))));
       }
       expect(
         (await problemOf(await post([header, ...rows, footer].join('\n'), '?skip=5'), 400, 'bad-request'))[
@@ -348,7 +352,7 @@ describe('the import route', () => {
         ).to.deep.include({
           type: 'done',
           lines: lines.length,
-          position: formatPosition(server.node.visiblePosition()),
+          position: formatPosition(server.node.reads.visiblePosition()),
         });
       }
     });
@@ -381,7 +385,7 @@ describe('the import route', () => {
     it('by a body that ends too early has taken exactly the whole lines before, at every byte (slow)', async () => {
       await start();
       for (let cut = 1; cut < bytes.length; cut += 7) {
-        server.node.rows.clear();
+        await server.memory.clear();
         const whole = bytes.subarray(0, cut).toString('latin1').split('\n').length - 1;
         const isComplete = bytes[cut] === 0x0a || bytes[cut - 1] === 0x0a;
         const response = await post(Buffer.from(bytes.subarray(0, cut)));
@@ -395,7 +399,7 @@ describe('the import route', () => {
         const problem = (await response.json()) as Document;
         expect(problem).to.include({ lines: whole, line: whole + 1 });
         expect(problem['code']).to.be.oneOf(['bad-json', 'bad-utf8']);
-        expect(table(), `cut at ${cut}`).to.deep.equal(tableOf(lines.slice(0, whole)));
+        expect(await table(), `cut at ${cut}`).to.deep.equal(tableOf(lines.slice(0, whole)));
       }
     });
 
@@ -403,9 +407,9 @@ describe('the import route', () => {
       await start();
       const counts = new Set<unknown>();
       for (let cut = 0; cut < bytes.length; cut += 61) {
-        server.node.rows.clear();
+        await server.memory.clear();
         // What was begun shall be in every state when the connection breaks.
-        server.node.beforeWrite = () => new Promise((resolve) => setTimeout(resolve, cut % 3));
+        server.stubs.beforeWrite(() => new Promise((resolve) => setTimeout(resolve, cut % 3)));
         const { sent } = await upload(`?id=cut-${cut}`);
         while ((await server.fetch(`/import?id=cut-${cut}`)).status === 404) {
           await new Promise((resolve) => setTimeout(resolve, 2));
@@ -422,11 +426,13 @@ describe('the import route', () => {
           account = (await (await server.fetch(`/import?id=cut-${cut}`)).json()) as Document;
         } while (account['state'] === 'running');
         expect(account['state']).to.equal('failed');
-        expect(table(), `cut at ${cut}`).to.deep.equal(tableOf(lines.slice(0, account['lines'] as number)));
+        expect(await table(), `cut at ${cut}`).to.deep.equal(
+          tableOf(lines.slice(0, account['lines'] as number)),
+        );
         counts.add(account['lines']);
         const rest = await post(bytes, `?skip=${String(account['lines'])}&id=cut-${cut}`);
         expect((await documents(rest)).at(-1)).to.include({ type: 'done', lines: 60 });
-        expect(table()).to.deep.equal(tableOf(lines));
+        expect(await table()).to.deep.equal(tableOf(lines));
         expect(await (await server.fetch(`/import?id=cut-${cut}`)).json()).to.include({
           state: 'done',
           lines: 60,
@@ -441,23 +447,22 @@ describe('the import route', () => {
       const requestBodies = new BodyBudget(64 * MIB);
       await start({ app: { requestBodies } });
       const supersede = spy(server.node.imports, 'supersede');
-      const gate = Promise.withResolvers<void>();
-      server.node.beforeWrite = () => gate.promise;
+      const release = server.stubs.holdWrites();
       const first = await upload('?id=same');
       first.sent.write(`${lines.slice(0, 20).join('\n')}\n`);
-      await until(() => server.node.batches.length === 1);
+      await until(() => server.stubs.batches.length === 1);
       const inFlightBytes = requestBodies.usedBytes;
       first.sent.write(`${lines.slice(20, 40).join('\n')}\n`);
       await until(() => requestBodies.usedBytes > inFlightBytes);
       const second = post(bytes, '?id=same');
       await until(() => supersede.callCount === 2);
       await settled();
-      expect(server.node.batches.length, 'the second waits').to.equal(1);
-      gate.resolve();
+      expect(server.stubs.batches.length, 'the second waits').to.equal(1);
+      release();
       expect((await documents(await second)).at(-1)).to.include({ type: 'done', lines: 60 });
       expect((await first.answered).statusCode).to.equal(503);
       expect(
-        server.node.batches.flat().slice(server.node.batches[0]!.length).length,
+        server.stubs.batches.flat().slice(server.stubs.batches[0]!.length).length,
         'of the first only what was on its way',
       ).to.equal(60);
     });
@@ -465,23 +470,22 @@ describe('the import route', () => {
     it('and begun again twice meanwhile goes on with the last', async () => {
       await start();
       const supersede = spy(server.node.imports, 'supersede');
-      const gate = Promise.withResolvers<void>();
-      server.node.beforeWrite = () => gate.promise;
+      const release = server.stubs.holdWrites();
       const uploads = [await upload('?id=same')];
       uploads[0]!.sent.write(`${lines[0]}\n`);
-      await until(() => server.node.batches.length === 1);
+      await until(() => server.stubs.batches.length === 1);
       for (const line of lines.slice(1, 3)) {
         const next = await upload('?id=same');
         next.sent.write(`${line}\n`);
         uploads.push(next);
         await until(() => supersede.callCount === uploads.length);
       }
-      gate.resolve();
+      release();
       uploads[2]!.sent.end(`${lines[3]}\n`);
       expect((await uploads[1]!.answered).statusCode).to.equal(503);
       await uploads[2]!.ended;
       expect(uploads[2]!.said.at(-1)).to.include({ type: 'done', lines: 2 });
-      expect(table()).to.deep.equal(tableOf([lines[0]!, ...lines.slice(2, 4)]));
+      expect(await table()).to.deep.equal(tableOf([lines[0]!, ...lines.slice(2, 4)]));
     });
   });
 
@@ -519,7 +523,7 @@ describe('the import route', () => {
     await start({ clock });
     const { sent, said, ended } = await upload();
     sent.write('{"key":"a","value":"1"}\n');
-    await until(() => server.node.rows.size === 1);
+    await until(() => server.memory.get('a') !== undefined);
     clock.advanceSync(1_000);
     sent.write('{"key":"b","value":"1"}\n');
     await until(() => said.length === 1);
@@ -534,8 +538,7 @@ describe('the import route', () => {
   it('keeps its client waiting while the disk is slow, in little memory (slow)', async () => {
     const requestBodies = new BodyBudget(64 * MIB);
     await start({ app: { requestBodies } });
-    const gate = Promise.withResolvers<void>();
-    server.node.beforeWrite = () => gate.promise;
+    const release = server.stubs.holdWrites();
     const client = await server.open();
     await client.send('POST /import HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n');
     const lines = Array.from(
@@ -560,12 +563,12 @@ describe('the import route', () => {
     }
     expect(taken, 'of 64, what the kernel holds and two batches').to.be.within(1, 20);
     expect(requestBodies.usedBytes).to.be.within(MIB, 3 * MIB);
-    gate.resolve();
+    release();
     await sending;
     await until(() => requestBodies.usedBytes === 0);
     expect(await client.answer()).to.include({ status: 200 });
     client.close();
-    expect(server.node.batches.flat()).to.have.length(64_000);
+    expect(server.stubs.batches.flat()).to.have.length(64_000);
   });
 
   it('holds no memory while its client pauses between lines, and gives it up after a while', async () => {
@@ -574,7 +577,7 @@ describe('the import route', () => {
     await start({ clock, app: { requestBodies, bodyIdleMs: 5_000 } });
     const { sent, answered, said, ended } = await upload();
     sent.write('{"key":"a","value":"1"}\n');
-    await until(() => server.node.rows.size === 1);
+    await until(() => server.memory.get('a') !== undefined);
     await until(() => requestBodies.usedBytes === 0);
     clock.advanceSync(4_900);
     expect(said).to.deep.equal([]);
@@ -628,11 +631,12 @@ describe('the import route', () => {
   it('waits while the node is overloaded, and reports other errors', async () => {
     await start();
     let refusals = 3;
-    server.node.beforeWrite = () =>
-      (refusals -= 1) >= 0 ? Promise.reject(new ShiplogError('overloaded', 'full')) : Promise.resolve();
-    expect(await documents(await post('{"key":"a","value":"1"}'))).to.deep.equal([
-      { type: 'done', lines: 1, position: '1.c04d-42' },
-    ]);
+    server.stubs.beforeWrite(() =>
+      (refusals -= 1) >= 0 ? Promise.reject(new ShiplogError('overloaded', 'full')) : Promise.resolve(),
+    );
+    expect(
+      await documents(await server.memory.clock.stepUntil(post('{"key":"a","value":"1"}'))),
+    ).to.deep.equal([{ type: 'done', lines: 1, position: '1.c04d-42' }]);
     for (const [error, uncertain] of [
       [new ShiplogError('disk-full', 'no space'), false],
       [new ShiplogError('not-primary', 'not any more'), false],
@@ -640,9 +644,9 @@ describe('the import route', () => {
       [new ShiplogError('outcome-unknown', 'who knows'), true],
     ] as const) {
       let writes = 0;
-      server.node.beforeWrite = () => ((writes += 1) === 2 ? Promise.reject(error) : Promise.resolve());
+      server.stubs.beforeWrite(() => ((writes += 1) === 2 ? Promise.reject(error) : Promise.resolve()));
       const lines = sampleLines(5_000);
-      const before = server.node.batches.length;
+      const before = server.stubs.batches.length;
       const response = await post(lines.join('\n'), `?id=${error.code}`);
       const problem = await problemOf(response, error.status, error.code);
       if (error.code === 'ack-timeout') {
@@ -651,7 +655,7 @@ describe('the import route', () => {
           'a replica that has this has the lines',
         ).to.deep.equal(['1.c04d-9000', '1.c04d-9000']);
       }
-      const [first, second] = server.node.batches.slice(before);
+      const [first, second] = server.stubs.batches.slice(before);
       expect(problem['lines']).to.equal(first!.length);
       expect(problem['uncertainThroughLine']).to.equal(
         uncertain ? first!.length + second!.length : undefined,
@@ -660,7 +664,7 @@ describe('the import route', () => {
       expect([later['uncertainThroughLine'], later['position']], 'for who has lost the answer').to.deep.equal(
         [problem['uncertainThroughLine'], problem['position']],
       );
-      expect(server.node.batches.length - before, 'nothing behind what failed').to.equal(2);
+      expect(server.stubs.batches.length - before, 'nothing behind what failed').to.equal(2);
     }
   });
 });

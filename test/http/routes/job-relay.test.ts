@@ -1,5 +1,7 @@
 import { expect } from 'chai';
+import { stub } from 'sinon';
 import { ShiplogError } from '../../../lib/base/errors.ts';
+import type { WriteService } from '../../../lib/data/write-service.ts';
 import { forwardJob } from '../../../lib/cluster/forwarding/forwarded-job.ts';
 import { RealTransport } from '../../../lib/env/network/real-transport.ts';
 import { type Transport, bodyOf } from '../../../lib/env/network/transport.ts';
@@ -35,9 +37,9 @@ describe('an import, an undo or a range delete at a replica', () => {
     transport = new RealTransport({ clock });
     answersProbes = true;
     targets = [];
-    replica.node.route = { kind: 'forward', primaryUrl: link.url };
-    replica.node.whenMissing = async () => {};
-    replica.node.forwardJob = (primaryUrl, job) => {
+    replica.stubs.route({ kind: 'forward', primaryUrl: link.url });
+    replica.stubs.whenMissing(async () => {});
+    replica.node.routing.forwardJob = (primaryUrl, job) => {
       targets.push(job.target);
       const headers = { ...job.headers, 'shiplog-forwarded': 'replica' };
       return forwardJob(
@@ -66,7 +68,7 @@ describe('an import, an undo or a range delete at a replica', () => {
     const response = server.fetch(`/import${query}`, init);
     const write = async (key: string): Promise<void> => {
       await send(lineOf(key));
-      await until(() => primary.node.rows.has(key));
+      await until(() => primary.memory.get(key) !== undefined);
     };
     await write('a');
     await clock.advance(1_100);
@@ -81,7 +83,7 @@ describe('an import, an undo or a range delete at a replica', () => {
     const deleted = await replica.fetch('/keys?prefix=a%20b%2B', { method: 'DELETE' });
     expect(await deleted.json()).to.include({ type: 'done', deleted: 1 });
     await problemOf(await replica.post('/undo?key=c&to=1s+ago', ''), 410, 'not-archived');
-    expect([...primary.node.rows.keys()]).to.deep.equal(['c']);
+    expect(await primary.memory.keys()).to.deep.equal(['c']);
     expect(targets).to.deep.equal(['/import?', '/keys?prefix=a+b%2B', '/undo?key=c&to=1s+ago']);
   });
 
@@ -134,7 +136,7 @@ describe('an import, an undo or a range delete at a replica', () => {
     await clock.advance(3_000);
     await problemOf(await upload.response, 504, 'outcome-unknown');
     await problemOf(await replica.post('/import', lineOf('c')), 503, 'no-primary');
-    expect(primary.node.rows.has('c')).to.equal(false);
+    expect(primary.memory.get('c')).to.equal(undefined);
   });
 
   it('takes no other answer for success', async () => {
@@ -145,7 +147,11 @@ describe('an import, an undo or a range delete at a replica', () => {
       [307, '', 504, 'outcome-unknown'],
       [421, '', 503, 'no-primary'],
     ] as const) {
-      replica.node.forwardJob = async () => ({ status, headers: {}, body: bodyOf(Buffer.from(text)) });
+      replica.node.routing.forwardJob = async () => ({
+        status,
+        headers: {},
+        body: bodyOf(Buffer.from(text)),
+      });
       await problemOf(await replica.fetch('/keys?all=yes', { method: 'DELETE' }), expected, code);
     }
   });
@@ -160,7 +166,11 @@ describe('an import, an undo or a range delete at a replica', () => {
   it('stops a range delete with progress=false when its client closes the connection', async () => {
     await primary.post('/import', lineOf('a'));
     const mayWrite = Promise.withResolvers<void>();
-    primary.node.beforeWrite = () => mayWrite.promise;
+    const writes = primary.node.writes as WriteService;
+    const executeGuarded = writes.executeGuarded.bind(writes);
+    stub(writes, 'executeGuarded').callsFake((...given) =>
+      mayWrite.promise.then(() => executeGuarded(...given)),
+    );
     const client = await replica.open();
     await client.send('DELETE /keys?all=yes&progress=false HTTP/1.1\r\nHost: localhost\r\n\r\n');
     await until(() => primary.streams.responses().length === 1);
@@ -170,25 +180,24 @@ describe('an import, an undo or a range delete at a replica', () => {
   });
 
   it('is done only when the replica shows it, and waits while the replica advances', async () => {
-    let advance = 1;
-    replica.node.whenMissing = async () => {
-      replica.node.lsn += advance;
+    let isAdvancing = true;
+    replica.stubs.whenMissing(async () => {
+      if (isAdvancing) await replica.memory.put('key', 'value');
       throw new ShiplogError('position-not-reached', 'late');
-    };
+    });
     expect((await replica.post('/import', lineOf('a') + lineOf('b'))).status).to.equal(200);
-    expect(replica.node.lsn).to.equal(primary.node.lsn);
-    advance = 0;
+    expect(replica.memory.lsn).to.equal(primary.memory.lsn);
+    isAdvancing = false;
     expect(await problemOf(await replica.post('/import', lineOf('c')), 504, 'not-shown-yet')).to.include({
       lines: 1,
     });
-    replica.node.whenMissing = () => Promise.reject(new ShiplogError('position-lost', 'lost'));
+    replica.stubs.whenMissing(() => Promise.reject(new ShiplogError('position-lost', 'lost')));
     await problemOf(await replica.post('/import', lineOf('d')), 410, 'position-lost');
   });
 
   it('reports the latest import of an id, wherever that ran', async () => {
-    const { route } = replica.node;
     for (const lines of [1, 2, 3]) {
-      replica.node.route = lines === 2 ? route : { kind: 'local' };
+      replica.stubs.route(lines === 2 ? { kind: 'forward', primaryUrl: link.url } : { kind: 'local' });
       await (await replica.post('/import?id=job', lineOf('a').repeat(lines))).text();
       expect(await (await replica.fetch('/import?id=job')).json()).to.include({ state: 'done', lines });
     }

@@ -1,6 +1,9 @@
 import { expect } from 'chai';
+import { stub } from 'sinon';
 
 import { ShiplogError } from '../../../lib/base/errors.ts';
+import type { WriteService } from '../../../lib/data/write-service.ts';
+import { WITHOUT_DATA } from '../memory-node.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
 describe('the list of keys', () => {
@@ -154,29 +157,31 @@ describe('the list of keys', () => {
         await problemOf(await remove(query), 400, 'bad-request');
       }
       await problemOf(await remove('?prefix=a&limit=1'), 400, 'unknown-parameter');
-      expect(server.node.rows.size).to.equal(7);
+      expect(await server.memory.keys()).to.have.length(7);
       expect(await (await remove('?all=yes')).json()).to.include({ deleted: 7 });
     });
 
     it('are named where it breaks off', async () => {
-      let writes = 0;
-      server.node.beforeWrite = () =>
-        (writes += 1) > 2 ? Promise.reject(new ShiplogError('disk-full', 'no room')) : Promise.resolve();
-      expect(await problemOf(await remove('?prefix=user/'), 507, 'disk-full')).to.include({
-        deleted: 2,
-        position: '1.c04d-50',
+      const rows = Array.from({ length: 200 }, (_, index) => ({ key: `many/${index}`, value: '' }));
+      await server.memory.putAll(rows);
+      stub(server.node.writes as WriteService, 'executeGuarded')
+        .callThrough()
+        .onSecondCall()
+        .rejects(new ShiplogError('disk-full', 'no room'));
+      expect(await problemOf(await remove('?prefix=many/'), 507, 'disk-full')).to.include({
+        deleted: 128,
+        position: '1.c04d-376',
       });
-      server.node.beforeWrite = () => Promise.resolve();
     });
 
     it('are those of the primary', async () => {
-      server.node.route = { kind: 'redirect', primaryUrl: 'http://10.0.0.1:4455' };
+      server.stubs.route({ kind: 'redirect', primaryUrl: 'http://10.0.0.1:4455' });
       const response = await remove('?prefix=user/');
       expect([response.status, response.headers.get('location')]).to.deep.equal([
         307,
         'http://10.0.0.1:4455/keys?prefix=user/',
       ]);
-      server.node.route = { kind: 'local' };
+      server.stubs.route({ kind: 'local' });
     });
   });
 
@@ -194,8 +199,8 @@ describe('the list of keys', () => {
     }
     await problemOf(await server.fetch('/keys?ack=all'), 400, 'unknown-parameter');
     await problemOf(await server.fetch(`/keys?after=${'x'.repeat(1_025)}`), 400, 'bad-key');
-    server.node.ready = false;
-    await problemOf(await server.fetch('/keys'), 503, 'not-ready');
-    server.node.ready = true;
+    const joining = await TestServer.start({ node: WITHOUT_DATA });
+    await problemOf(await joining.fetch('/keys'), 503, 'not-ready');
+    await joining.stop();
   });
 });

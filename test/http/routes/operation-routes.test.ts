@@ -1,12 +1,15 @@
 import { expect } from 'chai';
+import { spy } from 'sinon';
 import { DiskFullError } from '../../../lib/base/errors.ts';
 import type { PromoteEvent } from '../../../lib/protocol/promotion-document.ts';
 import { TestServer, problemOf, rawProblemOf } from '../test-server.ts';
 
 describe('POST /promote', () => {
   let server: TestServer;
+  let promotions: readonly unknown[][];
   beforeEach(async () => {
     server = await TestServer.start();
+    promotions = spy(server.node.admin, 'promote').args;
   });
   afterEach(async () => {
     await server.stop();
@@ -24,7 +27,7 @@ describe('POST /promote', () => {
     expect(
       (await promote('{"force":true,"acceptLoss":12,"dryRun":true,"expectKind":"forced"}'))!.status,
     ).to.equal(200);
-    expect(server.node.promotions).to.deep.equal([
+    expect(promotions.flat()).to.deep.equal([
       { force: false, isDryRun: false, acceptLoss: null, expectKind: undefined },
       { force: true, isDryRun: true, acceptLoss: 12, expectKind: 'forced' },
     ]);
@@ -35,7 +38,7 @@ describe('POST /promote', () => {
     const refusal = { code: 'promotion-refused', message: 'no', betterUrl: 'http://c', command: 'promote c' };
 
     function answerTo(events: readonly object[], body = ''): Promise<Response> {
-      server.node.promote = async function* () {
+      server.node.admin.promote = async function* () {
         yield* events as PromoteEvent[];
       };
       return server.post('/promote?progress=false', body);
@@ -65,7 +68,7 @@ describe('POST /promote', () => {
 
     it('does not promote if the value is misspelled', async () => {
       await problemOf(await server.post('/promote?progress=no', ''), 400, 'bad-request');
-      expect(server.node.promotions).to.deep.equal([]);
+      expect(promotions).to.deep.equal([]);
     });
   });
 
@@ -80,7 +83,7 @@ describe('POST /promote', () => {
   ]) {
     it(`refuses ${body}`, async () => {
       rawProblemOf(await promote(body), 400, 'bad-request');
-      expect(server.node.promotions).to.deep.equal([]);
+      expect(promotions).to.deep.equal([]);
     });
   }
 });
@@ -88,7 +91,7 @@ describe('POST /promote', () => {
 describe('POST /forget', () => {
   it('says that the disk is full where the node is, and names no file', async () => {
     const server = await TestServer.start();
-    server.node.forget = () => Promise.reject(new DiskFullError('can not write to /data/members.json'));
+    server.node.admin.forget = () => Promise.reject(new DiskFullError('can not write to /data/members.json'));
     const answer = await server.raw(
       'POST /forget?node=b HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n',
     );
@@ -117,7 +120,7 @@ describe('POST /admin/failover/pause and /admin/failover/resume', () => {
     server.fetch(`/admin/failover/${action}`, { method: 'POST' });
 
   it('answer with the new state and the members that were not reached', async () => {
-    server.node.setFailoverPaused = async (isPaused) => ({ isPaused, unreached: ['b'] });
+    server.node.admin.setFailoverPaused = async (isPaused) => ({ isPaused, unreached: ['b'] });
     expect(await (await post('pause')).json()).to.deep.equal({ isPaused: true, unreached: ['b'] });
     expect(await (await post('resume')).json()).to.deep.equal({ isPaused: false, unreached: ['b'] });
   });

@@ -1,6 +1,9 @@
 import { expect } from 'chai';
+import { spy, stub } from 'sinon';
 
+import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
 import { failoverStatus } from '../../support/failover-status.ts';
+import { WITHOUT_DATA } from '../memory-node.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
 describe('the routes for people, monitors and load balancers', () => {
@@ -14,13 +17,18 @@ describe('the routes for people, monitors and load balancers', () => {
     await server.stop();
   });
 
+  function showStatus(changes: Partial<NodeStatus>): void {
+    const status = { ...server.node.report.status(), ...changes };
+    server.node.report.status = () => status;
+  }
+
   it('show what this is at /', async () => {
     const response = await server.fetch('/');
     expect(response.headers.get('content-type')).to.equal('text/plain; charset=utf-8');
     const lines = (await response.text()).split('\n');
     expect(lines[0]).to.match(/^Shiplog \d+\.\d+\.\d+/);
     expect(lines.length).to.be.below(25);
-    expect(lines.join('\n')).to.include('curl http://127.0.0.1:4455/get/greeting');
+    expect(lines.join('\n')).to.include('curl http://a/get/greeting');
   });
 
   it('show the status as indented JSON', async () => {
@@ -28,28 +36,33 @@ describe('the routes for people, monitors and load balancers', () => {
     expect(response.headers.get('content-type')).to.equal('application/json');
     const text = await response.text();
     expect(text).to.equal(`${JSON.stringify(JSON.parse(text), null, 2)}\n`);
-    expect(JSON.parse(text)).to.include({ name: 'fake', role: 'primary' });
+    expect(JSON.parse(text)).to.include({ name: 'a', role: 'primary' });
   });
 
   it('show the metrics as the node has them', async () => {
+    const metrics = { contentType: 'text/plain; version=0.0.4; charset=utf-8', text: '# HELP shiplog_any\n' };
+    stub(server.node.report, 'metricsText').resolves(metrics);
     const response = await server.fetch('/metrics');
-    expect(response.headers.get('content-type')).to.equal('text/plain; version=0.0.4; charset=utf-8');
-    expect(await response.text()).to.match(/shiplog_fake/);
+    expect(response.headers.get('content-type')).to.equal(metrics.contentType);
+    expect(await response.text()).to.equal(metrics.text);
   });
 
   it('answer health checks with 200 or 503 and one line', async () => {
+    const health = stub(server.node.report, 'health');
     for (const path of ['/healthz', '/readyz', '/primary']) {
-      server.node.verdict = { ok: true, reason: 'fine' };
+      health.returns({ ok: true, reason: 'fine' });
       const good = await server.fetch(path);
       expect([good.status, await good.text()]).to.deep.equal([200, 'fine\n']);
-      server.node.verdict = { ok: false, reason: 'the log is poisoned' };
+      health.returns({ ok: false, reason: 'the log is poisoned' });
       const bad = await server.fetch(path);
       expect([bad.status, await bad.text()]).to.deep.equal([503, 'the log is poisoned\n']);
     }
   });
 
   it('say that the process is alive also while the node is not healthy', async () => {
-    server.node.verdict = { ok: false, reason: 'this node is bootstrapping' };
+    await server.stop();
+    server = await TestServer.start({ node: WITHOUT_DATA });
+    expect((await server.fetch('/healthz')).status).to.equal(503);
     const response = await server.fetch('/livez');
     expect([response.status, await response.text()]).to.deep.equal([200, 'alive\n']);
   });
@@ -58,29 +71,31 @@ describe('the routes for people, monitors and load balancers', () => {
     expect((await server.fetch('/primary')).status).to.equal(200);
     const replica = await server.fetch('/replica');
     expect([replica.status, await replica.text()]).to.deep.equal([503, 'this node is a primary\n']);
-    server.node.role = 'replica';
+    showStatus({ role: 'replica' });
+    const readiness = spy(server.node.report, 'readiness');
     expect((await server.fetch('/primary')).status).to.equal(503);
     expect((await server.fetch('/replica?max_lag=2m')).status).to.equal(200);
-    expect(server.node.askedLagMs).to.equal(120_000);
+    expect(readiness.lastCall.args[0]).to.equal(120_000);
   });
 
   it('do not call a cut-off node the primary if it has an arbiter', async () => {
-    server.node.step = { ...server.node.step, doubt: 'alone' };
+    showStatus({ doubt: 'alone' });
     expect((await server.fetch('/primary')).status).to.equal(200);
-    server.node.failover = failoverStatus();
+    showStatus({ failover: failoverStatus() });
     expect((await server.fetch('/primary')).status).to.equal(503);
     expect((await server.fetch('/healthz')).status).to.equal(200);
-    server.node.step = { ...server.node.step, doubt: undefined };
+    showStatus({ doubt: null });
     expect((await server.fetch('/primary')).status).to.equal(200);
   });
 
   it('take a bound for the lag, and refuse what is none', async () => {
+    const readiness = spy(server.node.report, 'readiness');
     await server.fetch('/readyz');
-    expect(server.node.askedLagMs).to.equal(undefined);
+    expect(readiness.lastCall.args[0]).to.equal(undefined);
     await server.fetch('/readyz?max_lag=500ms');
-    expect(server.node.askedLagMs).to.equal(500);
+    expect(readiness.lastCall.args[0]).to.equal(500);
     await server.fetch('/readyz?max_lag=5s');
-    expect(server.node.askedLagMs).to.equal(5_000);
+    expect(readiness.lastCall.args[0]).to.equal(5_000);
     for (const bad of ['5', '5  s', '', '-1s', '1 hour', '1e3ms', '5S']) {
       const problem = await problemOf(
         await server.fetch(`/readyz?max_lag=${encodeURIComponent(bad)}`),
@@ -95,8 +110,7 @@ describe('the routes for people, monitors and load balancers', () => {
   });
 
   it('demand that the node is in step with ?step, but not with step=false', async () => {
-    server.node.role = 'replica';
-    server.node.inStep = false;
+    showStatus({ role: 'replica', inStep: false });
     for (const path of ['/readyz', '/replica']) {
       for (const query of ['step', 'step=true', 'step=1']) {
         expect((await server.fetch(`${path}?${query}`)).status, `${path}?${query}`).to.equal(503);

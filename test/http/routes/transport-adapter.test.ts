@@ -24,14 +24,14 @@ describe('requests between nodes', () => {
 
   it('reach the node with method, raw target and headers, and its answer goes out as it is', async () => {
     let seen: TransportRequest | undefined;
-    server.node.serve = (request) => {
+    server.stubs.serve((request) => {
       seen = request;
       return Promise.resolve({
         status: 206,
         headers: { etag: '"d"', 'content-length': '4' },
         body: chunks('ab', '', 'cd'),
       });
-    };
+    });
     const response = await server.fetch('/wal?x=%2F', { headers: { Range: 'bytes=0-3', 'X-One': 'a' } });
     expect(response.status).to.equal(206);
     expect(await response.text()).to.equal('abcd');
@@ -43,7 +43,7 @@ describe('requests between nodes', () => {
 
   it('ask proxies not to gather an answer that grows, such as the log', async () => {
     const ask = async (headers: Readonly<Record<string, string>>): Promise<string | null> => {
-      server.node.serve = () => Promise.resolve({ status: 200, headers, body: chunks('ab') });
+      server.stubs.serve(() => Promise.resolve({ status: 200, headers, body: chunks('ab') }));
       const response = await server.fetch('/wal?after=0');
       await response.text();
       return response.headers.get('x-accel-buffering');
@@ -60,7 +60,7 @@ describe('requests between nodes', () => {
   it('get the head of an answer at once, before there is a body', async () => {
     let release = (): void => {};
     const gate = new Promise<void>((resolve) => (release = resolve));
-    server.node.serve = () =>
+    server.stubs.serve(() =>
       Promise.resolve({
         status: 200,
         headers: {},
@@ -68,7 +68,8 @@ describe('requests between nodes', () => {
           await gate;
           yield Buffer.from('late');
         })(),
-      });
+      }),
+    );
     const response = await server.fetch('/wal');
     expect(response.status).to.equal(200);
     release();
@@ -77,7 +78,7 @@ describe('requests between nodes', () => {
 
   it('answer HEAD without a body, and let the body go', async () => {
     let released = false;
-    server.node.serve = () =>
+    server.stubs.serve(() =>
       Promise.resolve({
         status: 200,
         headers: { 'content-length': '7' },
@@ -87,24 +88,26 @@ describe('requests between nodes', () => {
             return: () => ((released = true), Promise.resolve({ done: true, value: undefined })),
           }),
         },
-      });
+      }),
+    );
     const response = await server.fetch('/snapshot', { method: 'HEAD' });
     expect(response.headers.get('content-length')).to.equal('7');
     expect(released).to.equal(true);
   });
 
   it('fail as problem documents with what the node adds', async () => {
-    server.node.serve = () =>
+    server.stubs.serve(() =>
       Promise.reject(
         new ShiplogError('history-diverged', 'your history left mine', { extra: { history: [1] } }),
-      );
+      ),
+    );
     const problem = await problemOf(await server.fetch('/wal?after=3'), 409, 'history-diverged');
     expect(problem['history']).to.deep.equal([1]);
   });
 
   it('hold one chunk at most for a peer that never reads', async () => {
     let yielded = 0;
-    server.node.serve = () =>
+    server.stubs.serve(() =>
       Promise.resolve({
         status: 200,
         headers: {},
@@ -114,7 +117,8 @@ describe('requests between nodes', () => {
             yield Buffer.alloc(64 * KIB);
           }
         })(),
-      });
+      }),
+    );
     const client = await server.open();
     client.socket.pause();
     await client.send(`GET /wal HTTP/1.1\r\n${HOST}\r\n`);
@@ -134,7 +138,7 @@ describe('requests between nodes', () => {
   it('get an aborted signal and close their body when the peer disconnects', async () => {
     let ended = (): void => {};
     const left = new Promise<void>((resolve) => (ended = resolve));
-    server.node.serve = ({ signal }) =>
+    server.stubs.serve(({ signal }) =>
       Promise.resolve({
         status: 200,
         headers: {},
@@ -146,7 +150,8 @@ describe('requests between nodes', () => {
             ended();
           }
         })(),
-      });
+      }),
+    );
     const client = await server.open();
     await client.send(`GET /wal HTTP/1.1\r\n${HOST}\r\n`);
     expect((await client.answer({ bodiless: true }))!.status).to.equal(200);
@@ -158,11 +163,13 @@ describe('requests between nodes', () => {
   it('log nothing if the peer disconnects while it waits, and are notified if the node stops', async () => {
     let waiting = 0;
     // As a snapshot that is being made.
-    server.node.serve = ({ signal }) =>
-      new Promise((_resolve, reject) => {
-        waiting += 1;
-        signal!.addEventListener('abort', () => reject(signal!.reason as Error));
-      });
+    server.stubs.serve(
+      ({ signal }) =>
+        new Promise((_resolve, reject) => {
+          waiting += 1;
+          signal!.addEventListener('abort', () => reject(signal!.reason as Error));
+        }),
+    );
     const leaving = await server.open();
     await leaving.send(`GET /snapshot HTTP/1.1\r\n${HOST}\r\n`);
     await until(() => waiting === 1);
@@ -176,7 +183,7 @@ describe('requests between nodes', () => {
   });
 
   it('break the connection if the body fails half-way, so that it does not look complete', async () => {
-    server.node.serve = () =>
+    server.stubs.serve(() =>
       Promise.resolve({
         status: 200,
         headers: {},
@@ -184,7 +191,8 @@ describe('requests between nodes', () => {
           yield Buffer.from('half');
           throw new Error('disk');
         })(),
-      });
+      }),
+    );
     const response = await server.fetch('/wal');
     const failure = await response.text().then(
       () => undefined,
@@ -196,10 +204,10 @@ describe('requests between nodes', () => {
 
   it('are refused before they reach the node if they are too large, too slow, or too many', async () => {
     let heard = 0;
-    server.node.serve = ({ body }) => {
+    server.stubs.serve(({ body }) => {
       heard += 1;
       return Promise.resolve({ status: 200, headers: {}, body: chunks(String((body as Uint8Array).length)) });
-    };
+    });
     const post = (length: number): string =>
       `POST /peer/state HTTP/1.1\r\n${HOST}Content-Length: ${length}\r\n\r\n`;
     rawProblemOf(await server.raw(post(MIB + 1)), 400, 'bad-request');
@@ -227,7 +235,7 @@ describe('requests between nodes', () => {
   });
 
   it('may stream both ways at once', async () => {
-    server.node.serve = ({ body }) =>
+    server.stubs.serve(({ body }) =>
       Promise.resolve({
         status: 200,
         headers: {},
@@ -236,7 +244,8 @@ describe('requests between nodes', () => {
             yield Buffer.from(`<${Buffer.from(chunk).toString()}>`);
           }
         })(),
-      });
+      }),
+    );
     const client = await server.open();
     await client.send(`POST /peer/confirm HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n`);
     expect((await client.answer({ bodiless: true }))!.status).to.equal(200);
@@ -248,10 +257,10 @@ describe('requests between nodes', () => {
   });
 
   it('may be answered before their body has ended; then the connection is dropped after a while', async () => {
-    server.node.serve = async ({ body }) => {
+    server.stubs.serve(async ({ body }) => {
       const first = await (body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]().next();
       return { status: 200, headers: {}, body: chunks(String((first.value as Uint8Array).length)) };
-    };
+    });
     const client = await server.open();
     await client.send(`POST /peer/confirm HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n3\r\none\r\n`);
     expect((await client.answer({ bodiless: true }))!.status).to.equal(200);
