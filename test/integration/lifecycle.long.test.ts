@@ -95,7 +95,7 @@ describe('a node process', () => {
       /another process holds .*lock/,
       async (node) => {
         const holder = await cluster.spawn('holder', { 'data-dir': node.dataDirectory });
-        await holder.healthy();
+        await holder.ready();
         return async () => {
           await holder.kill();
         };

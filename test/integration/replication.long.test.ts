@@ -33,7 +33,7 @@ describe('replication between processes', () => {
   async function expectEqual(one: NodeProcess, other: NodeProcess): Promise<void> {
     await other.caughtUpWith(one);
     // Its status may show a snapshot that has just been installed a moment before it serves.
-    await other.healthy();
+    await other.ready();
     const lsn = await one.visibleLsn();
     expect(JSON.parse(await other.digest(lsn)))
       .to.deep.equal(JSON.parse(await one.digest(lsn)))
@@ -113,7 +113,7 @@ describe('replication between processes', () => {
     const replica = await cluster.spawn('replica', { follow: proxy.url, ...SMALL_SEGMENTS });
     const early = await eventuallyAnswered(replica);
     expect([200, 404, 503], 'not ready, or ready').to.include(early);
-    await replica.healthy();
+    await replica.ready();
     load.isOver = true;
     await writing;
     expect(cuts).to.be.greaterThan(2);
@@ -173,7 +173,7 @@ describe('replication between processes', () => {
     await primary.stop();
     // It would follow the primary, or hear from the replica that it lacks writes.
     clone.launch();
-    await clone.healthy();
+    await clone.ready();
     await clone.fill(5, { prefix: 'fake' });
     const { durable } = (await clone.status()).positions;
     const diverged = await clone.request(
@@ -210,7 +210,7 @@ describe('replication between processes', () => {
     await replica.restart();
     await eventually(async () => (await replica.status()).upstream?.connected === true);
     clone.launch();
-    await clone.healthy();
+    await clone.ready();
     await eventually(async () =>
       ((await clone.status()).upstream?.lastError ?? '').includes('is its data directory a copy?'),
     );
@@ -230,7 +230,7 @@ describe('replication between processes', () => {
     await mkdir(copy);
     await cp(node.dataDirectory, copy, { recursive: true });
     const started = await cluster.spawn(name, { 'data-dir': copy, ...flags });
-    if (isStarted) await started.healthy();
+    if (isStarted) await started.ready();
     else await started.kill();
     return started;
   }

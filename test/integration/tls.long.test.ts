@@ -50,7 +50,7 @@ describe('a cluster with certificates', function () {
         ...more,
       });
       node.accessToken = tokens.find(({ scope }) => scope === 'client-write')!.secret;
-      await node.healthy();
+      await node.ready();
       return node;
     };
     const variables = { SHIPLOG_TOKEN_FILE: tokenFile, SHIPLOG_CA_FILE: ca.certFile };

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import type { NodeProcess } from '../rig/node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
 import type { Load } from '../clients/load.ts';
 
 /** With fewer than that it may only have finished what was under way. */
@@ -56,18 +56,18 @@ async function settled(
     if (await goesOn()) return 'goes on';
     if (performance.now() > deadlineMs) {
       throw new Error(
-        `the node neither ended nor went on within ${TIMEOUT_MS} ms; it said\n${node.log.slice(-LOG_SHOWN)}`,
+        `the node neither ended nor went on within ${TIMEOUT_MS} ms; it said\n${node.stderr.slice(-LOG_SHOWN)}`,
       );
     }
     await sleep(POLL_INTERVAL_MS);
   }
   const code = await node.ended(0);
-  if (typeof code === 'number' && exitCodes.includes(code) && reason.test(node.log)) {
+  if (typeof code === 'number' && exitCodes.includes(code) && reason.test(node.stderr)) {
     return `exit code ${code}`;
   }
   throw new Error(
     `the node ended with ${code}, expected exit code ${exitCodes.join(' or ')} and ${reason} in its ` +
-      `log; it said\n${node.log.slice(-LOG_SHOWN)}`,
+      `log; it said\n${node.stderr.slice(-LOG_SHOWN)}`,
   );
 }
 

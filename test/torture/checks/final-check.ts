@@ -8,7 +8,7 @@ import { join } from 'node:path';
 
 import { type DecodedFrame, type DecodedLog, decodeLog, foldLog } from '../../support/second-decoder.ts';
 import type { Finding, Reading } from './history-check.ts';
-import { SHIPLOG } from '../rig/node-process.ts';
+import { SHIPLOG } from '../rig/spawn-node.ts';
 
 const VERIFY_TIMEOUT_MS = 60_000;
 /**

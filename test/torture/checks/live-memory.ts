@@ -2,7 +2,7 @@
  * Measures a node's memory after a garbage collection. The plain resident size says little about a leak: V8
  * resizes the young generation between 1 and 16 MiB, and lets garbage add up to 65 % to the old generation.
  */
-import type { NodeProcess } from '../rig/node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
 import { within } from '../rig/within.ts';
 import type { MemorySample } from './leak-check.ts';
 import { ownBytes } from './process-memory.ts';
@@ -18,7 +18,7 @@ export function withMemoryReports(environment: NodeJS.ProcessEnv): NodeJS.Proces
 
 export async function sampleMemory(node: NodeProcess): Promise<MemorySample> {
   const { log } = await node.status();
-  const reports = (): readonly string[] => node.log.match(/\{"liveBytes":.*?\}/g) ?? [];
+  const reports = (): readonly string[] => node.stderr.match(/\{"liveBytes":.*?\}/g) ?? [];
   const countBefore = reports().length;
   process.kill(node.pid, 'SIGURG');
   if (!(await within(REPORT_TIMEOUT_MS, () => reports().length > countBefore))) {

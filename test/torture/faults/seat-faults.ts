@@ -178,11 +178,11 @@ export class SeatFaults {
   };
 
   readonly #fillDisk = async (seat: Seat): Promise<RunningFault> => {
-    const saidBefore = seat.process.log.length;
+    const saidBefore = seat.process.stderr.length;
     await seat.disk!.fill(this.#options.random.below(HEADROOM_BYTES_MAX));
     return this.#running('full disk', {
       end: async () => seat.disk!.makeRoom(),
-      hasStruck: () => NO_SPACE.test(seat.process.log.slice(saidBefore)),
+      hasStruck: () => NO_SPACE.test(seat.process.stderr.slice(saidBefore)),
     });
   };
 

@@ -1,7 +1,8 @@
 import { withCompileCache } from './compile-cache.ts';
 import { freePort } from '../../support/free-port.ts';
 import type { LoopDisk } from './loop-disk.ts';
-import { NodeProcess, type NodeProcessOptions } from './node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
+import { type SpawnOptions, spawnNode } from './spawn-node.ts';
 import type { Workbench } from './workbench.ts';
 
 export interface ClusterDirectories {
@@ -25,7 +26,7 @@ export interface ClusterPorts {
 /**
  * Where a node lives, and where the other one reaches it, when both is not simply its port of the loopback.
  */
-export type NodePlace = Pick<NodeProcessOptions, 'launcher' | 'host' | 'advertiseUrl'>;
+export type NodePlace = Pick<SpawnOptions, 'launcher' | 'host' | 'advertiseUrl'>;
 
 export interface ClusterPlaces {
   readonly primary: NodePlace;
@@ -78,7 +79,7 @@ export class TortureCluster {
 
   /**
    * Only started, not ready yet.
-   * @param launcher see `NodeProcessOptions`.
+   * @param launcher see `SpawnOptions`.
    */
   spawnPrimary(launcher: readonly string[] = []): NodeProcess {
     this.primary = this.#newPrimary(launcher);
@@ -91,7 +92,7 @@ export class TortureCluster {
   }
 
   #newPrimary(launcher: readonly string[] = []): NodeProcess {
-    return new NodeProcess({
+    return spawnNode({
       launcher,
       workbench: this.#workbench,
       environment: this.#environment,
@@ -103,7 +104,7 @@ export class TortureCluster {
   }
 
   #newReplica(): NodeProcess {
-    return new NodeProcess({
+    return spawnNode({
       workbench: this.#workbench,
       environment: this.#environment,
       name: 'replica',

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import { IS_BUNDLED } from '../../support/program.ts';
-import { SHIPLOG } from './node-process.ts';
+import { SHIPLOG } from './spawn-node.ts';
 import { PREFIX } from './workbench.ts';
 
 /** The half of the program that only `serve` loads. */

@@ -8,7 +8,9 @@ import { withCompileCache } from './compile-cache.ts';
 import { freePort } from '../../support/free-port.ts';
 import { LoopDisk } from './loop-disk.ts';
 import { NodeLink } from './node-link.ts';
-import { NodeProcess, type StatusShown } from './node-process.ts';
+import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
+import { spawnNode } from './spawn-node.ts';
 import type { Machine } from './routed-network.ts';
 import type { Workbench } from './workbench.ts';
 
@@ -95,7 +97,7 @@ export class RovingCluster {
       { name, dataDirectory, url, link, machine }: Omit<Seat, 'process'>,
       launcher: readonly string[] = [],
     ): NodeProcess =>
-      new NodeProcess({
+      spawnNode({
         launcher: [...(machine?.launcher ?? []), ...launcher],
         workbench,
         environment,
@@ -121,7 +123,7 @@ export class RovingCluster {
 
   /**
    * Of the dead: with the flags of its first start. Only started, not ready yet.
-   * @param launcher see `NodeProcessOptions`.
+   * @param launcher see `SpawnOptions`.
    */
   restart(seat: Seat, launcher?: readonly string[]): void {
     seat.process = this.#start(seat, launcher);
@@ -148,14 +150,14 @@ export class RovingCluster {
   }
 
   /** @returns why not, where they have not settled. */
-  #judge(statuses: readonly (StatusShown | Error)[]): SettledCluster | string {
+  #judge(statuses: readonly (NodeStatus | Error)[]): SettledCluster | string {
     const shown = statuses.map((status, index) =>
       status instanceof Error
         ? `${this.seats[index]!.name}: ${status.message}`
         : `${status.name}: ${status.state} in epoch ${tagOf(status.epoch)} at ${status.positions.visible}`,
     );
     const positions = new Set<string>();
-    const primaries: { readonly seat: Seat; readonly status: StatusShown }[] = [];
+    const primaries: { readonly seat: Seat; readonly status: NodeStatus }[] = [];
     for (const [index, status] of statuses.entries()) {
       if (status instanceof Error || (status.state !== 'primary' && status.state !== 'following')) {
         return shown.join('; ');
@@ -185,8 +187,10 @@ export class RovingCluster {
   }
 }
 
-export function epochTagsOf({ history }: StatusShown): ReadonlyMap<number, string> {
-  return new Map(history.map((epoch) => [epoch.number, tagOf(epoch)]));
+export function epochTagsOf({ history }: NodeStatus): ReadonlyMap<number, string> {
+  // In JSON, the history is the list of its epochs.
+  const epochs = history as unknown as NodeStatus['history']['epochs'];
+  return new Map(epochs.map((epoch) => [epoch.number, tagOf(epoch)]));
 }
 
 function tagOf(epoch: { readonly number: number; readonly id: string } | null): string {

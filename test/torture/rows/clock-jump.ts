@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { type Disturbance, disturbances } from '../runner/disturbance.ts';
 import { faultRow } from '../runner/fault-row.ts';
-import type { NodeProcess } from '../rig/node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
 import type { Workbench } from '../rig/workbench.ts';
 
 const DAY_MS = 86_400_000;

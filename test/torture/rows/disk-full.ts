@@ -5,7 +5,7 @@ import { EARLY_FULL_DISKS } from '../early/early-disk-errors.ts';
 import { withEarlyRounds } from '../early/early-rows.ts';
 import { faultRow } from '../runner/fault-row.ts';
 import { LOOP_DISK_REQUIREMENTS } from '../rig/loop-disk.ts';
-import type { NodeProcess } from '../rig/node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
 
 /**
  * What is left when the disk fills up: from nothing to a few megabytes, each step of a write may be the one
@@ -51,12 +51,12 @@ export const diskFull = withEarlyRounds(
         strike: async (cluster, round, load) => {
           turn = TURNS[(round - 1) % TURNS.length]!;
           const node = cluster[turn.struck];
-          const saidBefore = node.log.length;
+          const saidBefore = node.stderr.length;
           await disks![turn.struck].fill(random.below(2 ** random.below(HEADROOM_BITS_MAX)));
           if (turn.struck === 'primary') {
             await until(() => load.answered(507) >= REFUSED_MIN, `${REFUSED_MIN} answers 507`);
           } else {
-            await until(() => NO_SPACE.test(node.log.slice(saidBefore)), 'the replica to say so');
+            await until(() => NO_SPACE.test(node.stderr.slice(saidBefore)), 'the replica to say so');
           }
           await sleep(random.uniform() * STAYS_FULL_MS_MAX);
           refused += load.answered(507);

@@ -14,7 +14,7 @@ import { EARLY_IO_ERRORS } from '../early/early-disk-errors.ts';
 import { withEarlyRounds } from '../early/early-rows.ts';
 import { faultRow } from '../runner/fault-row.ts';
 import { logDirectoryOf } from '../checks/final-check.ts';
-import type { NodeProcess } from '../rig/node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
 import type { Workbench } from '../rig/workbench.ts';
 
 interface Target extends Omit<CallFault, 'nth'> {

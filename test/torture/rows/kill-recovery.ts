@@ -1,9 +1,10 @@
+import { readdirSync, readlinkSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { TortureCluster } from '../rig/cluster.ts';
 import { faultRow } from '../runner/fault-row.ts';
-import type { NodeProcess } from '../rig/node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
 
 /** Moments after the start that are tried at random, whatever the node does then. */
 const BLIND_DELAY_MS_MAX = 300;
@@ -92,6 +93,17 @@ async function hasBegun(node: NodeProcess): Promise<void> {
   while (node.isRunning && !holdsData(node)) await sleep(POLL_INTERVAL_MS);
 }
 
-function holdsData(node: NodeProcess): boolean {
-  return node.hasOpen('lock');
+function holdsData({ pid }: NodeProcess): boolean {
+  const directory = `/proc/${pid}/fd`;
+  try {
+    return readdirSync(directory).some((descriptor) => {
+      try {
+        return readlinkSync(`${directory}/${descriptor}`).endsWith('/lock');
+      } catch {
+        return false;
+      }
+    });
+  } catch {
+    return false;
+  }
 }

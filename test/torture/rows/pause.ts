@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { type Disturbance, disturbances } from '../runner/disturbance.ts';
 import { faultRow } from '../runner/fault-row.ts';
-import type { NodeProcess } from '../rig/node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
 
 const LASTS_MS_MIN = 100;
 const LASTS_MS_MORE_MAX = 2_000;

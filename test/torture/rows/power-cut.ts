@@ -6,7 +6,7 @@ import type { TortureCluster } from '../rig/cluster.ts';
 import { EARLY_CUTS } from '../early/early-cuts.ts';
 import { withEarlyRounds } from '../early/early-rows.ts';
 import { type FaultContext, faultRow } from '../runner/fault-row.ts';
-import type { NodeProcess } from '../rig/node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
 import { POWER_REQUIREMENTS, cutPower } from '../faults/power.ts';
 
 type Victims = 'primary' | 'both' | 'replica';

@@ -1,7 +1,7 @@
 import { type ExpectedEnd, Tally, endOf } from '../checks/aftermath.ts';
 import { faultRow } from '../runner/fault-row.ts';
 import { LOOP_DISK_REQUIREMENTS } from '../rig/loop-disk.ts';
-import type { NodeProcess } from '../rig/node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
 
 /** The log notices first, or SQLite does. */
 const ENDS: ExpectedEnd = { exitCodes: [67, 71], reason: /EROFS|EIO|disk I\/O error/ };

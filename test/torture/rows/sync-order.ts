@@ -1,7 +1,8 @@
 import { freePort } from '../../support/free-port.ts';
 import { untilHealed } from '../rig/arbitrated-cluster.ts';
 import { startEarlyPair } from '../early/early-pair.ts';
-import { NodeProcess } from '../rig/node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
+import { spawnNode } from '../rig/spawn-node.ts';
 import { type Row, type RowContext, type RowResult, sumOf } from '../runner/row.ts';
 import {
   type AnsweredWrite,
@@ -32,7 +33,7 @@ export const syncOrder: Row = {
 };
 
 async function watchSingleNode(context: RowContext): Promise<RowResult> {
-  const node = new NodeProcess({
+  const node = spawnNode({
     workbench: context.workbench,
     environment: context.nodeEnvironment,
     name: 'primary',

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { faultRow } from '../runner/fault-row.ts';
 import { command } from '../rig/loop-disk.ts';
-import type { NodeProcess } from '../rig/node-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
 
 /** So many descriptors are left when the connections come. */
 const LEFT_MAX = 30;

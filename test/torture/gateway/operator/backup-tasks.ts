@@ -3,7 +3,7 @@ import { readFileSync, rmSync } from 'node:fs';
 
 import { freePort } from '../../../support/free-port.ts';
 import { withCompileCache } from '../../rig/compile-cache.ts';
-import { NodeProcess } from '../../rig/node-process.ts';
+import { spawnNode } from '../../rig/spawn-node.ts';
 import { GATEWAY_PREFIX, storedRows } from '../pages/node-calls.ts';
 import { censusOf, damageIn } from '../pages/page-check.ts';
 import { newValue } from '../site/entries.ts';
@@ -98,7 +98,7 @@ export async function verifyArchive({ shell, archiveUrl }: Desk): Promise<void> 
 
 /** Starts a node on a restored directory. The collections of all databases must be whole. */
 async function judgeRestored(desk: Desk, name: string, dataDirectory: string, span: Span): Promise<void> {
-  const node = new NodeProcess({
+  const node = spawnNode({
     workbench: desk.workbench,
     environment: withCompileCache(process.env),
     name: 'restored',

@@ -4,7 +4,7 @@ import { appendFileSync } from 'node:fs';
 import { EXIT_CODES } from '../../../../lib/cli/exit-codes.ts';
 import { TestProcess } from '../../../support/test-process.ts';
 import { withCompileCache } from '../../rig/compile-cache.ts';
-import { SHIPLOG } from '../../rig/node-process.ts';
+import { SHIPLOG } from '../../rig/spawn-node.ts';
 import type { Workbench } from '../../rig/workbench.ts';
 import type { Lane } from '../site/lane.ts';
 import type { OperatorCommand } from './commands.ts';
