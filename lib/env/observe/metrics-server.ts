@@ -1,15 +1,8 @@
 /** The HTTP server for `/metrics` and `/healthz` of a process that serves no other HTTP. */
 import type { Server } from 'node:http';
-import { Counter, Gauge, Registry } from 'prom-client';
 import { messageOf } from '../../base/errors.ts';
 import { http } from '../network/node-http.ts';
-
-/** The current values of a metric. It is a counter if its name ends in `_total`, and otherwise a gauge. */
-export interface MetricReading {
-  readonly name: string;
-  readonly help: string;
-  readonly series: readonly { readonly labels: Record<string, string>; readonly value: number }[];
-}
+import { METRICS_CONTENT_TYPE, type MetricReading, renderReadings } from './metric-reading.ts';
 
 const CONNECTIONS_MAX = 256;
 const IDLE_TIMEOUT_MS = 10_000;
@@ -24,8 +17,8 @@ export function createMetricsServer(read: () => readonly MetricReading[]): Serve
     if (path === '/healthz') {
       answer(200, 'OK\n');
     } else if (path === '/metrics') {
-      render(read()).then(
-        (text) => answer(200, text, Registry.PROMETHEUS_CONTENT_TYPE),
+      renderReadings(read()).then(
+        (text) => answer(200, text, METRICS_CONTENT_TYPE),
         (error: unknown) => answer(500, `${messageOf(error)}\n`),
       );
     } else {
@@ -34,15 +27,4 @@ export function createMetricsServer(read: () => readonly MetricReading[]): Serve
   });
   server.maxConnections = CONNECTIONS_MAX;
   return server.setTimeout(IDLE_TIMEOUT_MS);
-}
-
-async function render(readings: readonly MetricReading[]): Promise<string> {
-  const registry = new Registry();
-  for (const { name, help, series } of readings) {
-    if (series[0] === undefined) continue;
-    const options = { name, help, labelNames: Object.keys(series[0].labels), registers: [registry] };
-    const metric = name.endsWith('_total') ? new Counter(options) : new Gauge(options);
-    for (const { labels, value } of series) metric.inc(labels, value);
-  }
-  return await registry.metrics();
 }

@@ -1,4 +1,9 @@
-/** The metrics interfaces that the rest of the program uses. prometheus-metrics.ts implements them. */
+/**
+ * The metrics as the rest of the program uses them. prometheus-metrics.ts implements them.
+ *
+ * Code updates counters and histograms as events happen. One entry in a table below declares each of them.
+ * Gauges are read when Prometheus scrapes them, and node-readings.ts names them.
+ */
 export interface Counter {
   increment(count?: number): void;
 }
@@ -16,44 +21,101 @@ export interface BulkHistogram extends Histogram {
   observe(value: number, count?: number): void;
 }
 
-export interface Metrics {
-  /** Counts the puts and deletes that became durable on this node, as primary or as replica. */
-  readonly operationsCommitted: ReadableCounter;
-  readonly readsServed: ReadableCounter;
-  readonly keysExpired: Counter;
-  readonly pagesSwept: Counter;
-  readonly nearCacheHits: Counter;
-  readonly recallWaits: Counter;
-  readonly fills: Counter;
-  readonly rowsEvicted: Counter;
+type Instruments = Readonly<
+  Record<keyof typeof COUNTERS, Counter> &
+    Record<keyof typeof HISTOGRAMS, Histogram> &
+    // The node's status also shows these two totals.
+    Record<'operationsCommitted' | 'readsServed', ReadableCounter>
+>;
+
+export interface Metrics extends Instruments {
   /**
    * Creates the latency histogram for one kind of request, such as get or set. Latency is the time from the
    * start of a request until its response is ready.
    */
   callSeconds(call: string): BulkHistogram;
-  /** Counts writes that were refused with 503 because a limit was reached. */
-  readonly writesRefused: Counter;
-  readonly batchOperations: Histogram;
-  readonly groupBytes: Histogram;
-  /** The duration of one log write and its sync, in seconds. */
-  readonly syncSeconds: Histogram;
-  /** The duration of one transaction that applies log operations to SQLite, in seconds. */
-  readonly applySeconds: Histogram;
-  readonly checkpointSeconds: Histogram;
-  readonly streamBytesSent: Counter;
-  readonly streamBytesReceived: Counter;
-  readonly streamReconnects: Counter;
-  readonly groupsStreamedEarly: Counter;
-  readonly snapshotsServed: Counter;
   /** Sets the function that supplies the gauges on each scrape. */
   readGaugesFrom(read: () => NodeGauges): void;
-  /** Sets the function that supplies the HTTP request counts on each scrape. */
-  readRequestsFrom(read: () => RequestCounts): void;
-  /** Sets the function that supplies the expiry date of this process's certificate, if it has one. */
-  readCertificateExpiryFrom(read: () => Date | undefined): void;
-  /** The whole registry in Prometheus' text format. */
+  /** Returns all metrics in Prometheus' text format. */
   text(): Promise<string>;
   readonly contentType: string;
+}
+
+const COUNT_BUCKETS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096];
+/** Histogram buckets for sizes. They range from 256 B (one small operation) to 16 MiB (the largest one). */
+const BYTE_BUCKETS = [8, 10, 12, 14, 16, 18, 20, 22, 24].map((exponent) => 2 ** exponent);
+/**
+ * Histogram buckets for short durations. They range from 0.1 ms (a sync on a fast disk) to 10 s (a failing
+ * disk).
+ */
+export const SHORT_BUCKETS_S = [
+  0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
+];
+const LONG_BUCKETS_S = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60];
+
+const COUNTERS = {
+  operationsCommitted: [
+    'shiplog_operations_committed_total',
+    'Put and delete operations that became durable on this node, as primary or replica.',
+  ],
+  readsServed: ['shiplog_reads_served_total', 'Reads of a key that this node answered.'],
+  keysExpired: ['shiplog_keys_expired_total', 'Expired keys that this node deleted as the primary.'],
+  pagesSwept: ['shiplog_pages_swept_total', 'Orphaned pages that this node deleted as the primary.'],
+  nearCacheHits: [
+    'shiplog_near_cache_hits_total',
+    'Keys that gateways have read from copies that this node lent them.',
+  ],
+  recallWaits: ['shiplog_recall_waits_total', 'Writes that waited until a gateway had dropped its copy.'],
+  fills: ['shiplog_fills_total', 'Writes under an async bound that were answered before their sync.'],
+  rowsEvicted: [
+    'shiplog_cache_evictions_total',
+    'Rows that left the read cache to make room. They stay in the table.',
+  ],
+  writesRefused: ['shiplog_writes_refused_total', 'Writes answered 503 because a bound was reached.'],
+  streamBytesSent: ['shiplog_stream_sent_bytes_total', 'Bytes of log sent to followers.'],
+  streamBytesReceived: [
+    'shiplog_stream_received_bytes_total',
+    'Bytes of log received from the upstream node.',
+  ],
+  groupsStreamedEarly: [
+    'shiplog_groups_streamed_early_total',
+    'Groups of writes that this primary sent to a replica while it synced them.',
+  ],
+  streamReconnects: [
+    'shiplog_stream_reconnects_total',
+    'Times that this node opened its stream again after it broke.',
+  ],
+  snapshotsServed: ['shiplog_snapshots_served_total', 'Snapshot requests that this node answered with data.'],
+} as const;
+
+const HISTOGRAMS = {
+  batchOperations: ['shiplog_batch_operations', 'Operations committed together as one frame.', COUNT_BUCKETS],
+  groupBytes: ['shiplog_write_group_bytes', 'Bytes of log covered by one sync.', BYTE_BUCKETS],
+  syncSeconds: [
+    'shiplog_log_sync_seconds',
+    'Seconds for one write to the log and its sync.',
+    SHORT_BUCKETS_S,
+  ],
+  applySeconds: ['shiplog_store_apply_seconds', 'Seconds for one transaction of the store.', SHORT_BUCKETS_S],
+  checkpointSeconds: [
+    'shiplog_store_checkpoint_seconds',
+    'Seconds for one checkpoint of the store.',
+    LONG_BUCKETS_S,
+  ],
+} as const;
+
+/** Creates one counter or histogram for each entry of the tables. */
+export function createInstruments(
+  counterOf: (name: string, help: string) => ReadableCounter,
+  histogramOf: (name: string, help: string, buckets: readonly number[]) => Histogram,
+): Instruments {
+  return Object.fromEntries([
+    ...Object.entries(COUNTERS).map(([key, [name, help]]) => [key, counterOf(name, help)]),
+    ...Object.entries(HISTOGRAMS).map(([key, [name, help, buckets]]) => [
+      key,
+      histogramOf(name, help, buckets),
+    ]),
+  ]) as Instruments;
 }
 
 /** The counts of HTTP requests and connections since the node's start. */
