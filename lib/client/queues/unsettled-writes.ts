@@ -46,8 +46,9 @@ export class UnsettledWrites {
   }
 
   /**
-   * Makes later writes of these keys wait for the end of a request that is still awaited, which a settlement
-   * would make fail. That is each write of an `ordered` client, and otherwise a request that carries an aborted call.
+   * Makes later writes of these keys wait until this request has ended. They must not settle it, because that
+   * would fail the calls that still await it. An `ordered` client notes each write here. Any other client notes
+   * a request only when the program aborts one of the calls in it.
    */
   noteRunning(keys: readonly string[], request: Promise<unknown>): void {
     const ended: Promise<void> = Promise.allSettled([request]).then(() => this.#running.delete(keys, ended));

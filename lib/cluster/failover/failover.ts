@@ -226,7 +226,8 @@ export class Failover {
     for (const peer of peers) {
       const known = members.all.find(({ nodeId }) => nodeId === peer.nodeId);
       if (known === undefined || known.url === peer.url) continue;
-      // A member that streams from this node has not moved: the answer is from a copy of it.
+      // If the member still streams from this node, it has not moved. The other URL then belongs to a
+      // second process, which runs on a copy of the member's data directory.
       if (this.#facts.isStreamingTo(peer.nodeId)) continue;
       await members.add(peer).catch((error: unknown) => {
         // Ignore a full disk. The member's new URL stays in memory, and is saved once there is free space.

@@ -350,6 +350,6 @@ export interface RenewedValue {
 
 export interface RenewedValueChanges {
   readonly values: readonly RenewedValue[];
-  /** The log up to this LSN is gone, so the store may drop the values that were not renewed after it. */
+  /** The node has deleted its log through this LSN. The store may drop each value whose `lastLsn` is not higher. */
   readonly removedThroughLsn: number;
 }
