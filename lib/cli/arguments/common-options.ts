@@ -1,5 +1,5 @@
 /** The options that several commands share, and the parsers that Commander calls for their values. */
-import { InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import { messageOf } from '../../base/errors.ts';
 import { contentLines, wordsOf } from '../../base/typed-text.ts';
 import {
@@ -14,6 +14,16 @@ import { parseNodeUrl } from '../../protocol/node-url.ts';
 import { parsePosition } from '../../protocol/position.ts';
 
 export const DEFAULT_URL = 'http://127.0.0.1:4455';
+
+/** Adds the options of a command that calls a node: `--url`, `--token-file`, `--ca-file` and `--json`. */
+export function withNodeOptions(command: Command): Command {
+  return withAccessOptions(command.option(...URL_OPTION)).option(...JSON_OPTION);
+}
+
+/** Adds only `--token-file` and `--ca-file`, for a command that names its nodes or prints in its own way. */
+export function withAccessOptions(command: Command): Command {
+  return command.option(...TOKEN_OPTION).option(...CA_OPTION);
+}
 
 /** Parses a node's URL from the command line. A bare `host:port` means HTTP. */
 export function parseUrl(text: string): string {
@@ -120,11 +130,11 @@ export const URL_OPTION = [
   `URL of a node, or several URLs separated by commas (default: SHIPLOG_URL, else ${DEFAULT_URL})`,
   parseUrlList,
 ] as const;
-export const TOKEN_OPTION = [
+const TOKEN_OPTION = [
   '--token-file <file>',
   'file with the access token to send to the nodes (default: SHIPLOG_TOKEN_FILE)',
 ] as const;
-export const CA_OPTION = [
+const CA_OPTION = [
   '--ca-file <file>',
   "file with the CA that signed the nodes' certificates, trusted in addition to the system's " +
     'CAs (default: SHIPLOG_CA_FILE)',

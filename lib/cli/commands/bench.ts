@@ -27,14 +27,13 @@ import {
 import type { CommandContext } from '../command-context.ts';
 import {
   ACK_OPTION,
-  CA_OPTION,
   DEFAULT_URL,
   JSON_OPTION,
-  TOKEN_OPTION,
   integerIn,
   parseUrl,
   urlsAfter,
   urlsIn,
+  withAccessOptions,
 } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { LoadBar } from '../bench/load-bar.ts';
@@ -63,8 +62,7 @@ const SECONDS_DEFAULT = 10;
 const SIDE_CONNECTIONS_MAX = 64;
 
 export function addBenchCommand(program: Command, context: CommandContext): void {
-  program
-    .command('bench')
+  withAccessOptions(program.command('bench'))
     .summary("measure a node's throughput and latency")
     .description(
       'Sends requests to a node, and measures throughput and latency. The command writes keys that ' +
@@ -118,8 +116,6 @@ export function addBenchCommand(program: Command, context: CommandContext): void
     )
     .option('--no-fill', 'skip writing every key once before a run that includes reads')
     .option('--clean', "delete the benchmark's keys after the run")
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',

@@ -2,31 +2,19 @@ import type { Command } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { CommandContext } from '../command-context.ts';
-import {
-  ACK_OPTION,
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  parseText,
-} from '../arguments/common-options.ts';
+import { ACK_OPTION, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
 import { clientOf } from '../connection/node-client.ts';
 
 export function addDelCommand(program: Command, context: CommandContext): void {
-  program
-    .command('del')
+  withNodeOptions(program.command('del'))
     .summary('delete a key')
     .description(
       "Deletes a key. The command succeeds once the deletion is on the primary's disk, " +
         'or as durable as --ack says.',
     )
     .argument('<key>', 'the key, not percent-encoded', parseText)
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...ACK_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

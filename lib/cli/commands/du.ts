@@ -4,14 +4,7 @@ import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { readableBytes } from '../../base/readable-units.ts';
 import type { Usage, UsageDocument } from '../../protocol/usage-document.ts';
-import {
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  integerIn,
-  parseText,
-} from '../arguments/common-options.ts';
+import { integerIn, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
 import type { CommandContext } from '../command-context.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
@@ -26,8 +19,7 @@ interface DuOptions extends LagFlags {
 }
 
 export function addDuCommand(program: Command, context: CommandContext): void {
-  program
-    .command('du')
+  withNodeOptions(program.command('du'))
     .summary('show which keys use the most space')
     .description(
       'Groups the keys under a prefix into folders, such as user/ and order/. Prints the number of ' +
@@ -38,13 +30,9 @@ export function addDuCommand(program: Command, context: CommandContext): void {
       'count only keys with this prefix, not percent-encoded (default: all keys)',
       parseText,
     )
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option('--delimiter <text>', "text that ends a folder's name within a key", parseText, '/')
     .option('--limit <count>', 'maximum number of folders to list', integerIn(1, LIMITS.usageFoldersMax), 20)
     .option(...FAIL_IF_BEHIND_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

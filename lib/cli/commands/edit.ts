@@ -9,7 +9,7 @@ import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
 import { isBinary, valueOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
-import { ACK_OPTION, CA_OPTION, TOKEN_OPTION, URL_OPTION, parseText } from '../arguments/common-options.ts';
+import { ACK_OPTION, URL_OPTION, parseText, withAccessOptions } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
 import { checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
@@ -19,17 +19,13 @@ import { commandLine } from '../terminal/command-line.ts';
 const DEFAULT_EDITOR = 'vi';
 
 export function addEditCommand(program: Command, context: CommandContext): void {
-  program
-    .command('edit')
+  withAccessOptions(program.command('edit').option(...URL_OPTION))
     .summary('change a value in an editor')
     .description(
       'Opens the value of a key in $VISUAL, $EDITOR or vi, and writes back what you save. If ' +
         'another client has changed the key in the meantime, nothing is written.',
     )
     .argument('<key>', 'the key, not percent-encoded; a missing key is created', parseText)
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...ACK_OPTION)
     .addHelpText(
       'after',

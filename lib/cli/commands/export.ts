@@ -8,14 +8,7 @@ import { ExportDownload } from '../../client/admin/export-download.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import { type Disk, writeFully } from '../../env/disk/disk.ts';
 import type { CommandContext } from '../command-context.ts';
-import {
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  parseMin,
-  parseText,
-} from '../arguments/common-options.ts';
+import { parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import {
   REDIS_CA_OPTION,
   REDIS_CERT_OPTION,
@@ -34,8 +27,7 @@ import { writeResults } from '../terminal/write-results.ts';
 
 /** Adds `shiplog export`. Without a file argument, the export goes to the `results` stream. */
 export function addExportCommand(program: Command, context: CommandContext, results: Writable): void {
-  program
-    .command('export')
+  withNodeOptions(program.command('export'))
     .summary('export keys and values as JSON lines, or to Redis')
     .description(
       'Exports a consistent snapshot of all keys and values as JSON lines. Clients can keep ' +
@@ -47,9 +39,6 @@ export function addExportCommand(program: Command, context: CommandContext, resu
       'a new file, - for standard output, or redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]',
       '-',
     )
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option('--prefix <prefix>', 'export only keys with this prefix (default: all keys)', parseText)
     .option(
       '--strip-prefix <prefix>',
@@ -66,7 +55,6 @@ export function addExportCommand(program: Command, context: CommandContext, resu
     .option(...REDIS_CA_OPTION)
     .option(...REDIS_CERT_OPTION)
     .option(...REDIS_KEY_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

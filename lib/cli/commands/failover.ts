@@ -1,7 +1,7 @@
 /** `shiplog failover pause` and `resume` turn automatic failover off and on again, in the whole cluster. */
 import type { Command } from 'commander';
 import type { FailoverPauseOutcome } from '../../protocol/failover-document.ts';
-import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION } from '../arguments/common-options.ts';
+import { withNodeOptions } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { clientOf } from '../connection/node-client.ts';
 
@@ -44,14 +44,9 @@ export function addFailoverCommand(program: Command, context: CommandContext): v
 
 function addSubcommand(failover: Command, context: CommandContext, subcommand: Subcommand): void {
   const { name, summary, description } = subcommand;
-  failover
-    .command(name)
+  withNodeOptions(failover.command(name))
     .summary(summary)
     .description(`${description} You can send the command to any node.`)
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

@@ -1,12 +1,11 @@
 import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import type { CommandContext } from '../command-context.ts';
-import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION, parseText } from '../arguments/common-options.ts';
+import { parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 
 export function addForgetCommand(program: Command, context: CommandContext): void {
-  program
-    .command('forget')
+  withNodeOptions(program.command('forget'))
     .summary('remove a permanently lost node from the cluster')
     .description(
       "Removes a permanently lost node from the cluster's list of members. While a lost node is a " +
@@ -15,10 +14,6 @@ export function addForgetCommand(program: Command, context: CommandContext): voi
         'it first.',
     )
     .argument('<node>', 'name or id of the node, as `shiplog status` shows it', parseText)
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

@@ -4,14 +4,7 @@ import { printable } from '../../env/observe/printable.ts';
 import { measureHead } from '../../protocol/collection-preview.ts';
 import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
-import {
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  parseMin,
-  parseText,
-} from '../arguments/common-options.ts';
+import { parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { readValue } from '../../client/admin/read-value.ts';
@@ -26,17 +19,13 @@ interface GetFlags extends LagFlags {
 }
 
 export function addGetCommand(program: Command, context: CommandContext): void {
-  program
-    .command('get')
+  withNodeOptions(program.command('get'))
     .summary('print the value of a key')
     .description(
       'Prints the value of a key. A pipe or a file gets the exact bytes. On a terminal, the ' +
         'command adds a newline.',
     )
     .argument('<key>', 'the key, not percent-encoded', parseText)
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(
       '--min <position>',
       'wait until the node has applied the write at this log position, such as 1.c04d-42; every ' +
@@ -48,7 +37,6 @@ export function addGetCommand(program: Command, context: CommandContext): void {
       "print the position of the key's last write and the key's expiry time, instead of the value",
     )
     .option(...FAIL_IF_BEHIND_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

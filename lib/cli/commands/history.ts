@@ -8,14 +8,7 @@ import { printable } from '../../env/observe/printable.ts';
 import type { HistoryDone, HistoryEntry, HistoryFailed } from '../../protocol/history-document.ts';
 import { parsePosition } from '../../protocol/position.ts';
 import { valueInDocument } from '../../protocol/value.ts';
-import {
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  integerIn,
-  parseText,
-} from '../arguments/common-options.ts';
+import { integerIn, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import {
   MOMENT_HELP,
   type MomentArgument,
@@ -53,8 +46,7 @@ const VALUE_LENGTH_MAX = 200;
 const HEADING = ['time', 'position', 'change', 'value'];
 
 export function addHistoryCommand(program: Command, context: CommandContext, results: Writable): void {
-  program
-    .command('history')
+  withNodeOptions(program.command('history'))
     .summary('list the past values of a key')
     .description('Lists the writes to a key, newest first, as far back as the archive and the log reach.')
     .argument('<key>', 'the key, not percent-encoded', parseText)
@@ -69,11 +61,7 @@ export function addHistoryCommand(program: Command, context: CommandContext, res
       'list only writes up to this moment (default: now)',
       momentParser(context.environment.clock),
     )
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...FAIL_IF_BEHIND_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

@@ -7,15 +7,7 @@ import type { Disk } from '../../env/disk/disk.ts';
 import { GATEWAY_LIMITS } from '../../redis/limits.ts';
 import { formatSize } from '../../server/config/option-types.ts';
 import type { CommandContext } from '../command-context.ts';
-import {
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  parseLifetime,
-  parseSyncedAck,
-  parseText,
-} from '../arguments/common-options.ts';
+import { parseLifetime, parseSyncedAck, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import {
   REDIS_CA_OPTION,
   REDIS_CERT_OPTION,
@@ -46,8 +38,7 @@ const REDIS_FLAGS = ['prefix', 'match', 'add-prefix', 'collections', 'collection
 const PIECE_BYTES = 256 * 1024;
 
 export function addImportCommand(program: Command, context: CommandContext): void {
-  program
-    .command('import')
+  withNodeOptions(program.command('import'))
     .summary('import keys from a file, or from Redis')
     .description(
       'Imports keys and values in the order of the input. The input can be JSON lines from ' +
@@ -60,9 +51,6 @@ export function addImportCommand(program: Command, context: CommandContext): voi
       'a file, - for standard input, or redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]',
       '-',
     )
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(
       '--ack <level>',
       `where a line must be stored before it counts as imported: ${SYNCED_ACK_EXPECTED} (default: ` +
@@ -122,7 +110,6 @@ export function addImportCommand(program: Command, context: CommandContext): voi
     .option(...REDIS_CA_OPTION)
     .option(...REDIS_CERT_OPTION)
     .option(...REDIS_KEY_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

@@ -2,15 +2,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { COUNT_EXPECTED, WINDOW_EXPECTED, parseCount, parseWindow } from '../../protocol/increment.ts';
 import type { CommandContext } from '../command-context.ts';
-import {
-  ACK_OPTION,
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  parseLifetime,
-  parseText,
-} from '../arguments/common-options.ts';
+import { ACK_OPTION, parseLifetime, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
 
 interface IncrFlags {
@@ -24,8 +16,7 @@ interface IncrFlags {
 }
 
 export function addIncrCommand(program: Command, context: CommandContext): void {
-  program
-    .command('incr')
+  withNodeOptions(program.command('incr'))
     .summary('increment a counter')
     .description('Adds to the number that a key holds, and prints the result. A missing key starts at 0.')
     .argument('<key>', 'the key, not percent-encoded', parseText)
@@ -49,11 +40,7 @@ export function addIncrCommand(program: Command, context: CommandContext): void 
         .argParser(checkWindow)
         .conflicts('ttl'),
     )
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...ACK_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

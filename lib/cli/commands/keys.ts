@@ -6,15 +6,7 @@ import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { KeysOptions, KeysRange } from '../../client/call-types.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
-import {
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  integerIn,
-  parseMin,
-  parseText,
-} from '../arguments/common-options.ts';
+import { integerIn, parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
@@ -39,14 +31,11 @@ interface KeysCommandOptions extends KeysRange, ClientFiles, LagFlags {
 }
 
 export function addKeysCommand(program: Command, context: CommandContext, results: Writable): void {
-  const keys: Command = program.command('keys');
+  const keys: Command = withNodeOptions(program.command('keys'));
   keys
     .summary('list, count or delete keys')
     .description('Prints the keys that begin with a prefix, one per line, sorted by their bytes.')
     .argument('[prefix]', 'the prefix, not percent-encoded (default: all keys)', parseText)
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option('--from <key>', 'start at this key (inclusive)', parseText)
     .option('--before <key>', 'stop before this key (exclusive)', parseText)
     .option(
@@ -77,7 +66,6 @@ export function addKeysCommand(program: Command, context: CommandContext, result
     .option('--all', 'with --delete and no prefix: delete every key')
     .option('--yes', 'with --delete: do not ask for confirmation')
     .option(...FAIL_IF_BEHIND_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

@@ -21,7 +21,7 @@ import type {
 import { TransportError } from '../../env/network/transport.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
-import { CA_OPTION, TOKEN_OPTION, parseUrl, urlsIn } from '../arguments/common-options.ts';
+import { parseUrl, urlsIn, withAccessOptions } from '../arguments/common-options.ts';
 import { clientOf, defaultUrl } from '../connection/node-client.ts';
 import { reasonToWithholdToken } from '../connection/withheld-token.ts';
 import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
@@ -45,7 +45,7 @@ interface PromoteFlags extends ClientFiles {
 const MEMBER_TIMEOUT_MS = 1_500;
 
 export function addPromoteCommand(program: Command, context: CommandContext): void {
-  const promote: Command = program.command('promote');
+  const promote: Command = withAccessOptions(program.command('promote'));
   promote
     .summary('make a replica the primary')
     .description(
@@ -71,8 +71,6 @@ export function addPromoteCommand(program: Command, context: CommandContext): vo
         'counted (default: none)',
       parseAcceptLoss,
     )
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option('--json', 'print one JSON line for each event: plan, step, and finally promoted or refused')
     .addHelpText(
       'after',

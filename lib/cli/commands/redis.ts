@@ -5,12 +5,11 @@ import { MIB } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../../redis/limits.ts';
 import { formatDuration, formatSize, size } from '../../server/config/option-types.ts';
 import {
-  CA_OPTION,
   DEFAULT_URL,
-  TOKEN_OPTION,
   integerIn,
   parseText,
   parseUrlList,
+  withAccessOptions,
 } from '../arguments/common-options.ts';
 import { COLLECTION_SIZE, parseSize } from '../arguments/size-argument.ts';
 import type { CommandContext } from '../command-context.ts';
@@ -32,8 +31,7 @@ const PREFIX_BYTES_MAX = 512;
 
 export function addRedisCommand(program: Command, context: CommandContext): void {
   const urlHelp = `URLs of all nodes, separated by commas (default: ${DEFAULT_URL})`;
-  program
-    .command('redis')
+  withAccessOptions(program.command('redis'))
     .summary("serve a cluster's keys to Redis clients")
     .description(
       'Runs a gateway that lets Redis clients use a Shiplog cluster. The gateway supports strings, ' +
@@ -42,8 +40,6 @@ export function addRedisCommand(program: Command, context: CommandContext): void
     )
     .addOption(new Option('--url <urls>', urlHelp).env('SHIPLOG_URL').argParser(parseUrlList))
     .option('--url-file <file>', 'file with the URLs of all nodes, instead of --url')
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option('--host <address>', 'address to listen on', GATEWAY_DEFAULTS.host)
     .option('--port <port>', 'port to listen on', integerIn(0, 65_535), GATEWAY_DEFAULTS.port)
     .option('--reuse-port', 'share the port with other gateways that also use --reuse-port')

@@ -6,7 +6,7 @@ import { sleep } from '../../env/time/clock.ts';
 import { SALVAGE_DIRECTORY } from '../../cluster/salvage/salvage-file.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
-import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl } from '../arguments/common-options.ts';
+import { JSON_OPTION, parseUrl, withAccessOptions } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 
@@ -19,7 +19,7 @@ const SALVAGE_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 200;
 
 export function addRejoinCommand(program: Command, context: CommandContext): void {
-  const rejoin: Command = program.command('rejoin');
+  const rejoin: Command = withAccessOptions(program.command('rejoin'));
   rejoin
     .summary('make a diverged or damaged replica follow the primary again')
     .description(
@@ -31,8 +31,6 @@ export function addRejoinCommand(program: Command, context: CommandContext): voi
     )
     .argument('<url>', 'URL of the node that has diverged, or whose table is damaged', parseUrl)
     .option('--yes', 'do not ask for confirmation')
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',

@@ -4,21 +4,12 @@ import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { TransportError, readBody } from '../../env/network/transport.ts';
 import type { CommandContext } from '../command-context.ts';
-import {
-  ACK_OPTION,
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  parseLifetime,
-  parseText,
-} from '../arguments/common-options.ts';
+import { ACK_OPTION, parseLifetime, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
 import { clientOf } from '../connection/node-client.ts';
 
 export function addSetCommand(program: Command, context: CommandContext): void {
-  program
-    .command('set')
+  withNodeOptions(program.command('set'))
     .summary('write a value')
     .description(
       "Writes a value. The command succeeds once the value is on the primary's disk, " +
@@ -31,11 +22,7 @@ export function addSetCommand(program: Command, context: CommandContext): void {
       'TTL, such as 30s, 30m or 7d; "keep" keeps the key\'s current expiry time (default: no expiry)',
       parseLifetime,
     )
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...ACK_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

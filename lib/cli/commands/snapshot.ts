@@ -11,7 +11,7 @@ import { printable } from '../../env/observe/printable.ts';
 import { randomId } from '../../env/random.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import type { CommandContext } from '../command-context.ts';
-import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl } from '../arguments/common-options.ts';
+import { JSON_OPTION, parseUrl, withAccessOptions } from '../arguments/common-options.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, reportLag } from '../connection/lag-check.ts';
 import { clientOf, nodeTransport } from '../connection/node-client.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
@@ -30,8 +30,7 @@ export function addSnapshotCommand(program: Command, context: CommandContext, re
 }
 
 function addSave(snapshot: Command, context: CommandContext, results: Writable): void {
-  snapshot
-    .command('save')
+  withAccessOptions(snapshot.command('save'))
     .summary('back up a node into a file')
     .description(
       "Downloads a snapshot of a node's data into a file, and verifies the file. If the connection " +
@@ -39,8 +38,6 @@ function addSave(snapshot: Command, context: CommandContext, results: Writable):
     )
     .argument('<url>', 'URL of the primary or of any replica', parseUrl)
     .argument('<file>', 'a new file, or - for standard output')
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...FAIL_IF_BEHIND_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(

@@ -1,14 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { CommandContext } from '../command-context.ts';
-import {
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URLS_ARGUMENT,
-  URL_OPTION,
-  urlsIn,
-} from '../arguments/common-options.ts';
+import { URLS_ARGUMENT, urlsIn, withNodeOptions } from '../arguments/common-options.ts';
 import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { reasonToWithholdToken } from '../connection/withheld-token.ts';
 import { CHECKS_HEADING, checkRow } from '../status/check-remarks.ts';
@@ -31,8 +24,7 @@ const WATCH_INTERVAL_MS = 1_000;
 const WATCH_TIMEOUT_MS = 2_000;
 
 export function addStatusCommand(program: Command, context: CommandContext): void {
-  program
-    .command('status')
+  withNodeOptions(program.command('status'))
     .summary('show the role, lag and health of each node')
     .description(
       'Shows the role, state and lag of each node, and any problems. With one argument (a URL, or ' +
@@ -40,7 +32,6 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
         'cluster. With several arguments, it shows only the nodes that you name.',
     )
     .argument(...URLS_ARGUMENT)
-    .option(...URL_OPTION)
     .option(
       '--watch [seconds]',
       'refresh at this interval until Ctrl-C (default interval: 1 second)',
@@ -51,9 +42,6 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
         'watch',
       ),
     )
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

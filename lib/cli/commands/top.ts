@@ -5,13 +5,7 @@ import { type ErrorCode, isShiplogError, messageOf } from '../../base/errors.ts'
 import { printable } from '../../env/observe/printable.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { TrafficDocument } from '../../protocol/traffic-document.ts';
-import {
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URLS_ARGUMENT,
-  URL_OPTION,
-} from '../arguments/common-options.ts';
+import { URLS_ARGUMENT, withNodeOptions } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { clientOf } from '../connection/node-client.ts';
 import type { NodeAnswer, StatusSurvey } from '../status/status-survey.ts';
@@ -35,8 +29,7 @@ const ACCESS_CODES: ReadonlySet<ErrorCode | undefined> = new Set([
 ]);
 
 export function addTopCommand(program: Command, context: CommandContext): void {
-  program
-    .command('top')
+  withNodeOptions(program.command('top'))
     .summary('show the busiest clients and keys, and slow requests')
     .description(
       "Shows the last minute's requests on all nodes, grouped by token and client address. Also " +
@@ -45,10 +38,6 @@ export function addTopCommand(program: Command, context: CommandContext): void {
         'name.',
     )
     .argument(...URLS_ARGUMENT)
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

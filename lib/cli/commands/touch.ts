@@ -2,21 +2,12 @@ import type { Command } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { CommandContext } from '../command-context.ts';
-import {
-  ACK_OPTION,
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  parseLifetime,
-  parseText,
-} from '../arguments/common-options.ts';
+import { ACK_OPTION, parseLifetime, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
 import { clientOf } from '../connection/node-client.ts';
 
 export function addTouchCommand(program: Command, context: CommandContext): void {
-  program
-    .command('touch')
+  withNodeOptions(program.command('touch'))
     .summary('change the TTL of a key')
     .description('Sets a new TTL for a key, counted from now. The value does not change.')
     .argument('<key>', 'the key, not percent-encoded', parseText)
@@ -25,11 +16,7 @@ export function addTouchCommand(program: Command, context: CommandContext): void
       'the new TTL, such as 30s, 30m or 7d; "never" removes the expiry',
       parseLifetime,
     )
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...ACK_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

@@ -1,14 +1,7 @@
 import { type Command, Option } from 'commander';
 import type { UndoKeys } from '../../client/admin/past-calls.ts';
 import type { SyncedAck } from '../../protocol/ack-level.ts';
-import {
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  parseSyncedAck,
-  parseText,
-} from '../arguments/common-options.ts';
+import { parseSyncedAck, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import {
   MOMENT_HELP,
   type MomentArgument,
@@ -38,7 +31,7 @@ interface UndoFlags extends ClientFiles {
 
 export function addUndoCommand(program: Command, context: CommandContext): void {
   const parseMoment = momentParser(context.environment.clock);
-  const undo: Command = program.command('undo');
+  const undo: Command = withNodeOptions(program.command('undo'));
   undo
     .summary('restore keys to their values at an earlier time')
     .description(
@@ -77,10 +70,6 @@ export function addUndoCommand(program: Command, context: CommandContext): void 
         "of replicas (default: the node's ackDefault)",
       parseSyncedAck,
     )
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
-    .option(...JSON_OPTION)
     // `keysOf` refuses arguments, with better advice than Commander has.
     .allowExcessArguments()
     .addHelpText(

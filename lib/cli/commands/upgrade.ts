@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { printable } from '../../env/observe/printable.ts';
-import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION } from '../arguments/common-options.ts';
+import { withNodeOptions } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 import { obstaclesOfPrimary, obstaclesToFinish, waitingFormats } from '../status/upgrade-state.ts';
@@ -20,11 +20,11 @@ const WHAT_IT_ENDS =
   'open its data. Restore later archives only with a new release: 0.30 reports no error, but leaves large collections unreadable.';
 
 export function addUpgradeCommand(program: Command, context: CommandContext): void {
-  program
+  const upgrade = program
     .command('upgrade')
     .summary('finish an upgrade')
-    .description('Finishes an upgrade. To prepare one, use `shiplog init upgrade`.')
-    .command('finish')
+    .description('Finishes an upgrade. To prepare one, use `shiplog init upgrade`.');
+  withNodeOptions(upgrade.command('finish'))
     .summary("switch the cluster to the new release's storage formats")
     .description(
       'An upgraded cluster keeps writing the old storage formats until you run this command. ' +
@@ -38,10 +38,6 @@ export function addUpgradeCommand(program: Command, context: CommandContext): vo
       'finish even if a member is unreachable, or a replica that is no member has an older release ' +
         'and is offline or follows a replica; a member with an older release must be upgraded or forgotten',
     )
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

@@ -4,11 +4,11 @@ import { hex32 } from '../../base/integers.ts';
 import { type TableComparison, compareTables } from '../../client/admin/table-comparison.ts';
 import { describeDamage } from '../../protocol/damage-search.ts';
 import type { CommandContext } from '../command-context.ts';
-import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl, urlsIn } from '../arguments/common-options.ts';
+import { JSON_OPTION, parseUrl, urlsIn, withAccessOptions } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
 
 export function addVerifyCommand(program: Command, context: CommandContext): void {
-  const verify = program.command('verify');
+  const verify = withAccessOptions(program.command('verify'));
   verify
     .summary('check a data directory, or compare nodes')
     .description(
@@ -18,8 +18,6 @@ export function addVerifyCommand(program: Command, context: CommandContext): voi
         'writes meanwhile.',
     )
     .argument('<dir-or-urls...>', 'one data directory, or the URLs of nodes')
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',

@@ -8,15 +8,7 @@ import { type Change, connect } from '../../client/index.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { valueDocumentOf, valueOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
-import {
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  parseMin,
-  parseText,
-  urlsIn,
-} from '../arguments/common-options.ts';
+import { parseMin, parseText, urlsIn, withNodeOptions } from '../arguments/common-options.ts';
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag, monitorLag } from '../connection/lag-check.ts';
 import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
@@ -34,8 +26,7 @@ interface WatchFlags extends LagFlags {
 }
 
 export function addWatchCommand(program: Command, context: CommandContext, results: Writable): void {
-  program
-    .command('watch')
+  withNodeOptions(program.command('watch'))
     .summary('print changes of keys as they happen')
     .description(
       'Prints each change to the keys with a prefix, once and in order, until you press Ctrl-C. If ' +
@@ -61,11 +52,7 @@ export function addWatchCommand(program: Command, context: CommandContext, resul
         'run this shell command for each change, one change at a time',
       ).conflicts('json'),
     )
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...FAIL_IF_BEHIND_OPTION)
-    .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `

@@ -4,13 +4,7 @@ import { SYNCED_ACK_EXPECTED, type SyncedAck } from '../../protocol/ack-level.ts
 import { counted } from '../../base/counted.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { CommandContext } from '../command-context.ts';
-import {
-  CA_OPTION,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  parseSyncedAck,
-} from '../arguments/common-options.ts';
+import { parseSyncedAck, withNodeOptions } from '../arguments/common-options.ts';
 import { addLocationOptions, salvageFilesOf } from './location-options.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
@@ -46,8 +40,7 @@ interface ApplyOptions extends ComparisonFlags {
 const LACKING_PAGES = "can't be written back, since pages of the collection are gone";
 
 export function addApply(salvage: Command, context: CommandContext): void {
-  const apply = salvage
-    .command('apply')
+  const apply = withNodeOptions(salvage.command('apply'))
     .summary('write the keys of a salvage file back to the cluster')
     .description(
       "Writes each key's last operation in a salvage file back to the cluster. By default, the " +
@@ -56,9 +49,6 @@ export function addApply(salvage: Command, context: CommandContext): void {
         'every key is dealt with, the file moves to salvage/done/.',
     )
     .argument(...NAME_ARGUMENT)
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...KEY_OPTION)
     .option(
       '--absent',
@@ -75,8 +65,7 @@ export function addApply(salvage: Command, context: CommandContext): void {
       parseSyncedAck,
     )
     .option('--dry-run', 'show what would be written, and write nothing')
-    .option('--yes', 'do not ask for confirmation')
-    .option(...JSON_OPTION);
+    .option('--yes', 'do not ask for confirmation');
   addLocationOptions(apply)
     .addHelpText(
       'after',

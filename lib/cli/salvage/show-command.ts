@@ -4,7 +4,7 @@ import { collectionPreview } from '../../protocol/collection-preview.ts';
 import { type Value, isBinary, valueInDocument } from '../../protocol/value.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
-import { CA_OPTION, TOKEN_OPTION, URL_OPTION } from '../arguments/common-options.ts';
+import { URL_OPTION, withAccessOptions } from '../arguments/common-options.ts';
 import { addLocationOptions, salvageFilesOf } from './location-options.ts';
 import { commandLine, flagsOf } from '../terminal/command-line.ts';
 import { describeValue } from '../terminal/describe-value.ts';
@@ -21,17 +21,13 @@ import {
 } from './open-comparison.ts';
 
 export function addShow(salvage: Command, context: CommandContext): void {
-  const show = salvage
-    .command('show')
+  const show = withAccessOptions(salvage.command('show').option(...URL_OPTION))
     .summary('compare a salvage file with the cluster')
     .description(
       "Shows each key's last operation in a salvage file, and the key's current state in the " +
         'cluster. Changes nothing.',
     )
     .argument(...NAME_ARGUMENT)
-    .option(...URL_OPTION)
-    .option(...TOKEN_OPTION)
-    .option(...CA_OPTION)
     .option(...KEY_OPTION)
     .option('--json', 'print one JSON document for the file, one for each operation, and one summary');
   addLocationOptions(show)
