@@ -169,8 +169,10 @@ async function importFile(context: CommandContext, file: string, options: Import
   if (error === undefined) {
     const { lines, position } = account;
     const leftOut = source.notices.leftOutCount;
-    const count = lines - leftOut;
-    const subject = count === 1 ? `1 ${source.unit} is` : `${count} ${source.unit}s are`;
+    // An export also has lines for its header, its footer and the pages of large collections.
+    const keyCount = source.exportedKeyCount;
+    const [count, unit] = keyCount === undefined ? [lines - leftOut, source.unit] : [keyCount, 'key'];
+    const subject = count === 1 ? `1 ${unit} is` : `${count} ${unit}s are`;
     if (options.json === true) terminal.json({ lines, position, ...(leftOut > 0 && { leftOut }) });
     else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
     showRemarks();

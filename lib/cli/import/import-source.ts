@@ -1,5 +1,7 @@
 /** Turns the input of `shiplog import`, in any supported format, into the lines that `/import` accepts. */
 import { ShiplogError } from '../../base/errors.ts';
+import { endingAfter } from '../../client/admin/export-download.ts';
+import type { ExportFooter } from '../../protocol/export-document.ts';
 import { type ImportChoices, ImportNotices } from './import-choices.ts';
 import { type ImportFormat, recognizeFormat } from './import-format.ts';
 import { type NamedFormat, recordLines } from './import-records.ts';
@@ -26,6 +28,7 @@ export class ImportSource {
   readonly notices = new ImportNotices();
   readonly #options: ImportSourceOptions;
   #unit: ImportUnit = 'line';
+  #ending: Buffer = Buffer.alloc(0);
 
   constructor(options: ImportSourceOptions) {
     this.#options = options;
@@ -37,6 +40,18 @@ export class ImportSource {
    */
   get unit(): ImportUnit {
     return this.#unit;
+  }
+
+  /** The number of keys that the footer counts, or undefined unless `lines()` has yielded a whole export. */
+  get exportedKeyCount(): number | undefined {
+    const lastLine = this.#ending.toString().trim().split('\n').at(-1)!;
+    try {
+      const { type, count, pages = 0 } = JSON.parse(lastLine) as Partial<ExportFooter>;
+      return type === 'footer' && count !== undefined ? count - pages : undefined;
+    } catch {
+      // The input is empty, or its last line is longer than any footer.
+      return undefined;
+    }
   }
 
   /**
@@ -51,7 +66,10 @@ export class ImportSource {
       const whole = joined(head, source);
       if (format.kind === 'foreign') throw new ShiplogError('bad-request', this.#withFile(format.hint));
       if (format.kind === 'lines') {
-        yield* whole;
+        for await (const chunk of whole) {
+          this.#ending = endingAfter(this.#ending, chunk);
+          yield chunk;
+        }
         return;
       }
       this.#unit = 'record';

@@ -89,10 +89,7 @@ export class ExportDownload {
   #note(chunk: Uint8Array): void {
     this.#sizeBytes += chunk.length;
     for (let at = chunk.indexOf(NEWLINE); at !== -1; at = chunk.indexOf(NEWLINE, at + 1)) this.#lines += 1;
-    this.#ending =
-      chunk.length >= FRAME_BYTES_MAX
-        ? Buffer.from(chunk.subarray(-FRAME_BYTES_MAX))
-        : Buffer.concat([this.#ending, chunk]).subarray(-FRAME_BYTES_MAX);
+    this.#ending = endingAfter(this.#ending, chunk);
     if (this.#header === undefined) this.#readHeader(chunk);
   }
 
@@ -134,6 +131,11 @@ export class ExportDownload {
     }
     return frame as ExportFooter;
   }
+}
+
+/** Returns the last bytes of a stream after one more chunk. They are enough to hold an export's footer. */
+export function endingAfter(ending: Buffer, chunk: Uint8Array): Buffer {
+  return Buffer.concat([ending, chunk.subarray(-FRAME_BYTES_MAX)]).subarray(-FRAME_BYTES_MAX);
 }
 
 function parse(line: Buffer): unknown {

@@ -58,7 +58,7 @@ describe('shiplog export and import', () => {
         code: 0,
         stdout: '',
         stderr:
-          `✓ 502 lines are in the cluster, at ${after}\n` +
+          `✓ 500 keys are in the cluster, at ${after}\n` +
           `To take it back: shiplog undo --prefix key --to ${before} --until ${after} --ack all --url ${replica.url}\n`,
       });
       expect(await rowsOf(target)).to.deep.equal(await rowsOf(source));
@@ -89,7 +89,7 @@ describe('shiplog export and import', () => {
         target.url,
       ]);
       const exited = once(child, 'close') as Promise<[number | null]>;
-      expect(await text(child.stderr)).to.match(/^✓ 502 lines are in the cluster/);
+      expect(await text(child.stderr)).to.match(/^✓ 500 keys are in the cluster/);
       expect((await exited)[0]).to.equal(0);
       expect(await rowsOf(target)).to.deep.equal(await rowsOf(source));
 

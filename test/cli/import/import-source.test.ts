@@ -1,3 +1,5 @@
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { gzipSync } from 'node:zlib';
 import { messageOf } from '../../../lib/base/errors.ts';
@@ -202,6 +204,21 @@ describe('ImportSource', () => {
       }
       expect(got).to.be.within(2_000, 2_001);
     }
+  });
+
+  it("counts an export's keys without its header, footer and pages, and the keys of no other input", async () => {
+    const countOf = async (...chunks: string[]): Promise<number | undefined> => {
+      const bytes = Readable.from(chunks.map((chunk) => Buffer.from(chunk)));
+      const source = new ImportSource({ bytes, file: '-', format: undefined });
+      await buffer(source.lines());
+      return source.exportedKeyCount;
+    };
+    const row = `{"key":"a","value":"${'x'.repeat(20_000)}"}\n`;
+    const rows = ['{"type":"header"}\n', row, row, row];
+    expect(await countOf(...rows, '{"type":"foo', 'ter","count":3,"pages":2}\r\n\n')).to.equal(1);
+    expect(await countOf(...rows, '{"type":"footer","count":3}')).to.equal(3);
+    expect(await countOf(row)).to.equal(undefined);
+    expect(await countOf('{"del":"a"}\n')).to.equal(undefined);
   });
 
   const file = `'it'\\\\''s here'`;
