@@ -2,20 +2,21 @@
  * A minimal keep-alive HTTP connection that sends one request at a time. It uses as little CPU as possible,
  * so as not to distort a measurement.
  */
+import { type ResponseHead, type ResponseListener, ResponseParser } from '../../base/response-parser.ts';
 import type { RawConnect, RawConnection } from '../../env/network/raw-connection.ts';
 
 export interface HttpAnswer {
-  readonly status: number;
-  /** The status line and headers. Like the body, they are decoded as Latin-1. */
-  readonly head: string;
+  readonly head: ResponseHead;
   readonly body: string;
 }
 
-export class HttpConnection {
+export class HttpConnection implements ResponseListener {
   readonly #url: string;
   readonly #hostLines: string;
+  readonly #parser = new ResponseParser(this, { readsMany: true });
   #raw: RawConnection | undefined;
-  #received = '';
+  #head: ResponseHead | undefined;
+  #body = '';
   #waiting: PromiseWithResolvers<HttpAnswer> | undefined;
   #lost: Error | undefined;
 
@@ -26,7 +27,7 @@ export class HttpConnection {
   static async open(connect: RawConnect, url: string, accessToken?: string): Promise<HttpConnection> {
     const connection = new HttpConnection(url, accessToken);
     connection.#raw = await connect(url, {
-      onBytes: (bytes) => connection.#take(bytes.toString('latin1')),
+      onBytes: (bytes) => connection.#take(bytes),
       onLost: (error) => connection.#lose(error),
     });
     return connection;
@@ -54,8 +55,8 @@ export class HttpConnection {
       `POST /set/${key} HTTP/1.1\r\n${this.#hostLines}Content-Type: text/plain\r\nContent-Length: ` +
         `${value.length}\r\n\r\n${value}`,
     );
-    if (answer.status !== 200) {
-      throw new Error(`POST /set/${key} to ${this.#url} answered ${answer.status} ${answer.body}`);
+    if (answer.head.status !== 200) {
+      throw new Error(`POST /set/${key} to ${this.#url} answered ${answer.head.status} ${answer.body}`);
     }
     return answer;
   }
@@ -65,6 +66,19 @@ export class HttpConnection {
     this.#lose(new Error('the connection was closed here'));
   }
 
+  onHead(head: ResponseHead): void {
+    this.#head = head;
+    this.#body = '';
+  }
+
+  onContent(bytes: Buffer, start: number, end: number): void {
+    this.#body += bytes.toString('latin1', start, end);
+  }
+
+  onComplete(): void {
+    this.#waiting?.resolve({ head: this.#head!, body: this.#body });
+  }
+
   #send(request: string): Promise<HttpAnswer> {
     if (this.#lost !== undefined) return Promise.reject(this.#lost);
     this.#waiting = Promise.withResolvers();
@@ -72,43 +86,21 @@ export class HttpConnection {
     return this.#waiting.promise;
   }
 
-  #take(text: string): void {
-    this.#received += text;
-    const headEnd = this.#received.indexOf('\r\n\r\n');
-    if (headEnd < 0) return;
-    const head = this.#received.slice(0, headEnd);
-    const length = /\r\ncontent-length: *(\d+)/i.exec(head)?.[1];
-    if (length === undefined) {
-      this.#lose(new Error(`an answer of ${this.#url} without Content-Length`));
-      return;
+  #take(bytes: Buffer): void {
+    try {
+      this.#parser.push(bytes);
+    } catch (error) {
+      this.#lose(error as Error);
     }
-    const bodyStart = headEnd + 4;
-    const bodyEnd = bodyStart + Number(length);
-    if (this.#received.length < bodyEnd) return;
-    const body = this.#received.slice(bodyStart, bodyEnd);
-    this.#received = this.#received.slice(bodyEnd);
-    const waiting = this.#waiting;
-    this.#waiting = undefined;
-    waiting?.resolve({ status: Number(head.slice(9, 12)), head, body });
   }
 
   #lose(error: Error): void {
     this.#lost ??= error;
     this.#waiting?.reject(error);
-    this.#waiting = undefined;
   }
 }
 
 /** Returns the Host header line, plus an Authorization line if there is an access token. */
 export function hostLines(url: string, accessToken: string | undefined): string {
   return `Host: ${new URL(url).host}\r\n${accessToken === undefined ? '' : `Authorization: Bearer ${accessToken}\r\n`}`;
-}
-
-/** Returns the value of a header, or undefined if it is missing. `name` must be in lower case. */
-export function headerOf({ head }: HttpAnswer, name: string): string | undefined {
-  return head
-    .split('\r\n')
-    .find((line) => line.slice(0, name.length + 1).toLowerCase() === `${name}:`)
-    ?.slice(name.length + 1)
-    .trim();
 }

@@ -1,5 +1,5 @@
+import { ResponseParser } from '../../base/response-parser.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
-import { HttpAnswerParser } from './http-answer-parser.ts';
 import { hostLines } from './http-connection.ts';
 import {
   type AnswerParser,
@@ -49,12 +49,21 @@ export class HttpProtocol implements Protocol {
   }
 
   parser(onAnswer: OnAnswer): AnswerParser {
-    return new HttpAnswerParser(onAnswer);
+    return httpAnswerParser(onAnswer);
   }
 
   #head(method: string, target: string, headers = ''): string {
     return `${method} ${target} HTTP/1.1\r\n${this.#hostLines}${headers}\r\n`;
   }
+}
+
+/** Returns a parser that reports the status of each response, and drops the bodies. */
+export function httpAnswerParser(onAnswer: OnAnswer): AnswerParser {
+  let status = 0;
+  return new ResponseParser(
+    { onHead: (head) => (status = head.status), onContent: () => {}, onComplete: () => onAnswer(status) },
+    { readsMany: true },
+  );
 }
 
 const NOTHING = Buffer.alloc(0);

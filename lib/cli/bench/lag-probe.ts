@@ -6,7 +6,7 @@
 import { messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { RawConnect } from '../../env/network/raw-connection.ts';
-import { HttpConnection, headerOf } from './http-connection.ts';
+import { HttpConnection } from './http-connection.ts';
 import { type LatencyFigures, LatencyHistogram } from './latency-histogram.ts';
 import { KEY_PREFIX } from './protocol.ts';
 
@@ -91,12 +91,13 @@ export class LagProbe {
     const key = markerKey(index);
     const written = await primary.set(key, value);
     const writtenMs = clock.monotonicMs();
-    const position = headerOf(written, 'shiplog-position');
+    const position = written.head.get('shiplog-position');
     if (position === undefined) {
       throw new Error('the answer names no position, expected the headers of a Shiplog node');
     }
     for (;;) {
-      const { status, body } = await replica.get(`/get/${key}?min=${position}&wait=${WAIT_MS}ms`);
+      const { head, body } = await replica.get(`/get/${key}?min=${position}&wait=${WAIT_MS}ms`);
+      const { status } = head;
       if (status === 200) break;
       const waitedMs = clock.monotonicMs() - writtenMs;
       if (status !== 503 || waitedMs > GIVE_UP_MS) {

@@ -16,10 +16,9 @@ import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Timer } from '../time/clock.ts';
 import { ChunkOutlet } from './chunk-outlet.ts';
-import { DirectBody } from './direct-body.ts';
-import { LentBody } from './lent-body.ts';
 import { http, https } from './node-http.ts';
 import { PulledBody } from './pulled-body.ts';
+import { SocketBody } from './socket-body.ts';
 import { contextOf, reasonOf, serverNameOf } from './tls-client.ts';
 import { NO_TLS, type TlsCredentials } from './tls-credentials.ts';
 import {
@@ -163,13 +162,11 @@ interface SecureClient {
   readonly agent: SecureAgent;
 }
 
-/** A response body that is read from a socket of its own, past node:http. */
-type OwnBody = LentBody | DirectBody;
-
-function ownBodyOf({ borrowsBody, leavesUnread }: TransportRequest, isSecure: boolean): OwnBody | undefined {
+/** Returns a body that is read from a socket of its own, past node:http, if the request asks for one. */
+function ownBodyOf(request: TransportRequest, isSecure: boolean): SocketBody | undefined {
   // Over TLS, lending saves nothing, because decrypting allocates new buffers anyway.
-  if (borrowsBody === true && !isSecure) return new LentBody();
-  return leavesUnread === true ? new DirectBody() : undefined;
+  const isLent = request.borrowsBody === true && !isSecure;
+  return isLent || request.leavesUnread === true ? new SocketBody(request.method, isLent) : undefined;
 }
 
 const AGENT_OPTIONS = {
@@ -192,7 +189,7 @@ class Exchange {
 
   readonly #label: string;
   readonly #outgoing: ClientRequest;
-  readonly #ownBody: OwnBody | undefined;
+  readonly #ownBody: SocketBody | undefined;
   readonly #isSchemeKnown: boolean;
   #isConnected = false;
   #isRequestComplete = false;
@@ -208,7 +205,7 @@ class Exchange {
     label: string,
     outgoing: ClientRequest,
     request: TransportRequest,
-    ownBody: OwnBody | undefined,
+    ownBody: SocketBody | undefined,
     isSchemeKnown: boolean,
   ) {
     this.#label = label;
@@ -327,7 +324,7 @@ class Exchange {
         void this.abort(new Error('the peer answered without reading the whole request'));
       }
     });
-    const chunks = this.#ownBody?.take(message) === true ? this.#ownBody : new PulledBody(message);
+    const chunks = this.#ownBody?.take(message) ?? new PulledBody(message);
     return {
       status: message.statusCode!,
       headers: Object.fromEntries(

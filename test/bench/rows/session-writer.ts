@@ -4,7 +4,7 @@
  * these need a hashed key and an idempotency key each.
  */
 import { randomUUID } from 'node:crypto';
-import { HttpAnswerParser } from '../../../lib/cli/bench/http-answer-parser.ts';
+import { httpAnswerParser } from '../../../lib/cli/bench/http-protocol.ts';
 import { LatencyHistogram } from '../../../lib/cli/bench/latency-histogram.ts';
 import { realRawConnect } from '../../../lib/env/network/real-raw-connection.ts';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
@@ -33,7 +33,7 @@ async function openWriter(): Promise<() => Promise<void>> {
     record(status, performance.now() - sentMs);
     writeNext();
   };
-  const parser = store === 'shiplog' ? new HttpAnswerParser(onReply) : new RespAnswerParser(onReply);
+  const parser = store === 'shiplog' ? httpAnswerParser(onReply) : new RespAnswerParser(onReply);
   const connection = await connect(url, { onBytes: (bytes) => parser.push(bytes), onLost: done.reject });
   const send = (index: number): void => connection.write([Buffer.from(requestOf(index), 'latin1')]);
 

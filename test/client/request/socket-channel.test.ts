@@ -8,7 +8,6 @@ import { expect } from 'chai';
 import type { Channel } from '../../../lib/client/request/channel.ts';
 import { connectionFailureOf } from '../../../lib/client/request/connection-failure.ts';
 import { Exchange } from '../../../lib/client/request/exchange.ts';
-import { ResponseParser } from '../../../lib/client/request/sockets/response-parser.ts';
 import { socketChannel } from '../../../lib/client/request/sockets/socket-channel.ts';
 import { freePort } from '../../support/free-port.ts';
 import { requires } from '../../support/requires.ts';
@@ -17,50 +16,6 @@ import { TestCa } from '../../support/test-ca.ts';
 const OK = 'HTTP/1.1 200 OK\r\n';
 const HELLO = `${OK}Content-Length: 5\r\n\r\nhello`;
 const CHUNKED = `${OK}Transfer-Encoding: chunked\r\n\r\n`;
-
-describe('the parser of responses', () => {
-  function parse(pieces: readonly string[], method = 'GET'): string {
-    let events = '';
-    const parser = new ResponseParser(method, {
-      onHead: (status) => (events += `${status} `),
-      onChunk: (chunk) => (events += Buffer.from(chunk).toString()),
-      onComplete: (isReusable) => (events += isReusable ? ' reusable' : ' last'),
-    });
-    for (const piece of pieces) parser.push(Buffer.from(piece));
-    return events;
-  }
-
-  for (const [kind, response, expected, method] of [
-    ['a length', HELLO, '200 hello reusable'],
-    ['chunks and a trailer', `${CHUNKED}2;x=1\r\nhe\r\n3\r\nllo\r\n0\r\nA: b\r\n\r\n`, '200 hello reusable'],
-    ['an interim head', `HTTP/1.1 100 Continue\r\n\r\n${HELLO}`, '200 hello reusable'],
-    ['no body after HEAD', `${OK}Content-Length: 5\r\n\r\n`, '200  reusable', 'HEAD'],
-    ['the wish to close', `${OK}Connection: close\r\nContent-Length: 0\r\n\r\n`, '200  last'],
-  ] as const) {
-    it(`reads a response with ${kind}, wherever it is cut`, () => {
-      for (let cut = 0; cut < response.length; cut += 1) {
-        expect(parse([response.slice(0, cut), response.slice(cut)], method)).to.equal(expected);
-      }
-    });
-  }
-
-  it('gives up a connection that sends more than the response', () => {
-    expect(parse([HELLO + HELLO])).to.equal('200 hello last');
-  });
-
-  it('refuses what it can not frame beyond doubt', () => {
-    for (const response of [
-      '-ERR unknown command\r\n',
-      `${OK}Content-Length: 1\r\nContent-Length: 2\r\n\r\n`,
-      `${OK}Content-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n`,
-      `${CHUNKED}1\r\nab\r\n`,
-      `${CHUNKED}-1\r\n`,
-      `${OK}${'x'.repeat(70_000)}`,
-    ]) {
-      expect(() => parse([response])).to.throw('not valid HTTP');
-    }
-  });
-});
 
 describe('the channel on sockets', () => {
   const sockets: Socket[] = [];

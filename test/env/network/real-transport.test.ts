@@ -254,6 +254,13 @@ for (const { of, asked } of WAYS) {
       expect(await answerIn(`HTTP/1.1 100 Continue\r\n\r\n${HEAD}`, BODY)).to.equal('onetwo');
     });
 
+    it('reads a body that ends with the connection', async () => {
+      const url = await serve(async ({ socket }) => void socket.end('HTTP/1.1 200 OK\r\n\r\nall'));
+      const response = await transport.request(url, get('/wal'));
+      await settled(() => 0);
+      expect((await readBody(response.body, 1_000)).toString()).to.equal('all');
+    });
+
     it('fails a body whose chunks are malformed', async () => {
       expect(await rejectionOf(answerIn(HEAD, '3\r\nfour\r\n'))).to.be.instanceOf(TransportError);
       expect(await rejectionOf(answerIn(`${HEAD}x\r\n`))).to.be.instanceOf(TransportError);

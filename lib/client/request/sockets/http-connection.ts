@@ -1,9 +1,9 @@
 /** One connection of HTTP/1.1, which carries one request at a time. */
+import { type ResponseHead, type ResponseListener, ResponseParser } from '../../../base/response-parser.ts';
 import type { HttpResponse } from '../channel.ts';
 import { transportErrorOf } from '../connection-failure.ts';
 import type { RequestAbort } from '../request-abort.ts';
 import { ResponseBody } from './response-body.ts';
-import { type ResponseListener, ResponseParser } from './response-parser.ts';
 
 /** The part of a socket of Node.js that a connection needs. */
 export interface StreamSocket {
@@ -20,7 +20,7 @@ export interface StreamSocket {
 export interface ConnectionOwner {
   readonly url: string;
   /** Opens a socket. The bytes that it gives to `receive` are valid only during that call. */
-  connect(receive: (bytes: Uint8Array) => void): StreamSocket;
+  connect(receive: (bytes: Buffer) => void): StreamSocket;
   onIdle(connection: HttpConnection): void;
   onClosed(connection: HttpConnection): void;
 }
@@ -57,7 +57,7 @@ export class HttpConnection implements ResponseListener {
     this.#socket.ref();
     abort.onAbort = this.#onAbort;
     return new Promise((resolve, reject) => {
-      const parser = new ResponseParser(method, this);
+      const parser = new ResponseParser(this, { method });
       this.#pending = { parser, body: new ResponseBody(this.#resume), abort, resolve, reject };
     });
   }
@@ -74,14 +74,14 @@ export class HttpConnection implements ResponseListener {
     pending.body.end(transportErrorOf(this.#owner.url, error, { hasArrived: true }));
   }
 
-  onHead(status: number, headers: ReadonlyMap<string, string>): void {
+  onHead(head: ResponseHead): void {
     const { resolve, body } = this.#pending!;
-    resolve({ status, headers, body, takeWholeBody: body.takeWhole });
+    resolve({ status: head.status, headers: head, body, takeWholeBody: body.takeWhole });
   }
 
-  onChunk(chunk: Uint8Array): void {
+  onContent(bytes: Buffer, start: number, end: number): void {
     const { body } = this.#pending!;
-    body.push(chunk);
+    body.push(Buffer.from(bytes.subarray(start, end)));
     if (body.unreadCount <= UNREAD_CHUNKS_MAX) return;
     this.#isPaused = true;
     this.#socket.pause();
@@ -95,7 +95,7 @@ export class HttpConnection implements ResponseListener {
     this.#owner.onIdle(this);
   }
 
-  #receive(bytes: Uint8Array): void {
+  #receive(bytes: Buffer): void {
     // Bytes that no request has asked for would pass for the next response.
     if (this.#pending === undefined) return this.close();
     try {

@@ -85,7 +85,7 @@ function connectorOf(
     secureContext: tls.createSecureContext({ ca }),
     servername: net.isIP(host) ? '' : host,
   };
-  const buffer = new Uint8Array(READ_BYTES);
+  const buffer = Buffer.alloc(READ_BYTES);
   return (receive): StreamSocket => {
     const callback = (length: number): boolean => {
       receive(buffer.subarray(0, length));
