@@ -3,11 +3,12 @@ import { MIB } from '../base/limits.ts';
 import type { Environment } from '../env/environment.ts';
 import { formatPosition } from '../protocol/position.ts';
 import { formatDeadline } from '../protocol/row.ts';
-import type { TurnRequest, TurnRow } from '../protocol/turn-document.ts';
+import { type TurnRequest, type TurnRow, isProvisional } from '../protocol/turn-document.ts';
 import { valueDocumentOf } from '../protocol/value.ts';
-import { Turns } from '../write/turns/turns.ts';
+import { type Turn, Turns } from '../write/turns/turns.ts';
+import { type ExpectedRow, ExpectedRows } from './expected-rows.ts';
 import type { ReadResult, Reads } from './read-api.ts';
-import type { Batch, BatchResult, BatchWrite } from './write-api.ts';
+import type { Batch, BatchResult, BatchWrite, WriteCondition } from './write-api.ts';
 
 export interface TurnHost extends Pick<Environment, 'clock' | 'random'> {
   /** Waits until reads may show the write at `lsn`, or that the key is missing. */
@@ -15,7 +16,7 @@ export interface TurnHost extends Pick<Environment, 'clock' | 'random'> {
 }
 
 /** @param onWritten is called when the batch is synced on this node, before the replicas have confirmed it. */
-type ExecuteBatch = (onWritten: () => void) => Promise<BatchResult>;
+type ExecuteBatch = (writes: readonly BatchWrite[], onWritten?: () => void) => Promise<BatchResult>;
 
 /** A caller reads further rows by itself. */
 const ROWS_MAX = 256;
@@ -25,11 +26,15 @@ export class TurnTaking {
   readonly #host: TurnHost;
   readonly #reads: Pick<Reads, 'read'>;
   readonly #turns: Turns;
+  readonly #expectedRows: ExpectedRows;
+  /** The expected rows that came with each turn. */
+  readonly #given = new WeakMap<Turn, ReadonlyMap<string, ExpectedRow>>();
 
   constructor(host: TurnHost, reads: Pick<Reads, 'read'>) {
     this.#host = host;
     this.#reads = reads;
     this.#turns = new Turns(host);
+    this.#expectedRows = new ExpectedRows(host, reads);
   }
 
   async execute(
@@ -42,7 +47,7 @@ export class TurnTaking {
     if (lengthMs === 0) {
       const unused = id === undefined ? undefined : turns.resume(id, []);
       if (unused !== undefined) turns.end(unused);
-      return execute(() => {});
+      return execute(writes);
     }
     const conditional = writes.filter(
       ({ condition }) => (condition.ifMatch ?? condition.ifNoneMatch) !== undefined,
@@ -52,22 +57,25 @@ export class TurnTaking {
     const onlyChecks = writes.every(({ operation }) => operation.kind === 'check');
     const keys = (onlyChecks ? conditional : written).map(({ operation }) => operation.key);
     const resumed = id === undefined ? undefined : turns.resume(id, keys);
-    let turn = resumed ?? (await turns.take(keys));
+    let turn: Turn | undefined;
     const endTurn = (): void => {
       if (turn !== undefined) turns.end(turn);
       turn = undefined;
     };
     try {
-      const result = await execute(endTurn);
-      if (result.outcome === 'written') return result;
-      if (resumed !== undefined) {
-        endTurn();
-        turn = await turns.take(keys);
-      }
-      if (turn === undefined) return result;
-      const rows = await this.#rowsOf(new Set(conditional.map(({ operation }) => operation.key)));
+      let result = resumed && (await this.#executeResumed(resumed, writes, execute));
+      if (result?.outcome === 'written') return result;
+      turn = await turns.take(keys);
+      // Only a batch that writes nothing may fail on a write that could still be lost.
+      const mayFailEarly = turn !== undefined && onlyChecks && resumed === undefined;
+      const expected = this.#expectedRows.of(mayFailEarly ? keys : []);
+      result ??= failureOn(expected, writes) ?? (await execute(writes, endTurn));
+      if (result.outcome === 'written' || turn === undefined) return result;
+      const conditionalKeys = new Set(conditional.map(({ operation }) => operation.key));
+      const rows = await this.#rowsOf(conditionalKeys, expected);
       if (caller?.isGone === true) return result;
       const keptId = turns.keep(turn, lengthMs);
+      this.#given.set(turn, expected);
       turn = undefined;
       return { ...result, turn: { id: keptId, ...(rows && { rows }) } };
     } finally {
@@ -75,19 +83,64 @@ export class TurnTaking {
     }
   }
 
-  async #rowsOf(keys: ReadonlySet<string>): Promise<readonly TurnRow[] | undefined> {
+  /** Executes the batch for which a turn was kept. The turn passes on as soon as the batch is queued. */
+  async #executeResumed(
+    turn: Turn,
+    writes: readonly BatchWrite[],
+    execute: ExecuteBatch,
+  ): Promise<BatchResult> {
+    let endExpectation: (() => void) | undefined;
+    let confirmed;
+    try {
+      confirmed = await this.#expectedRows.confirm(writes, this.#given.get(turn)!);
+      endExpectation = confirmed && this.#expectedRows.expect(confirmed);
+    } finally {
+      this.#turns.end(turn);
+    }
+    // A provisional position that is left in a condition lets it fail.
+    return execute(confirmed ?? writes, endExpectation).finally(endExpectation);
+  }
+
+  async #rowsOf(
+    keys: ReadonlySet<string>,
+    expected: ReadonlyMap<string, ExpectedRow>,
+  ): Promise<readonly TurnRow[] | undefined> {
     if (keys.size > ROWS_MAX) return undefined;
     const rows = new Map<string, ReadResult | undefined>();
     let bytes = 0;
     for (const key of keys) {
-      const row = this.#reads.read(key);
+      const row = expected.get(key) ?? this.#reads.read(key);
       bytes += row?.value.length ?? 0;
       if (bytes > ROW_BYTES_MAX) return undefined;
       rows.set(key, row);
     }
-    for (const [key, row] of rows) await this.#host.untilEverywhere(row?.position.lsn, key);
+    for (const [key, row] of rows) {
+      if (!expected.has(key)) await this.#host.untilEverywhere(row?.position.lsn, key);
+    }
     return Array.from(rows, ([key, row]) => documentOf(key, row));
   }
+}
+
+/**
+ * A key never returns to a position, so a batch that has failed on one fails in every attempt. That is not true of a
+ * provisional position, because another attempt of the batch may be waiting to have it confirmed.
+ */
+export function failsForGood({ ifMatch }: WriteCondition): boolean {
+  return typeof ifMatch === 'object' && !ifMatch.map(formatPosition).some(isProvisional);
+}
+
+/** Returns the failure of the first check that an expected row is going to break. */
+function failureOn(
+  expected: ReadonlyMap<string, ExpectedRow>,
+  checks: readonly BatchWrite[],
+): BatchResult | undefined {
+  for (const [index, { operation, condition }] of checks.entries()) {
+    const row = expected.get(operation.key);
+    if (row !== undefined && Array.isArray(condition.ifMatch)) {
+      return { outcome: 'precondition-failed', index, current: row.position };
+    }
+  }
+  return undefined;
 }
 
 function documentOf(key: string, row: ReadResult | undefined): TurnRow {

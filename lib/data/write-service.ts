@@ -51,7 +51,7 @@ import type { EngineSource } from './engine-source.ts';
 import { listedOf } from './keys/key-listing.ts';
 import { deleteKeys } from './keys/key-removal.ts';
 import type { ReadService } from './read-service.ts';
-import { type TurnHost, TurnTaking } from './turn-taking.ts';
+import { type TurnHost, TurnTaking, failsForGood } from './turn-taking.ts';
 import type {
   Batch,
   BatchResult,
@@ -270,8 +270,8 @@ export class WriteService implements Writes {
   #executeInTurn(batch: Batch): Promise<BatchResult> {
     const { writes, turn, caller } = batch;
     if (turn === undefined || 'payload' in writes) return this.#executeBatch(batch);
-    return this.#turnTaking.execute(writes, turn, caller, (onWritten) =>
-      this.#executeBatch(batch, onWritten),
+    return this.#turnTaking.execute(writes, turn, caller, (confirmed, onWritten) =>
+      this.#executeBatch({ ...batch, writes: confirmed }, onWritten),
     );
   }
 
@@ -308,7 +308,7 @@ export class WriteService implements Writes {
         request,
         reachedQuota,
         fill,
-        failsForGood: turn && ((index: number) => Array.isArray(writes[index]!.condition.ifMatch)),
+        failsForGood: turn && ((index: number) => failsForGood(writes[index]!.condition)),
         onResult,
         onFailed,
       };

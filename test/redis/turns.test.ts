@@ -48,6 +48,18 @@ describe('a shared key', () => {
     expect(await costOf('hincrby', 'h', 'n', '1')).to.deep.equal([':12', 0, 2]);
   });
 
+  it('is asked for with a batch of checks after a turn, until no other gateway writes it', async () => {
+    const asked = (): boolean[] =>
+      rig.link.requests.filter((each) => WRITES.test(each)).map((each) => each.includes('"check"'));
+    // A gateway that was slow in its turn does not ask, so this may take a second try on a busy machine.
+    await eventually(async () => {
+      await other.wire.call('hset', 'h', 'n', '1');
+      await rig.wire.call('hincrby', 'h', 'n', '1');
+      return (await costOf('hincrby', 'h', 'n', '1'))[0] === ':3' && asked().join() === 'true,false';
+    });
+    expect(await costOf('hincrby', 'h', 'n', '1')).to.deep.equal([':4', 0, 1]);
+  });
+
   for (const [words, reply] of [
     [['set', 'k', 'mine', 'nx'], '+OK'],
     [['hset', 'k', 'a', '1'], ':1'],

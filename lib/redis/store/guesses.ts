@@ -3,11 +3,14 @@
  * serves to prepare a conditional batch without a read. lib/write/turns/README.md has the rules.
  */
 import { MIB } from '../../base/limits.ts';
+import { GUESSED_DEADLINE_ERROR_MS_MAX } from '../../protocol/turn-document.ts';
 import type { Item, StoredItem } from '../transactions/view.ts';
 
 /** A missing key has no item. */
 interface Guess {
   readonly item: StoredItem | undefined;
+  /** True if the gateway has needed a turn to write this row. Others have probably replaced it by now. */
+  isContended?: true;
 }
 
 /** The guesses form two generations of this size. When the young one is full, the old one goes. */
@@ -15,8 +18,6 @@ const GENERATION_BYTES = 2 * MIB;
 const GUESS_BYTES_MAX = GENERATION_BYTES / 8;
 /** A guess costs about this much memory on top of its key and value. */
 const OVERHEAD_BYTES = 200;
-/** A condition confirms only a row's position, so a guessed deadline has to be nearly right by itself. */
-const DEADLINE_ERROR_MS_MAX = 50;
 
 export class Guesses {
   #young = new Map<string, Guess>();
@@ -57,10 +58,21 @@ export class Guesses {
   ): void {
     if (item === undefined) return this.note(key, undefined);
     const { value, deadlineMs } = item;
-    const isVague = deadlineMs !== undefined && delayMs > DEADLINE_ERROR_MS_MAX;
+    const isVague = deadlineMs !== undefined && delayMs > GUESSED_DEADLINE_ERROR_MS_MAX;
     if (position == null || isVague || value.length > GUESS_BYTES_MAX) return this.forget(key);
     // A value may be a slice of a client's input, which would keep all that input in memory.
     this.note(key, { value: Buffer.from(value, 'latin1').toString('latin1'), deadlineMs, position });
+  }
+
+  noteContended(keys: readonly string[]): void {
+    for (const key of keys) {
+      const guess = this.#young.get(key);
+      if (guess !== undefined) guess.isContended = true;
+    }
+  }
+
+  isContended(key: string): boolean {
+    return this.#young.get(key)?.isContended === true;
   }
 
   forget(key: string): void {

@@ -3,16 +3,16 @@
  * that the keys are unchanged. If one has changed, it starts over in its turn. ../README.md explains the steps.
  */
 import { assert } from '../../base/errors.ts';
-import { type GrantedTurn, turnIn } from '../../client/borrowing-client.ts';
+import { type GrantedTurn, keysWrittenBy, turnIn } from '../../client/borrowing-client.ts';
 import { type BatchWritten, type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import type { Environment } from '../../env/environment.ts';
 import { sleep } from '../../env/time/clock.ts';
-import { turnLengthFor } from '../../protocol/turn-document.ts';
+import { isProvisional, turnLengthFor } from '../../protocol/turn-document.ts';
 import { isHead } from '../collections/page-refs.ts';
 import { type SizeLimit, checkDecodable } from '../collections/size-limit.ts';
 import type { ScriptThread } from '../lua/script-thread.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
-import { ReplyError } from '../resp/reply.ts';
+import { type Bytes, ReplyError } from '../resp/reply.ts';
 import type { Cluster, Operation } from '../store/cluster.ts';
 import { planCommit } from '../store/commit-plan.ts';
 import type { Database, FetchedRows } from '../store/database.ts';
@@ -129,9 +129,9 @@ export class OptimisticRun {
   }
 
   /** Returns undefined unless the group has to wait for another group of this gateway that writes one of these keys. */
-  #claim({ writes }: Evaluation): Promise<unknown> | undefined {
+  #claim(writtenKeys: Iterable<Bytes>): Promise<unknown> | undefined {
     const { claims } = this.#parts.cluster;
-    const written = Array.from(writes.keys(), (key) => this.#database.layout.storedKey(key));
+    const written = Array.from(writtenKeys, (key) => this.#database.layout.storedKey(key));
     const further = (): string[] => written.filter((key) => !this.#claims.has(key));
     if (claims.hasAny(further())) this.#giveTurnBack();
     const keys = further();
@@ -151,20 +151,36 @@ export class OptimisticRun {
     }
     if (!(error instanceof PageReplaced)) throw error;
     // Without a turn, a gateway that lacks the pages could lose each race before it has a batch to send.
-    if (this.#takesTurns) await this.#askForTurn(rows);
+    if (this.#takesTurns) {
+      const heads = [...rows.items.keys()].filter((key) => isHead(rows.items.get(key)?.value ?? ''));
+      await this.#askForTurn(heads, rows).catch((failure: unknown) => {
+        if (!(failure instanceof PreconditionFailed)) throw failure;
+      });
+    }
     return 'conflict';
   }
 
-  async #askForTurn(rows: FetchedRows): Promise<void> {
-    const heads = [...rows.items].filter(([, item]) => isHead(item?.value ?? ''));
-    const checks = heads.map(([key, item]) => ({
-      check: this.#database.layout.storedKey(key),
-      ifMatch: item!.position,
-    }));
-    if (checks.length === 0) return;
-    await this.#send(checks, rows).catch((error: unknown) => {
-      if (!(error instanceof PreconditionFailed)) throw error;
+  /** Sends a batch that only checks these keys. @throws PreconditionFailed, which brings the turn. */
+  async #askForTurn(keys: readonly Bytes[], rows: FetchedRows): Promise<void> {
+    const checks = keys.flatMap((key) => {
+      const item = rows.items.get(key);
+      return item === undefined
+        ? []
+        : { check: this.#database.layout.storedKey(key), ifMatch: item.position };
     });
+    if (checks.length > 0) await this.#send(checks, rows);
+  }
+
+  /** Other gateways have probably replaced a contended guess. So the group gets its turn before it evaluates anything. */
+  async #awaitTurnIfContended(rows: FetchedRows): Promise<void> {
+    const { layout, cluster } = this.#database;
+    const keys = [...rows.items.keys()].filter((key) => {
+      const storedKey = layout.storedKey(key);
+      return cluster.guesses.isContended(storedKey) && !cluster.claims.hasAny([storedKey]);
+    });
+    if (keys.length === 0) return;
+    await this.#claim(keys);
+    await this.#askForTurn(keys, rows);
   }
 
   async #read(): Promise<FetchedRows> {
@@ -178,6 +194,12 @@ export class OptimisticRun {
   async #attempt(rows: FetchedRows): Promise<Outcome> {
     const readSet = this.#readSet;
     checkDecodable(rows);
+    // WATCH would take a provisional position for a change, although it may have seen that very write.
+    const hasWatch = this.#jobs.some((job) => job.transaction.watched?.size);
+    if (hasWatch && rows.items.values().some((item) => isProvisional(item?.position ?? ''))) {
+      return 'doubtful';
+    }
+    if (rows.isGuess && this.#turn === undefined) await this.#awaitTurnIfContended(rows);
     const commandCount = this.#jobs.reduce((count, job) => count + job.transaction.commands.length, 0);
     let nowUs = this.#parts.commandClock.reserve(rows.nowMs, commandCount);
     const firstUs = (this.#firstUs ??= nowUs);
@@ -235,7 +257,7 @@ export class OptimisticRun {
         isLoneScript,
       );
       if (rows.isGuess && pagesAhead.length + removalsBefore.length > 0) return 'doubtful';
-      const claiming = this.#takesTurns ? this.#claim(evaluation) : undefined;
+      const claiming = this.#takesTurns ? this.#claim(writes.keys()) : undefined;
       if (claiming !== undefined) {
         await claiming;
         // The other group has probably changed the rows. The wait is no work, so it must not lengthen the turn.
@@ -246,8 +268,12 @@ export class OptimisticRun {
       if (!jobs.every(isAwaited)) return undefined;
       if (guarded.length > 0) {
         const sentMs = this.#parts.clock.monotonicMs();
+        // A group that asks before it evaluates gets the shortest turn, which is too short for slow work.
+        const isContended =
+          this.#turn !== undefined && turnLengthFor(sentMs - this.#attemptStartMs) === turnLengthFor(0);
         const { results } = await sendFor(writes.size > 0 ? jobs : [], () => this.#send(guarded, rows));
         this.#noteWritten(rows, evaluation, positionsOf(guarded, results), sentMs);
+        if (isContended) cluster.guesses.noteContended(keysWrittenBy(guarded));
       }
       await this.#removeInParts(jobs[0]!, removalsAfter);
     }
