@@ -66,10 +66,10 @@ describe('HAProxy with config/haproxy.cfg', function () {
   });
 
   it('loses no acknowledged write and carries none out twice across a switchover and a failover, and finds each new primary', async () => {
-    const history = new History(() => performance.now());
+    const history = new History();
     const workload = new Workload({
       urls: [haproxy.url],
-      ack: '1',
+      ack: 1,
       history,
       random: new SeededRandom(1),
     });
@@ -113,7 +113,7 @@ describe('HAProxy with config/haproxy.cfg', function () {
       mayBeSetAside: false,
     });
     expect(findings).to.deep.equal([]);
-    expect(load.counts.acknowledged).to.be.at.least(5 * WRITES_BETWEEN);
+    expect(load.counts.ok).to.be.at.least(5 * WRITES_BETWEEN);
     expect(await verifyNodes([one.url, two.url])).to.deep.equal([]);
   });
 
@@ -291,7 +291,7 @@ describe('HAProxy with config/haproxy.cfg', function () {
   }
 
   function moreWrites(load: Load): Promise<void> {
-    return load.acknowledged(load.counts.acknowledged + WRITES_BETWEEN, LOAD_TIMEOUT_MS);
+    return load.acknowledged(load.counts.ok + WRITES_BETWEEN, LOAD_TIMEOUT_MS);
   }
 
   /**

@@ -14,7 +14,7 @@ import { forwardBy } from '../support/forward.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { sendBatch } from './batch-exchange.ts';
 import { Connection, type Outcome } from './connection.ts';
-import type { BatchPlace, MutationRecord, ReadOutcome, ReadRecord } from './history-record.ts';
+import type { BatchPlace, MutationRecord, ReadOutcome, ReadRecord } from '../histories/history-record.ts';
 import { pickWeighted } from './plan.ts';
 import type { SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';

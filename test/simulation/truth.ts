@@ -19,7 +19,7 @@ import type {
   OpenedEpoch,
   Ruin,
   SalvageFile,
-} from './history-record.ts';
+} from './history-truth.ts';
 import { DATA_DIRECTORY, type SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';
 import { labelOf } from './value-label.ts';

@@ -18,7 +18,7 @@ import { Connection } from './connection.ts';
 import { type Counters, noCounts } from './counters.ts';
 import { ARBITER_URL, SimulatedArbiter } from './failover/simulated-arbiter.ts';
 import { heldBuffersBytes } from './held-buffers.ts';
-import type { HistoryRecord } from './history-record.ts';
+import type { HistoryRecord } from '../histories/history-record.ts';
 import type { SimulationMutation } from './mutation.ts';
 import type { SimulationPlan } from './plan.ts';
 import { Terms } from './terms.ts';

@@ -3,7 +3,7 @@ import { type ErrorCode, isShiplogError, unreachable } from '../../lib/base/erro
 import { type Position, parsePosition } from '../../lib/protocol/position.ts';
 import type { ReachedAck } from '../../lib/protocol/ack-level.ts';
 import type { Outcome } from './connection.ts';
-import type { MutationOutcome } from './history-record.ts';
+import type { MutationOutcome } from '../histories/history-record.ts';
 
 export interface WriteAnswer {
   readonly outcome: MutationOutcome;

@@ -1,9 +1,11 @@
 import { expect } from 'chai';
 
-import type { HistoryRecord, HistoryTruth, MutationRecord } from '../history-record.ts';
+import type { HistoryRecord, MutationRecord } from '../../histories/history-record.ts';
+import type { HistoryTruth } from '../history-truth.ts';
 import { checkBatches } from './batches.ts';
 import { Lineages } from './lineages.ts';
-import { at, batch, codesOf, del, read, truthOf, write } from './small-history.ts';
+import { at, batch, codesOf, del, read, write } from '../../histories/small-records.ts';
+import { truthOf } from './small-truth.ts';
 
 /** a=v1, then a batch at LSN 3 to 5, then b=v5. */
 const PLAIN = truthOf({ log: '1.aaaa: a=v1 b=v2&-a&c=v4 b=v5' });

@@ -16,16 +16,15 @@ import { type Position, formatPosition } from '../../../lib/protocol/position.ts
 import type {
   CheckReport,
   HistoryRecord,
-  LoggedOperation,
   MutationRecord,
   ReadRecord,
-  SalvageFile,
   Violation,
-} from '../history-record.ts';
+} from '../../histories/history-record.ts';
+import type { LoggedOperation, SalvageFile } from '../history-truth.ts';
 import { labelOf, valueOfLabel } from '../value-label.ts';
-import { describeRecord, violation } from './describe-record.ts';
+import { describeRecord, violation } from '../../histories/describe-record.ts';
 import type { Lineages } from './lineages.ts';
-import { isAnsweredRead, isMutation, isStored, mayBeStored } from './mutation.ts';
+import { isAnsweredRead, isMutation, isStored, mayBeStored } from '../../histories/mutation.ts';
 import { unmet } from './reads-against-log.ts';
 
 /** In the order of its operations. */

@@ -3,16 +3,16 @@ import * as fc from 'fast-check';
 
 import type {
   HistoryRecord,
-  HistoryTruth,
-  LoggedOperation,
   MutationRecord,
   ReadRecord,
   ViolationCode,
-} from '../history-record.ts';
-import { codesOf, nodeEndOf } from './small-history.ts';
+} from '../../histories/history-record.ts';
+import type { HistoryTruth, LoggedOperation } from '../history-truth.ts';
+import { codesOf } from '../../histories/small-records.ts';
+import { nodeEndOf } from './small-truth.ts';
 import { judgeHistory } from './judge-history.ts';
 import { Lineages } from './lineages.ts';
-import { isAnsweredRead, isMutation, isStored } from './mutation.ts';
+import { isAnsweredRead, isMutation, isStored } from '../../histories/mutation.ts';
 import { type ModelHistory, playModel } from './register-model.ts';
 import { effort } from '../../support/effort.ts';
 

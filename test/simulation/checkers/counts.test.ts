@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Operation } from '../../../lib/protocol/operation.ts';
-import type { LoggedOperation } from '../history-record.ts';
+import type { LoggedOperation } from '../history-truth.ts';
 import { type CountRecord, checkCounts } from './counts.ts';
 
 const EPOCH = 'c04d'.repeat(8);

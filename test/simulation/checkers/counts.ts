@@ -4,8 +4,9 @@
  * increment happens once, however often it was sent.
  */
 import { type Position, formatPosition } from '../../../lib/protocol/position.ts';
-import type { HistoryTruth, Violation } from '../history-record.ts';
-import { violation } from './describe-record.ts';
+import type { Violation } from '../../histories/history-record.ts';
+import type { HistoryTruth } from '../history-truth.ts';
+import { violation } from '../../histories/describe-record.ts';
 import { asText } from '../../support/as-text.ts';
 
 export const COUNTER_PREFIX = 'count/';

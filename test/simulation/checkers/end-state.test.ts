@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 
 import { TableDigester } from '../../../lib/storage/table/table-digest.ts';
-import type { HistoryTruth, LoggedOperation, NodeEnd } from '../history-record.ts';
+import type { HistoryTruth, LoggedOperation, NodeEnd } from '../history-truth.ts';
 import { checkEndState, digestOf } from './end-state.ts';
 import { Lineages } from './lineages.ts';
-import { codesOf, truthOf } from './small-history.ts';
+import { codesOf } from '../../histories/small-records.ts';
+import { truthOf } from './small-truth.ts';
 
 const TRUTH = truthOf({ log: '1.aaaa: a=v1 b=v2 -a | 2.bbbb: b=v3' });
 

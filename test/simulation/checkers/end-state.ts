@@ -5,9 +5,10 @@
  */
 import { createHash } from 'node:crypto';
 
-import type { CheckReport, HistoryRecord, LoggedOperation, NodeEnd, Violation } from '../history-record.ts';
+import type { CheckReport, HistoryRecord, Violation } from '../../histories/history-record.ts';
+import type { LoggedOperation, NodeEnd } from '../history-truth.ts';
 import { labelOf, valueOfLabel } from '../value-label.ts';
-import { violation } from './describe-record.ts';
+import { violation } from '../../histories/describe-record.ts';
 import type { Lineages } from './lineages.ts';
 
 interface Row {

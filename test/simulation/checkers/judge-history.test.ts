@@ -1,8 +1,10 @@
 import { expect } from 'chai';
 
-import type { HistoryRecord, HistoryTruth } from '../history-record.ts';
+import type { HistoryRecord } from '../../histories/history-record.ts';
+import type { HistoryTruth } from '../history-truth.ts';
 import { type JudgeOptions, judgeHistory } from './judge-history.ts';
-import { at, batch, codesOf, del, read, truthOf, write } from './small-history.ts';
+import { at, batch, codesOf, del, read, write } from '../../histories/small-records.ts';
+import { truthOf } from './small-truth.ts';
 
 const TRUTH = truthOf({ log: '1.aaaa: a=v1' });
 const V1 = write('a', 'v1', [1, 2], '1.aaaa-2');

@@ -3,9 +3,11 @@
  * to check. A run that did not come to its end, a check without a single operation, or too few operations
  * that succeeded is a failure: it looks like peace and proves nothing.
  */
-import type { CheckReport, HistoryRecord, HistoryTruth, Violation } from '../history-record.ts';
+import type { CheckReport, HistoryRecord, Violation } from '../../histories/history-record.ts';
+import type { HistoryTruth } from '../history-truth.ts';
+import { checkSuccess } from '../../histories/success.ts';
 import { checkBatches } from './batches.ts';
-import { describeRecord, violation } from './describe-record.ts';
+import { describeRecord, violation } from '../../histories/describe-record.ts';
 import { checkEndState } from './end-state.ts';
 import { Lineages } from './lineages.ts';
 import { checkReadsAgainstLog } from './reads-against-log.ts';
@@ -33,8 +35,6 @@ export interface JudgeOptions {
   readonly mayBeEmpty?: readonly CheckName[];
 }
 
-const SUCCESS_SHARE_MIN = 0.8;
-
 /** @param truth null where the run did not come to its end. */
 export function judgeHistory(
   records: readonly HistoryRecord[],
@@ -49,7 +49,7 @@ export function judgeHistory(
   const lineages = new Lineages(truth);
   const names = Object.keys(CHECKS) as CheckName[];
   return [
-    ...judgeSuccess(records, options.successShareMin ?? SUCCESS_SHARE_MIN),
+    ...checkSuccess(records, options.successShareMin),
     ...names.flatMap((name) => {
       const { checkedCount, violations } = CHECKS[name](records, lineages);
       const isEmpty = checkedCount === 0 && options.mayBeEmpty?.includes(name) !== true;
@@ -63,19 +63,6 @@ export function judgeHistory(
           ]
         : violations;
     }),
-  ];
-}
-
-function judgeSuccess(records: readonly HistoryRecord[], shareMin: number): readonly Violation[] {
-  if (records.length === 0) return [violation('empty-check', 'there was not a single operation')];
-  const succeeded = records.filter(({ outcome }) => outcome === 'ok' || outcome === 'not-found').length;
-  if (succeeded >= shareMin * records.length) return [];
-  return [
-    violation(
-      'too-many-failures',
-      `${succeeded} of ${records.length} operations succeeded, ` +
-        `at least ${Math.ceil(shareMin * records.length)} have to`,
-    ),
   ];
 }
 

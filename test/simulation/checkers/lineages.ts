@@ -12,7 +12,7 @@
  */
 import type { DataOperation } from '../../../lib/protocol/operation.ts';
 import { type Position, epochTagOf } from '../../../lib/protocol/position.ts';
-import type { HistoryTruth, LoggedOperation, OpenedEpoch } from '../history-record.ts';
+import type { HistoryTruth, LoggedOperation, OpenedEpoch } from '../history-truth.ts';
 import { labelOf } from '../value-label.ts';
 
 /** What a key's last write was. */

@@ -9,10 +9,10 @@
  *
  * A forced promotion gives up these promises, so the check ends where the first forced epoch begins.
  */
-import type { HistoryRecord, MutationRecord, ReadRecord, Violation } from '../history-record.ts';
-import { describeRecord, violation } from './describe-record.ts';
+import type { HistoryRecord, MutationRecord, ReadRecord, Violation } from '../../histories/history-record.ts';
+import { describeRecord, violation } from '../../histories/describe-record.ts';
 import type { Lineages } from './lineages.ts';
-import { isMutation, isProtected, isProtectedMiss, mayBeStored } from './mutation.ts';
+import { isMutation, isProtected, isProtectedMiss, mayBeStored } from '../../histories/mutation.ts';
 import { type RegisterOperation, findRegisterAnomalies } from './register-zones.ts';
 
 export function checkProtectedWrites(

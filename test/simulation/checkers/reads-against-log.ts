@@ -9,10 +9,16 @@
  * should never have been shown.
  */
 import { formatPosition } from '../../../lib/protocol/position.ts';
-import type { CheckReport, HistoryRecord, MutationRecord, ReadRecord, Violation } from '../history-record.ts';
-import { describeRecord, violation } from './describe-record.ts';
+import type {
+  CheckReport,
+  HistoryRecord,
+  MutationRecord,
+  ReadRecord,
+  Violation,
+} from '../../histories/history-record.ts';
+import { describeRecord, violation } from '../../histories/describe-record.ts';
 import type { KeyWrite, Lineages } from './lineages.ts';
-import { isAnsweredRead, isMutation, isStored } from './mutation.ts';
+import { isAnsweredRead, isMutation, isStored } from '../../histories/mutation.ts';
 
 export function checkReadsAgainstLog(records: readonly HistoryRecord[], lineages: Lineages): CheckReport {
   const reads = records.filter(isAnsweredRead);

@@ -1,35 +1,22 @@
 import { expect } from 'chai';
 
-import type { HistoryRecord, HistoryTruth } from '../history-record.ts';
+import type { HistoryRecord } from '../../histories/history-record.ts';
+import type { HistoryTruth } from '../history-truth.ts';
 import { Lineages } from './lineages.ts';
 import { checkRealTimeOrder } from './real-time-order.ts';
-import { at, codesOf, del, read, truthOf, write } from './small-history.ts';
+import { at, codesOf, del, read, write } from '../../histories/small-records.ts';
+import { truthOf } from './small-truth.ts';
 
 const PLAIN = truthOf({ log: '1.aaaa: a=v1 a=v2 b=v3 -a' });
 
 describe('check of real-time order', () => {
-  it('accepts writes in the order of their positions, and any order of writes that overlap', () => {
-    expect(
-      judge(
-        PLAIN,
-        write('a', 'v1', [1, 2], '1.aaaa-2'),
-        write('a', 'v2', [3, 6], '1.aaaa-3'),
-        write('b', 'v3', [4, 5], '1.aaaa-4'),
-        del('a', [7, 8], '1.aaaa-5'),
-      ),
-    ).to.deep.equal([]);
-    expect(
-      judge(PLAIN, write('a', 'v2', [1, 6], '1.aaaa-3'), write('a', 'v1', [2, 5], '1.aaaa-2')),
-    ).to.deep.equal([]);
+  it('accepts writes and deletes at the positions that the log gives them', () => {
+    expect(judge(PLAIN, write('a', 'v1', [1, 2], '1.aaaa-2'), del('a', [7, 8], '1.aaaa-5'))).to.deep.equal(
+      [],
+    );
   });
 
-  it('finds a write with a lower position than one that had ended before it began', () => {
-    expect(
-      judge(PLAIN, write('a', 'v2', [1, 2], '1.aaaa-3'), write('a', 'v1', [3, 4], '1.aaaa-2')),
-    ).to.deep.equal(['reordered-writes']);
-  });
-
-  it('finds that also for a write whose position only the log tells', () => {
+  it('finds a write out of order whose position only the log tells', () => {
     expect(
       judge(PLAIN, write('a', 'v2', [1, 2], '1.aaaa-3'), write('a', 'v1', [3, null], null)),
     ).to.deep.equal(['reordered-writes']);
@@ -64,12 +51,6 @@ describe('check of real-time order', () => {
     const late = write('a', 'v8', [5, 6], '1.aaaa-3');
     expect(judge(truth, write('a', 'v2', [1, 2], '2.bbbb-4'), late)).to.deep.equal([]);
     expect(judge(truth, write('a', 'v9', [1, 2], '1.aaaa-4'), late)).to.deep.equal(['reordered-writes']);
-  });
-
-  it('finds a position that two writes were told', () => {
-    expect(
-      judge(PLAIN, write('a', 'v1', [1, 2], '1.aaaa-2'), write('a', 'v8', [3, 4], '1.aaaa-2')),
-    ).to.include('reused-position');
   });
 
   it('finds a write that the log has elsewhere, or has replaced by another', () => {

@@ -1,40 +1,32 @@
 /**
  * Check 1: positions agree with time.
- * - A write that ended before another began has the lower LSN: within each epoch, lost ones too, and
- *   along the surviving history. Where an answer told no position, the log does.
- * - No position is given twice, and what was told is where the log has it.
+ * - The writes pass `checkPositionOrder`. Where an answer told no position, the log does.
+ * - What was told is where the log has it.
  * - A primary shows at least the last write of its own history that had ended before the read began. (Of
  *   its own: an old primary that was cut off knows nothing of its successor's.)
  * - A read with `min` shows a history that includes `min`.
  */
-import { type Position, formatPosition } from '../../../lib/protocol/position.ts';
+import { formatPosition } from '../../../lib/protocol/position.ts';
 import type {
   CheckReport,
   HistoryRecord,
   MutationRecord,
-  OpenedEpoch,
   ReadRecord,
   Violation,
-} from '../history-record.ts';
-import { describeRecord, violation } from './describe-record.ts';
-import { LatestEnded } from './latest-ended.ts';
+} from '../../histories/history-record.ts';
+import type { OpenedEpoch } from '../history-truth.ts';
+import { describeRecord, violation } from '../../histories/describe-record.ts';
+import type { LatestEnded } from '../../histories/latest-ended.ts';
+import { type PositionedWrite, checkPositionOrder, latestEnded } from '../../histories/position-order.ts';
 import type { Lineages } from './lineages.ts';
-import { isAnsweredRead, isMutation, isStored, mayBeStored } from './mutation.ts';
-
-interface PositionedWrite {
-  readonly record: MutationRecord;
-  readonly position: Position;
-  /** Infinity where it is not certain that it took effect before it was answered. */
-  readonly end: number;
-}
+import { isAnsweredRead, isMutation, isStored, mayBeStored } from '../../histories/mutation.ts';
 
 export function checkRealTimeOrder(records: readonly HistoryRecord[], lineages: Lineages): CheckReport {
   const writes = records.filter(isMutation).flatMap((record) => positionedWrite(record, lineages));
   const reads = records.filter(isAnsweredRead).filter(({ position }) => position !== null);
   const violations = [
     ...writes.flatMap((write) => misplaced(write, lineages)),
-    ...reusedPositions(writes),
-    ...reorderedWrites(writes, lineages),
+    ...checkPositionOrder(writes, (position) => lineages.survives(position)),
     ...stalePrimaryReads(reads, writes, lineages),
     ...reads.flatMap((read) => belowMin(read, lineages)),
   ];
@@ -84,56 +76,6 @@ function misplaced({ record, position }: PositionedWrite, lineages: Lineages): r
       record,
     ),
   ];
-}
-
-function reusedPositions(writes: readonly PositionedWrite[]): readonly Violation[] {
-  const byPosition = new Map<string, MutationRecord>();
-  const violations: Violation[] = [];
-  for (const { record, position } of writes) {
-    const text = formatPosition(position);
-    const other = byPosition.get(text);
-    if (other !== undefined) {
-      violations.push(
-        violation(
-          'reused-position',
-          `two writes were told one position: ${describeRecord(other)}; ${describeRecord(record)}`,
-          other,
-          record,
-        ),
-      );
-    }
-    byPosition.set(text, record);
-  }
-  return violations;
-}
-
-function reorderedWrites(writes: readonly PositionedWrite[], lineages: Lineages): readonly Violation[] {
-  const lines = Map.groupBy(writes, ({ position }) => `epoch ${position.epochNumber}.${position.epochTag}`);
-  lines.set(
-    'the surviving history',
-    writes.filter(({ position }) => lineages.survives(position)),
-  );
-  const violations = new Map<string, Violation>();
-  for (const [name, ofLine] of lines) {
-    const latest = latestEnded(ofLine);
-    for (const { record, position } of ofLine) {
-      const before = latest.before(record.invokedAt);
-      if (before === undefined || before.lsn <= position.lsn) continue;
-      // Found in its epoch and in the surviving history, it is still one violation.
-      const first = before.item.record;
-      violations.set(
-        `${first.id} ${record.id}`,
-        violation(
-          'reordered-writes',
-          `in ${name} the first has the higher LSN though it ended before the second began: ` +
-            `${describeRecord(first)}; ${describeRecord(record)}`,
-          first,
-          record,
-        ),
-      );
-    }
-  }
-  return [...violations.values()];
 }
 
 function stalePrimaryReads(
@@ -194,11 +136,4 @@ function belowMin(read: ReadRecord, lineages: Lineages): readonly Violation[] {
       read,
     ),
   ];
-}
-
-function latestEnded(writes: readonly PositionedWrite[]): LatestEnded<PositionedWrite> {
-  const latest = new LatestEnded<PositionedWrite>();
-  const ended = writes.filter(({ end }) => end !== Infinity).sort((a, b) => a.end - b.end);
-  for (const write of ended) latest.add({ endedAt: write.end, lsn: write.position.lsn, item: write });
-  return latest;
 }

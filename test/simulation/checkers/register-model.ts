@@ -9,17 +9,10 @@ import type { EpochBeginKind, Operation } from '../../../lib/protocol/operation.
 import { type Position, epochTagOf } from '../../../lib/protocol/position.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { asText } from '../../support/as-text.ts';
-import type {
-  HistoryRecord,
-  HistoryTruth,
-  LoggedOperation,
-  MutationRecord,
-  OpenedEpoch,
-  ReadRecord,
-  SalvageFile,
-} from '../history-record.ts';
+import type { HistoryRecord, MutationRecord, ReadRecord } from '../../histories/history-record.ts';
+import type { HistoryTruth, LoggedOperation, OpenedEpoch, SalvageFile } from '../history-truth.ts';
 import { Lineages } from './lineages.ts';
-import { nodeEndOf } from './small-history.ts';
+import { nodeEndOf } from './small-truth.ts';
 
 export interface ModelHistory {
   readonly records: readonly HistoryRecord[];

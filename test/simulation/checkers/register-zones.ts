@@ -18,6 +18,8 @@
  * inside the forward zone of a value. That is sound (every anomaly is one), and exact where there are no
  * deletes; what it lets pass, the comparison with the log finds.
  */
+import { showValue } from '../../histories/describe-record.ts';
+
 export interface RegisterOperation<Source> {
   readonly kind: 'write' | 'read';
   /** Null: a delete, or a read that found nothing. */
@@ -78,7 +80,7 @@ export function findRegisterAnomalies<Source>(
     const around = isForward(zone) ? undefined : enclosing(forward, zone.maxStart, zone.minEnd);
     if (around !== undefined) {
       anomalies.push({
-        reason: `${held(around)}, and within that time there was ${shown(zone.last.value)}`,
+        reason: `${held(around)}, and within that time there was ${showValue(zone.last.value)}`,
         sources: [...operationsOf(around), ...operationsOf(zone)],
       });
     }
@@ -108,10 +110,13 @@ function clustersOfValues<Source>(
     if (read.kind !== 'read' || read.value === null) continue;
     const cluster = clusters.get(read.value);
     if (cluster === undefined) {
-      anomalies.push({ reason: `${shown(read.value)} was read but never written`, sources: [read.source] });
+      anomalies.push({
+        reason: `${showValue(read.value)} was read but never written`,
+        sources: [read.source],
+      });
     } else if (read.end < cluster.write!.start) {
       anomalies.push({
-        reason: `${shown(read.value)} was read before it was written`,
+        reason: `${showValue(read.value)} was read before it was written`,
         sources: [read.source, cluster.write!.source],
       });
     } else {
@@ -147,7 +152,7 @@ function clustersOfAbsence<Source>(
     if (latest === undefined) sources.push(beginning);
     if (sources.length === 0) {
       anomalies.push({
-        reason: `${shown(latest!.last.value)} was there, nothing deleted it, and a later read found nothing`,
+        reason: `${showValue(latest!.last.value)} was there, nothing deleted it, and a later read found nothing`,
         sources: [...operationsOf(latest!), read.source],
       });
     } else if (sources.length === 1) sources[0]!.reads.push(read);
@@ -209,11 +214,7 @@ function operationsOf<Source>({ first, last }: Zone<Source>): readonly Source[] 
 
 function held<Source>({ minEnd, maxStart, last }: Zone<Source>): string {
   return (
-    `${shown(last.value)} was there from ${minEnd === -Infinity ? 'the beginning' : `event ${minEnd}`} ` +
+    `${showValue(last.value)} was there from ${minEnd === -Infinity ? 'the beginning' : `event ${minEnd}`} ` +
     `to event ${maxStart}`
   );
-}
-
-function shown(value: string | null): string {
-  return value === null ? 'nothing' : JSON.stringify(value);
 }

@@ -1,9 +1,11 @@
 import { expect } from 'chai';
 
-import type { HistoryRecord, HistoryTruth } from '../history-record.ts';
+import type { HistoryRecord } from '../../histories/history-record.ts';
+import type { HistoryTruth } from '../history-truth.ts';
 import { Lineages } from './lineages.ts';
 import { checkRegister } from './register.ts';
-import { at, codesOf, del, read, truthOf, write } from './small-history.ts';
+import { at, codesOf, del, read, write } from '../../histories/small-records.ts';
+import { truthOf } from './small-truth.ts';
 
 const PLAIN = truthOf({ log: '1.aaaa: a=v1 a=v2 -a a=v4' });
 const TWO_EPOCHS = truthOf({ log: '1.aaaa: a=v1 | 2.bbbb: a=v2', epochs: { '2.bbbb': { openedAt: 20 } } });

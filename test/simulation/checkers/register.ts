@@ -16,11 +16,17 @@
  * - Deletes that found nothing at `ack=1` or more, however late they began: see `rulesOutSuccessor`.
  * Other reads of replicas are stale by contract: checks 4 and 5 judge them.
  */
-import type { CheckReport, HistoryRecord, MutationRecord, ReadRecord, Violation } from '../history-record.ts';
-import { describeRecord, violation } from './describe-record.ts';
-import { LatestEnded } from './latest-ended.ts';
+import type {
+  CheckReport,
+  HistoryRecord,
+  MutationRecord,
+  ReadRecord,
+  Violation,
+} from '../../histories/history-record.ts';
+import { describeRecord, violation } from '../../histories/describe-record.ts';
+import { LatestEnded } from '../../histories/latest-ended.ts';
 import type { Lineages } from './lineages.ts';
-import { isAnsweredRead, isMutation, isStored, mayBeStored } from './mutation.ts';
+import { isAnsweredRead, isMutation, isStored, mayBeStored } from '../../histories/mutation.ts';
 import { type RegisterOperation, findRegisterAnomalies } from './register-zones.ts';
 
 interface Candidate {

@@ -1,9 +1,11 @@
 import { expect } from 'chai';
 
-import type { HistoryRecord, HistoryTruth, ReadRecord } from '../history-record.ts';
+import type { HistoryRecord, ReadRecord } from '../../histories/history-record.ts';
+import type { HistoryTruth } from '../history-truth.ts';
 import { Lineages } from './lineages.ts';
 import { checkSessions } from './sessions.ts';
-import { at, codesOf, read, truthOf, write } from './small-history.ts';
+import { at, codesOf, read, write } from '../../histories/small-records.ts';
+import { truthOf } from './small-truth.ts';
 
 const PLAIN = truthOf({ log: '1.aaaa: a=v1 a=v2 -a b=v3' });
 const FORKED = truthOf({

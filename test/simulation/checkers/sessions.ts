@@ -12,10 +12,10 @@
  * long as it is itself in that history; never may it show another one.
  */
 import { type Position, formatPosition } from '../../../lib/protocol/position.ts';
-import type { CheckReport, HistoryRecord, ReadRecord, Violation } from '../history-record.ts';
-import { describeRecord, violation } from './describe-record.ts';
+import type { CheckReport, HistoryRecord, ReadRecord, Violation } from '../../histories/history-record.ts';
+import { describeRecord, violation } from '../../histories/describe-record.ts';
 import type { Lineages } from './lineages.ts';
-import { isAnsweredRead } from './mutation.ts';
+import { isAnsweredRead } from '../../histories/mutation.ts';
 
 export function checkSessions(records: readonly HistoryRecord[], lineages: Lineages): CheckReport {
   const withMin = records.filter((record) => record.minPosition !== null);

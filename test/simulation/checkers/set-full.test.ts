@@ -1,9 +1,11 @@
 import { expect } from 'chai';
 
-import type { HistoryRecord, HistoryTruth, OpenedEpoch } from '../history-record.ts';
+import type { HistoryRecord } from '../../histories/history-record.ts';
+import type { HistoryTruth, OpenedEpoch } from '../history-truth.ts';
 import { Lineages } from './lineages.ts';
 import { checkSet } from './set-full.ts';
-import { codesOf, del, read, truthOf, write } from './small-history.ts';
+import { codesOf, del, read, write } from '../../histories/small-records.ts';
+import { truthOf } from './small-truth.ts';
 
 const PLAIN = truthOf({ log: '1.aaaa: a=v1 a=v2 -a' });
 const KEPT = [

@@ -17,20 +17,26 @@
  */
 import { epochTagOf, formatPosition } from '../../../lib/protocol/position.ts';
 import type {
-  SalvageFile,
   CheckReport,
   HistoryRecord,
   MutationRecord,
-  OpenedEpoch,
   ReadRecord,
   Violation,
-} from '../history-record.ts';
+} from '../../histories/history-record.ts';
+import type { SalvageFile, OpenedEpoch } from '../history-truth.ts';
 import { labelOf } from '../value-label.ts';
 import { isCounter } from './counts.ts';
-import { describeRecord, violation } from './describe-record.ts';
+import { describeRecord, violation } from '../../histories/describe-record.ts';
 import type { Lineages } from './lineages.ts';
-import { isLock } from './locks.ts';
-import { confirmations, isAnsweredRead, isMutation, isStored, mayBeStored } from './mutation.ts';
+import { isLock } from '../failover/lock-client.ts';
+import {
+  confirmations,
+  isAnsweredRead,
+  isMutation,
+  isStored,
+  mayBeStored,
+  phantomReason,
+} from '../../histories/mutation.ts';
 import { isUndone } from './undos.ts';
 import { isLent } from '../loans/lent-keys.ts';
 import { isFilled } from '../gateways/fillers.ts';
@@ -368,13 +374,6 @@ function judgeDeletes(mutations: readonly MutationRecord[], lineages: Lineages):
 
 function hasOwnCheck(key: string): boolean {
   return [isCounter, isLock, isUndone, isRenewed, isLent, isShared, isFilled].some((owns) => owns(key));
-}
-
-function phantomReason(key: string, write: MutationRecord | undefined): string | undefined {
-  if (write === undefined) return 'nobody ever sent this value';
-  if (write.key !== key) return `this value was sent for another key (${describeRecord(write)})`;
-  if (write.outcome === 'failed') return `this write was refused (${describeRecord(write)})`;
-  return undefined;
 }
 
 function recordsOf(record: MutationRecord | undefined): readonly MutationRecord[] {

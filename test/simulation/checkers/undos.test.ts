@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { parsePosition } from '../../../lib/protocol/position.ts';
-import { codesOf, truthOf } from './small-history.ts';
+import { codesOf } from '../../histories/small-records.ts';
+import { truthOf } from './small-truth.ts';
 import { checkUndos } from './undos.ts';
 
 describe('check of undos', () => {

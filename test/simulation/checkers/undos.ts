@@ -6,10 +6,11 @@
  * - After an acknowledged undo, every other key is as it was before the mistake.
  * - After any other undo, such a key is either as before the mistake, or as after it.
  */
-import type { LoggedOperation, Violation } from '../history-record.ts';
+import type { Violation } from '../../histories/history-record.ts';
+import type { LoggedOperation } from '../history-truth.ts';
 import type { Position } from '../../../lib/protocol/position.ts';
 import { labelOf } from '../value-label.ts';
-import { violation } from './describe-record.ts';
+import { violation } from '../../histories/describe-record.ts';
 
 export const UNDO_PREFIX = 'undo/';
 /** Only the writes after a mistake have this value. */

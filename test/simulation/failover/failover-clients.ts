@@ -1,9 +1,10 @@
 /** The clients that a world with an arbiter has beside the usual ones, and the verdict on what they saw. */
 import { Lineages } from '../checkers/lineages.ts';
-import { checkLocks } from '../checkers/locks.ts';
+import { checkLocks } from '../../histories/locks.ts';
 import { checkProtectedWrites } from '../checkers/protected-writes.ts';
 import { checkUndos } from '../checkers/undos.ts';
-import type { HistoryTruth, Violation } from '../history-record.ts';
+import type { Violation } from '../../histories/history-record.ts';
+import type { HistoryTruth } from '../history-truth.ts';
 import { Borrowers } from '../loans/borrowers.ts';
 import { Fillers } from '../gateways/fillers.ts';
 import { TurnTakers } from '../gateways/turn-takers.ts';

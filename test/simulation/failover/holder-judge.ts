@@ -4,8 +4,8 @@
  * moment. This judge looks after each acknowledgement and each swap, so it does not depend on such luck.
  */
 import { type Position, formatPosition, parsePosition } from '../../../lib/protocol/position.ts';
-import { isProtected } from '../checkers/mutation.ts';
-import type { HistoryRecord } from '../history-record.ts';
+import { isProtected } from '../../histories/mutation.ts';
+import type { HistoryRecord } from '../../histories/history-record.ts';
 import type { SimulatedMachine } from '../simulated-machine.ts';
 import type { World } from '../world.ts';
 import type { StoredRecord } from './stored-record.ts';

@@ -7,7 +7,7 @@ import { type Position, formatPosition } from '../../../lib/protocol/position.ts
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
 import { executeSingle } from '../../support/execute.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { LOCK_PREFIX, type LockTenure } from '../checkers/locks.ts';
+import type { LockTenure } from '../../histories/locks.ts';
 import { Connection } from '../connection.ts';
 import type { World } from '../world.ts';
 
@@ -15,6 +15,7 @@ import type { World } from '../world.ts';
 export const LOCK_TTL_MS = 8_000;
 /** The product's client relies on a lock for this share of its TTL. */
 const SAFE_TTL_SHARE = 0.95;
+const LOCK_PREFIX = 'lock/';
 const KEY = `${LOCK_PREFIX}job`;
 const WORK_MS = [100, 1_000, 5_000] as const;
 const TIMEOUT_MS = 3_000;
@@ -24,6 +25,11 @@ const EXPIRY_DELAY_MS = 1_500;
 interface Grant {
   readonly position: Position;
   readonly safeUntilMs: number;
+}
+
+/** Other checks leave locks out: their values are not unique, and the primary deletes expired ones. */
+export function isLock(key: string): boolean {
+  return key.startsWith(LOCK_PREFIX);
 }
 
 export class LockClient {

@@ -4,7 +4,7 @@
  */
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { Connection } from '../connection.ts';
-import type { ReadRecord } from '../history-record.ts';
+import type { ReadRecord } from '../../histories/history-record.ts';
 import { StampedCalls } from '../stamped-calls.ts';
 import { PROBE_KEY, type World } from '../world.ts';
 

@@ -26,8 +26,8 @@ export interface ExpectedEnd {
  * @throws Error when it does neither.
  */
 export async function aftermathOf(node: NodeProcess, load: Load, expected: ExpectedEnd): Promise<Aftermath> {
-  const enough = load.counts.acknowledged + ACKNOWLEDGED_MORE;
-  return settled(node, expected, async () => load.counts.acknowledged >= enough && (await node.isHealthy()));
+  const enough = load.counts.ok + ACKNOWLEDGED_MORE;
+  return settled(node, expected, async () => load.counts.ok >= enough && (await node.isHealthy()));
 }
 
 /**

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 
 import { checkFates } from './fate-check.ts';
-import type { WriteRecord } from '../clients/history.ts';
+import type { MutationRecord } from '../../histories/history-record.ts';
+import { at, del, write as put } from '../../histories/small-records.ts';
 import type { LoggedOperation } from './logged-operation.ts';
 
-const ACKNOWLEDGED = write('k', 'v', { position: '1.c04d-7' });
+const ACKNOWLEDGED = write('k', 'v', { position: at('1.c04d-7') });
 const THERE = logged('1.c04d-7', 'k', 'v');
 
 describe('fate check', () => {
@@ -23,7 +24,7 @@ describe('fate check', () => {
   });
 
   it('does not take another value of the key, or the value of another key, for the write', () => {
-    const other = write('k', 'w', { position: '1.c04d-8' });
+    const other = write('k', 'w', { position: at('1.c04d-8') });
     expect(judge({ writes: [ACKNOWLEDGED, other], surviving: [logged('1.c04d-8', 'k', 'w')] })).to.deep.equal(
       ['lost'],
     );
@@ -56,14 +57,14 @@ describe('fate check', () => {
   });
 
   it('calls a refused write a phantom wherever it is', () => {
-    const refused = write('k', 'v', { outcome: 'refused' });
+    const refused = write('k', 'v', { outcome: 'failed' });
     expect(judge({ writes: [refused] })).to.deep.equal([]);
     expect(judge({ writes: [refused], surviving: [THERE] })).to.deep.equal(['phantom']);
     expect(judge({ writes: [refused], setAside: [THERE], mayBeSetAside: true })).to.deep.equal(['phantom']);
   });
 
   it('wants a write that was left behind to be in a salvage file, where that may be, and nowhere else', () => {
-    const leftBehind = write('k', 'v', { outcome: 'left-behind' });
+    const leftBehind = write('k', 'v', { outcome: 'position-lost' });
     expect(judge({ writes: [leftBehind], setAside: [THERE], mayBeSetAside: true })).to.deep.equal([]);
     expect(judge({ writes: [leftBehind], setAside: [THERE] })).to.deep.equal(['lost']);
     expect(judge({ writes: [leftBehind], mayBeSetAside: true })).to.deep.equal(['lost']);
@@ -82,7 +83,7 @@ describe('fate check', () => {
       checkFates({ writes: [unknown], surviving: [THERE], setAside: [], mayBeSetAside: false }).fateOf(
         unknown,
       ),
-    ).to.deep.equal({ kind: 'survived', position: '1.c04d-7' });
+    ).to.deep.equal({ kind: 'survived', position: at('1.c04d-7') });
     const { findings, fateOf, setAside, acknowledgedSetAside } = checkFates({
       writes: [unknown],
       surviving: [],
@@ -90,7 +91,7 @@ describe('fate check', () => {
       mayBeSetAside: false,
     });
     expect(findings).to.deep.equal([]);
-    expect(fateOf(unknown)).to.deep.equal({ kind: 'set-aside', position: '1.c04d-7' });
+    expect(fateOf(unknown)).to.deep.equal({ kind: 'set-aside', position: at('1.c04d-7') });
     expect({ setAside, acknowledgedSetAside }).to.deep.equal({ setAside: 1, acknowledgedSetAside: 0 });
   });
 
@@ -100,7 +101,7 @@ describe('fate check', () => {
     expect(judge({ writes: [deleted], surviving: [logged('1.c04d-8', 'k', null)] })).to.deep.equal([]);
     expect(
       judge({
-        writes: [write('k', null, { outcome: 'absent' })],
+        writes: [write('k', null, { outcome: 'not-found' })],
         surviving: [logged('1.c04d-8', 'k', null)],
       }),
     ).to.deep.equal(['phantom']);
@@ -117,7 +118,7 @@ describe('fate check', () => {
 });
 
 function judge(evidence: {
-  writes: readonly WriteRecord[];
+  writes: readonly MutationRecord[];
   surviving?: readonly LoggedOperation[];
   setAside?: readonly LoggedOperation[];
   mayBeSetAside?: boolean;
@@ -127,20 +128,10 @@ function judge(evidence: {
   );
 }
 
-function write(key: string, value: string | null, more: Partial<WriteRecord> = {}): WriteRecord {
-  return {
-    round: 1,
-    key,
-    value,
-    startMs: 1,
-    endMs: 2,
-    outcome: 'acknowledged',
-    position: undefined,
-    seen: undefined,
-    ...more,
-  };
+function write(key: string, value: string | null, more: Partial<MutationRecord> = {}): MutationRecord {
+  return value === null ? del(key, [1, 2], null, more) : put(key, value, [1, 2], null, more);
 }
 
 function logged(position: string, key: string, value: string | null): LoggedOperation {
-  return { position, key, value };
+  return { position: at(position), key, value };
 }

@@ -5,12 +5,15 @@
  * A write is known by its value, which is never used twice, a delete by its key, which is never deleted
  * twice and never written again.
  */
-import type { Fate, WriteRecord } from '../clients/history.ts';
+import { type Position, formatPosition } from '../../../lib/protocol/position.ts';
+import { describeRecord, showValue } from '../../histories/describe-record.ts';
+import type { MutationRecord } from '../../histories/history-record.ts';
+import type { Fate } from '../clients/history.ts';
 import type { Finding } from './history-check.ts';
 import type { LoggedOperation } from './logged-operation.ts';
 
 export interface FateEvidence {
-  readonly writes: readonly WriteRecord[];
+  readonly writes: readonly MutationRecord[];
   /** Puts and deletes of the surviving history, since before the first of these writes. */
   readonly surviving: readonly LoggedOperation[];
   /** From salvage files. Those of earlier writes may be among them. */
@@ -21,22 +24,22 @@ export interface FateEvidence {
 
 export interface Fates {
   readonly findings: readonly Finding[];
-  readonly fateOf: (write: WriteRecord) => Fate;
+  readonly fateOf: (write: MutationRecord) => Fate;
   /** Writes that are in a salvage file: all of them, and those that a client had been told are durable. */
   readonly setAside: number;
   readonly acknowledgedSetAside: number;
 }
 
 export function checkFates({ writes, surviving, setAside, mayBeSetAside }: FateEvidence): Fates {
-  const wanted = new Map<string, WriteRecord>();
+  const wanted = new Map<string, MutationRecord>();
   for (const write of writes) {
     const identity = identityOf(write);
     if (wanted.has(identity)) {
-      throw new Error(`two writes have the identity ${shorten(identity)}: nothing can be told apart`);
+      throw new Error(`two writes have the identity ${showValue(identity)}: nothing can be told apart`);
     }
     wanted.set(identity, write);
   }
-  const survivors = new Map<string, readonly string[]>();
+  const survivors = new Map<string, readonly Position[]>();
   const findings: Finding[] = [];
   for (const operation of surviving) {
     const identity = identityOf(operation);
@@ -44,21 +47,26 @@ export function checkFates({ writes, surviving, setAside, mayBeSetAside }: FateE
       findings.push({
         kind: 'phantom',
         key: operation.key,
-        detail: `${shorten(identity)} at ${operation.position} was written by nobody`,
+        detail: `${showValue(identity)} at ${formatPosition(operation.position)} was written by nobody`,
       });
     }
     survivors.set(identity, [...(survivors.get(identity) ?? []), operation.position]);
   }
   const leftBehind = new Map(setAside.map((operation) => [identityOf(operation), operation.position]));
 
-  const fates = new Map<WriteRecord, Fate>();
+  const fates = new Map<MutationRecord, Fate>();
   for (const [identity, write] of wanted) {
     const positions = survivors.get(identity) ?? [];
     const salvagedPosition = leftBehind.get(identity);
     fates.set(write, fateOf(positions, salvagedPosition));
-    const wrong = judge(write, positions, salvagedPosition, mayBeSetAside);
+    const wrong = judge(
+      write,
+      positions.map(formatPosition),
+      salvagedPosition && formatPosition(salvagedPosition),
+      mayBeSetAside,
+    );
     if (wrong !== undefined) {
-      findings.push({ kind: wrong.kind, key: write.key, detail: `${describe(write)} ${wrong.what}` });
+      findings.push({ kind: wrong.kind, key: write.key, detail: `${describeRecord(write)} ${wrong.what}` });
     }
   }
   const inSalvage = writes.filter((write) => fates.get(write)!.kind === 'set-aside');
@@ -66,11 +74,11 @@ export function checkFates({ writes, surviving, setAside, mayBeSetAside }: FateE
     findings,
     fateOf: (write) => fates.get(write)!,
     setAside: inSalvage.length,
-    acknowledgedSetAside: inSalvage.filter(({ outcome }) => outcome === 'acknowledged').length,
+    acknowledgedSetAside: inSalvage.filter(({ outcome }) => outcome === 'ok').length,
   };
 }
 
-function fateOf(positions: readonly string[], salvagedPosition: string | undefined): Fate {
+function fateOf(positions: readonly Position[], salvagedPosition: Position | undefined): Fate {
   const [position] = positions;
   if (position !== undefined) return { kind: 'survived', position };
   return salvagedPosition === undefined
@@ -79,7 +87,7 @@ function fateOf(positions: readonly string[], salvagedPosition: string | undefin
 }
 
 function judge(
-  write: WriteRecord,
+  write: MutationRecord,
   positions: readonly string[],
   salvagedPosition: string | undefined,
   mayBeSetAside: boolean,
@@ -97,21 +105,22 @@ function judge(
   switch (write.outcome) {
     case 'unknown':
       return undefined;
-    case 'refused':
-    case 'absent':
+    case 'failed':
+    case 'not-found':
       return found === undefined ? undefined : { kind: 'phantom', what: `is there at ${found}` };
-    case 'left-behind':
+    case 'position-lost':
       if (positions[0] !== undefined) return { kind: 'phantom', what: `is in the history at ${found}` };
       if (found === undefined) return { kind: 'lost', what: 'is in no salvage file' };
       return mayBeSetAside ? undefined : { kind: 'lost', what: `is only in a salvage file, at ${found}` };
-    case 'acknowledged':
+    case 'ack-timeout':
+    case 'ok':
       if (found === undefined) {
         return { kind: 'lost', what: 'is neither in the history nor in a salvage file' };
       }
       if (positions[0] === undefined && !mayBeSetAside) {
         return { kind: 'lost', what: `is only in a salvage file, at ${found}` };
       }
-      if (write.position !== undefined && write.position !== found) {
+      if (write.position !== null && formatPosition(write.position) !== found) {
         return { kind: 'misplaced', what: `is at ${found}` };
       }
       return undefined;
@@ -120,13 +129,4 @@ function judge(
 
 function identityOf({ key, value }: { readonly key: string; readonly value: string | null }): string {
   return value === null ? `delete of ${key}` : `${key} = ${value}`;
-}
-
-function describe(write: WriteRecord): string {
-  const at = write.position === undefined ? '' : ` at ${write.position}`;
-  return `${shorten(identityOf(write))} (${write.outcome}${at}, round ${write.round})`;
-}
-
-function shorten(text: string): string {
-  return text.length > 60 ? `${text.slice(0, 60)}…` : text;
 }

@@ -1,11 +1,12 @@
 /**
- * The end of a run: both nodes say that they are equal, and somebody who knows nothing of lib/ reads their
+ * The end of a run: all nodes say that they are equal, and somebody who knows nothing of lib/ reads their
  * logs and gets the same table as over HTTP.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
+import { showValue } from '../../histories/describe-record.ts';
 import { type DecodedFrame, type DecodedLog, decodeLog, foldLog } from '../../support/second-decoder.ts';
 import type { Finding, Reading } from './history-check.ts';
 import { SHIPLOG } from '../rig/spawn-node.ts';
@@ -49,42 +50,93 @@ export function verifyNodes(urls: readonly string[]): Promise<readonly Finding[]
   });
 }
 
-export interface StoppedNodes {
-  readonly primaryDirectory: string;
-  readonly replicaDirectory: string;
-  /** What the primary answered last for every key that was ever written. */
-  readonly readings: readonly Reading[];
-}
-
 /**
- * For two nodes that were stopped cleanly.
- * @throws Error when there is nothing to compare.
+ * The logs of nodes that were stopped cleanly, read by the second decoder: where two hold the same LSNs,
+ * they hold the same bytes; all end alike; and as far as each reaches back, it says what HTTP said.
+ * @param readings what the primary answered last for every key that was ever written.
+ * @throws Error where there is nothing to compare, or no log begins with LSN 1 despite `needsWholeLog`.
  */
-export function checkLogs({
-  primaryDirectory,
-  replicaDirectory,
-  readings,
-}: StoppedNodes): readonly Finding[] {
-  const primary = decodeLog(logDirectoryOf(primaryDirectory));
-  const replica = decodeLog(logDirectoryOf(replicaDirectory));
-  if (primary.frames[0]?.firstLsn !== 1) {
-    throw new Error(
-      `the primary's log in ${primaryDirectory} does not begin with LSN 1: nothing can be told from it`,
-    );
-  }
-  if (replica.frames.length === 0) {
-    throw new Error(`the replica's log in ${replicaDirectory} has no frames: nothing can be told from it`);
+export function compareLogs(
+  nodes: readonly { readonly name: string; readonly dataDirectory: string }[],
+  readings: readonly Reading[],
+  { needsWholeLog = false } = {},
+): readonly Finding[] {
+  const decoded = nodes.map(({ name, dataDirectory }) => ({
+    name,
+    dataDirectory,
+    log: decodeLog(logDirectoryOf(dataDirectory)),
+  }));
+  const logs = decoded.filter(({ log }) => log.frames.length > 0);
+  if (logs.length < 2) {
+    throw new Error(`${logs.length} logs have frames, expected at least 2: nothing can be told from them`);
   }
 
-  const beforeReplica = primary.frames.filter((frame) => frame.lastLsn < replica.frames[0]!.firstLsn);
-  return [
-    ...notClean('primary', primary),
-    ...notClean('replica', replica),
-    ...differentFrames(primary.frames, replica.frames),
-    ...differentTable('primary', foldLog(primary.frames), readings),
-    // A replica begins with a snapshot; its log continues that.
-    ...differentTable('replica', foldLog([...beforeReplica, ...replica.frames]), readings),
-  ];
+  const findings: Finding[] = [];
+  const different = (detail: string, key = ''): void =>
+    void findings.push({ kind: 'different', key, detail });
+  const reference = logs.reduce((longest, each) =>
+    each.log.frames[0]!.firstLsn < longest.log.frames[0]!.firstLsn ? each : longest,
+  );
+  const isWhole = reference.log.frames[0]!.firstLsn === 1;
+  if (needsWholeLog && !isWhole) throw new Error('no log begins with LSN 1: nothing can be told from them');
+  const byFirstLsn = new Map(reference.log.frames.map((frame) => [frame.firstLsn, frame]));
+  const referenceEnd = reference.log.frames.at(-1)!.lastLsn;
+  for (const { name, log } of logs) {
+    findings.push(...notClean(name, log));
+    const end = log.frames.at(-1)!.lastLsn;
+    if (end !== referenceEnd) {
+      different(`the log of ${reference.name} ends with LSN ${referenceEnd}, that of ${name} with ${end}`);
+    }
+    const odd = log.frames.find((frame) => {
+      const other = byFirstLsn.get(frame.firstLsn);
+      return other === undefined || !sharedBytes(frame).equals(sharedBytes(other));
+    });
+    if (odd !== undefined) {
+      different(
+        `the frame of LSN ${odd.firstLsn} in ${odd.file} of ${name} is not that of ${reference.name}`,
+      );
+    }
+  }
+
+  // Only who took a snapshot after the last write has nothing behind it.
+  for (const { name, dataDirectory, log } of decoded) {
+    const beginsAfterLsn = snapshotLsnOf(dataDirectory);
+    if (log.frames.length === 0 && beginsAfterLsn !== referenceEnd) {
+      different(
+        `the log of ${name} has no frames after LSN ${beginsAfterLsn}, ` +
+          `that of ${reference.name} ends with ${referenceEnd}`,
+      );
+    }
+  }
+
+  const touched = new Set(
+    reference.log.frames.flatMap(({ operations }) =>
+      operations.flatMap((operation) =>
+        operation.kind === 'put' || operation.kind === 'delete' ? [operation.key] : [],
+      ),
+    ),
+  );
+  const fold = foldLog(reference.log.frames);
+  for (const { key, value, position } of readings) {
+    // What the oldest log no longer has, it can say nothing about.
+    if (!touched.delete(key) && !isWhole) continue;
+    const row = fold.get(key);
+    if ((row?.value ?? null) !== value || (position !== null && position.lsn !== row?.lsn)) {
+      different(
+        `the log of ${reference.name} says ${showValue(row?.value ?? null)} at LSN ${row?.lsn}, ` +
+          `HTTP says ${showValue(value)} at LSN ${position?.lsn}`,
+        key,
+      );
+    }
+  }
+  if (touched.size > 0) {
+    findings.push({
+      kind: 'phantom',
+      key: '',
+      detail: `the log of ${reference.name} holds ${touched.size} keys that nobody wrote`,
+    });
+  }
+  return findings;
 }
 
 /** CURRENT names the generation that holds the data. */
@@ -97,11 +149,11 @@ export function logDirectoryOf(dataDirectory: string): string {
 }
 
 /** CURRENT says after which position the log of that generation begins. */
-export function snapshotLsnOf(dataDirectory: string): number {
+function snapshotLsnOf(dataDirectory: string): number {
   return Number(/"lsn": (\d+)/.exec(readFileSync(join(dataDirectory, 'CURRENT'), 'utf8'))?.[1]);
 }
 
-export function notClean(name: string, { end }: DecodedLog): readonly Finding[] {
+function notClean(name: string, { end }: DecodedLog): readonly Finding[] {
   if (end.kind === 'clean') return [];
   return [
     {
@@ -112,57 +164,6 @@ export function notClean(name: string, { end }: DecodedLog): readonly Finding[] 
   ];
 }
 
-function differentFrames(
-  primary: readonly DecodedFrame[],
-  replica: readonly DecodedFrame[],
-): readonly Finding[] {
-  const byFirstLsn = new Map(primary.map((frame) => [frame.firstLsn, frame]));
-  const isSame = (frame: DecodedFrame): boolean => {
-    const other = byFirstLsn.get(frame.firstLsn);
-    return other !== undefined && sharedBytes(frame).equals(sharedBytes(other));
-  };
-  const first = replica.find((frame) => !isSame(frame));
-  const differing =
-    first === undefined
-      ? []
-      : [`the frame of LSN ${first.firstLsn} in the replica's ${first.file} is not that of the primary`];
-  const [primaryEnd, replicaEnd] = [primary.at(-1)!.lastLsn, replica.at(-1)!.lastLsn];
-  if (primaryEnd !== replicaEnd) {
-    differing.push(`the primary's log ends with LSN ${primaryEnd}, the replica's with ${replicaEnd}`);
-  }
-  return differing.map((detail) => ({ kind: 'different', key: '', detail }));
-}
-
-export function sharedBytes({ bytes }: DecodedFrame): Buffer {
+function sharedBytes({ bytes }: DecodedFrame): Buffer {
   return Buffer.concat([bytes.subarray(0, LOCAL_CHECKSUM.start), bytes.subarray(LOCAL_CHECKSUM.end)]);
-}
-
-function differentTable(
-  name: string,
-  fold: ReadonlyMap<string, { readonly value: string; readonly lsn: number }>,
-  readings: readonly Reading[],
-): readonly Finding[] {
-  const findings: Finding[] = [];
-  let present = 0;
-  for (const { key, value, position } of readings) {
-    const row = fold.get(key);
-    if (row !== undefined) present += 1;
-    const lsn = position === undefined ? undefined : Number(position.split('-')[1]);
-    if ((row?.value ?? null) === value && (lsn === undefined || lsn === row?.lsn)) continue;
-    findings.push({
-      kind: 'different',
-      key,
-      detail:
-        `the ${name}'s log says ${JSON.stringify(row?.value ?? null)} at LSN ${row?.lsn}, ` +
-        `HTTP says ${JSON.stringify(value)} at ${position}`,
-    });
-  }
-  if (present < fold.size) {
-    findings.push({
-      kind: 'phantom',
-      key: '',
-      detail: `the ${name}'s log holds ${fold.size - present} keys that nobody wrote`,
-    });
-  }
-  return findings;
 }

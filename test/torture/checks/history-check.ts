@@ -5,7 +5,12 @@
  * same key *supersedes* it when it is effective and certainly later: it began after the first had ended,
  * or has a higher LSN in the same epoch. What is read must be a write that nothing supersedes.
  */
-import type { WriteRecord } from '../clients/history.ts';
+import { type Position, formatPosition } from '../../../lib/protocol/position.ts';
+import { describeRecord, showValue } from '../../histories/describe-record.ts';
+import type { MutationRecord, ReadRecord } from '../../histories/history-record.ts';
+import { phantomReason } from '../../histories/mutation.ts';
+import { checkPositionOrder } from '../../histories/position-order.ts';
+import type { History } from '../clients/history.ts';
 
 /** What one node shows for one key. */
 export interface Reading {
@@ -13,7 +18,7 @@ export interface Reading {
   /** Null where there is no such key. */
   readonly value: string | null;
   /** Position of the key's last write, where the node told it. */
-  readonly position: string | undefined;
+  readonly position: Position | null;
 }
 
 export interface Finding {
@@ -38,175 +43,147 @@ export interface Finding {
   readonly detail: string;
 }
 
+/** @throws Error if there are no readings, because an empty check proves nothing. */
+export function checkReadings(
+  node: string,
+  readings: readonly Reading[],
+  history: History,
+): readonly Finding[] {
+  if (readings.length === 0) throw new Error('no key was read: an empty check proves nothing');
+  return readings
+    .flatMap((reading) => checkReading(reading, history.writesOf(reading.key)) ?? [])
+    .map((finding) => ({ ...finding, detail: `on ${node}: ${finding.detail}` }));
+}
+
 /** @param writes all writes of that key, whatever became of them. */
-export function checkReading(reading: Reading, writes: readonly WriteRecord[]): Finding | undefined {
-  return reading.value === null
-    ? checkAbsence(reading.key, writes)
-    : checkValue(reading, reading.value, writes);
-}
-
-/**
- * The same across epochs, for writes that are all in one history: there LSNs rise through every change of
- * the primary. What was set aside is left out.
- */
-export function checkOneHistory(writes: readonly WriteRecord[]): readonly Finding[] {
-  const ofOneEpoch = ({ position }: WriteRecord): string | undefined =>
-    position === undefined ? undefined : `0.0000-${parsePosition(position).lsn}`;
-  return checkPositions(writes.map((write) => ({ ...write, position: ofOneEpoch(write) })));
-}
-
-/**
- * Checks that positions are what they promise to be: no two acknowledged writes share one, and a write
- * that ended before another began has the lower one.
- */
-export function checkPositions(writes: readonly WriteRecord[]): readonly Finding[] {
-  const byEpoch = new Map<string, PositionedWrite[]>();
-  for (const write of writes) {
-    if (!isEffective(write) || write.position === undefined) continue;
-    const { epoch, lsn } = parsePosition(write.position);
-    const ofEpoch = byEpoch.get(epoch);
-    if (ofEpoch === undefined) byEpoch.set(epoch, [{ write, lsn }]);
-    else ofEpoch.push({ write, lsn });
-  }
-  return [...byEpoch.values()].flatMap((positioned) => [
-    ...reusedPositions(positioned),
-    ...disorderedPositions(positioned),
-  ]);
-}
-
-function checkValue(
-  { key, position }: Reading,
-  value: string,
-  writes: readonly WriteRecord[],
-): Finding | undefined {
-  const shown = shorten(value);
+export function checkReading(reading: Reading, writes: readonly MutationRecord[]): Finding | undefined {
+  const { key, value } = reading;
+  if (value === null) return checkAbsence(key, writes);
   const write = writes.find((each) => each.value === value);
-  if (write === undefined) return { kind: 'phantom', key, detail: `${shown} was never written to this key` };
-  if (write.outcome === 'refused') return { kind: 'phantom', key, detail: `${shown} was refused` };
-  if (write.seen === 'set-aside') {
-    return { kind: 'phantom', key, detail: `${shown} is in a salvage file and there all the same` };
-  }
-  if (write.seen === 'absent') {
-    return { kind: 'phantom', key, detail: `${shown} was absent after its round and is there now` };
-  }
-  const isMisplaced = position !== undefined && write.position !== undefined && position !== write.position;
-  if (isMisplaced) {
-    return {
-      kind: 'misplaced',
-      key,
-      detail: `${shown} is at ${position}, it was acknowledged at ${write.position}`,
-    };
-  }
-  if (!isSuperseded(write, latestOf(writes))) return undefined;
-  const later = writes.findLast((other) => isSuperseded(write, latestOf([other])));
-  return { kind: 'stale', key, detail: `${shown} is there, but ${describe(later!)} came after it` };
+  const wrong = checkSource(reading, write);
+  if (wrong !== undefined || !isSuperseded(write!, latestOf(writes))) return wrong;
+  const later = writes.findLast((other) => isSuperseded(write!, latestOf([other])));
+  return {
+    kind: 'stale',
+    key,
+    detail: `${showValue(value)} is there, but ${describeRecord(later!)} came after it`,
+  };
 }
 
-function checkAbsence(key: string, writes: readonly WriteRecord[]): Finding | undefined {
+/**
+ * A read whose `min` is a write of the same key must show that write or a later one, on any node. A read
+ * without an answer is not wrong.
+ * @param writes all writes of that key, in one history that nothing was cut off from. None is a delete
+ *   that began before the read ended.
+ */
+export function checkSessionRead(read: ReadRecord, writes: readonly MutationRecord[]): Finding | undefined {
+  const { key, value, outcome, keyPosition: position, minPosition } = read;
+  const found = (kind: Finding['kind'], reason: string): Finding => ({
+    kind,
+    key,
+    detail: `${reason}: ${describeRecord(read)}`,
+  });
+  if (outcome === 'unknown' || outcome === 'not-reached') return undefined;
+  if (outcome === 'failed') return found('different', 'the status of the answer fits no read');
+  if (outcome !== 'ok') return found('lost', "the node denies the reader's own write");
+  const wrong = checkSource(
+    { key, value, position },
+    writes.find((write) => write.value === value),
+  );
+  if (wrong !== undefined) return found(wrong.kind, wrong.detail);
+  if (position === null) return found('misplaced', 'the node did not say which position it showed');
+  return position.lsn < minPosition!.lsn
+    ? found('stale', `it showed ${formatPosition(position)}`)
+    : undefined;
+}
+
+/**
+ * Checks the order of the effective writes' positions within each epoch.
+ * @param isOneHistory true if LSNs must also rise through every change of the primary.
+ */
+export function checkPositions(
+  records: readonly MutationRecord[],
+  { isOneHistory }: { readonly isOneHistory: boolean },
+): readonly Finding[] {
+  const writes = records
+    .filter((record) => isEffective(record) && record.position !== null)
+    .map((record) => ({ record, position: record.position!, end: record.endedAt ?? Infinity }));
+  const violations = checkPositionOrder(writes, () => isOneHistory);
+  return violations.map(({ message }) => ({ kind: 'misplaced', key: '', detail: message }));
+}
+
+/** Checks that a node may ever show the value of this write, and at this position. */
+function checkSource(
+  { key, value, position }: Reading,
+  write: MutationRecord | undefined,
+): Finding | undefined {
+  const phantom = (reason: string): Finding => ({
+    kind: 'phantom',
+    key,
+    detail: `${showValue(value)} is shown, but ${reason}`,
+  });
+  const reason = phantomReason(key, write);
+  if (reason !== undefined) return phantom(reason);
+  const { seen, position: acknowledged } = write!;
+  if (seen === 'set-aside') return phantom('it is in a salvage file');
+  if (seen === 'absent') return phantom('it was absent after its round');
+  if (
+    position === null ||
+    acknowledged === null ||
+    formatPosition(position) === formatPosition(acknowledged)
+  ) {
+    return undefined;
+  }
+  return { kind: 'misplaced', key, detail: `${describeRecord(write!)} is at ${formatPosition(position)}` };
+}
+
+function checkAbsence(key: string, writes: readonly MutationRecord[]): Finding | undefined {
   const lastEffective = writes.findLast(isEffective);
   if (lastEffective === undefined) return undefined;
   const latest = latestOf(writes);
   const isDeleted = writes.some(
     (write) => write.value === null && mayHaveHappened(write) && !isSuperseded(write, latest),
   );
-  return isDeleted ? undefined : { kind: 'lost', key, detail: `${describe(lastEffective)} is not there` };
+  return isDeleted
+    ? undefined
+    : { kind: 'lost', key, detail: `${describeRecord(lastEffective)} is not there` };
 }
 
-function isEffective(write: WriteRecord): boolean {
-  return write.seen !== 'set-aside' && (write.outcome === 'acknowledged' || write.seen === 'present');
+function isEffective(write: MutationRecord): boolean {
+  return write.seen !== 'set-aside' && (write.outcome === 'ok' || write.seen === 'present');
 }
 
-function mayHaveHappened(write: WriteRecord): boolean {
+function mayHaveHappened(write: MutationRecord): boolean {
   if (write.seen === 'set-aside' || write.seen === 'absent') return false;
-  return write.outcome === 'acknowledged' || write.outcome === 'unknown';
+  return write.outcome === 'ok' || write.outcome === 'unknown';
 }
 
 /** How late the latest effective write began, and the highest LSN of each epoch. */
 interface Latest {
-  readonly startMs: number;
+  readonly invokedAt: number;
   readonly lsnByEpoch: ReadonlyMap<string, number>;
 }
 
-function latestOf(writes: readonly WriteRecord[]): Latest {
-  let startMs = Number.NEGATIVE_INFINITY;
+function latestOf(writes: readonly MutationRecord[]): Latest {
+  let invokedAt = Number.NEGATIVE_INFINITY;
   const lsnByEpoch = new Map<string, number>();
   for (const write of writes) {
     if (!isEffective(write)) continue;
-    startMs = Math.max(startMs, write.startMs);
-    if (write.position === undefined) continue;
-    const { epoch, lsn } = parsePosition(write.position);
-    lsnByEpoch.set(epoch, Math.max(lsn, lsnByEpoch.get(epoch) ?? 0));
+    invokedAt = Math.max(invokedAt, write.invokedAt);
+    if (write.position === null) continue;
+    const epoch = epochOf(write.position);
+    lsnByEpoch.set(epoch, Math.max(write.position.lsn, lsnByEpoch.get(epoch) ?? 0));
   }
-  return { startMs, lsnByEpoch };
+  return { invokedAt, lsnByEpoch };
 }
 
-function isSuperseded(write: WriteRecord, latest: Latest): boolean {
-  if (write.endMs < latest.startMs) return true;
-  if (write.position === undefined) return false;
-  const { epoch, lsn } = parsePosition(write.position);
-  return lsn < (latest.lsnByEpoch.get(epoch) ?? 0);
+function isSuperseded(write: MutationRecord, latest: Latest): boolean {
+  if (write.endedAt !== null && write.endedAt < latest.invokedAt) return true;
+  return (
+    write.position !== null && write.position.lsn < (latest.lsnByEpoch.get(epochOf(write.position)) ?? 0)
+  );
 }
 
-interface PositionedWrite {
-  readonly write: WriteRecord;
-  readonly lsn: number;
-}
-
-function reusedPositions(writes: readonly PositionedWrite[]): readonly Finding[] {
-  const byLsn = new Map<number, WriteRecord>();
-  const findings: Finding[] = [];
-  for (const { write, lsn } of writes) {
-    const other = byLsn.get(lsn);
-    if (other !== undefined) {
-      findings.push({
-        kind: 'misplaced',
-        key: write.key,
-        detail: `${describe(write)} has the position of ${describe(other)}`,
-      });
-    }
-    byLsn.set(lsn, write);
-  }
-  return findings;
-}
-
-/**
- * Goes through beginnings and ends in the order of time: at each beginning, all that ended has a lower LSN.
- */
-function disorderedPositions(writes: readonly PositionedWrite[]): readonly Finding[] {
-  const byStart = writes.toSorted((a, b) => a.write.startMs - b.write.startMs);
-  const byEnd = writes.toSorted((a, b) => a.write.endMs - b.write.endMs);
-  const findings: Finding[] = [];
-  let ended = 0;
-  let highest: PositionedWrite | undefined;
-  for (const { write, lsn } of byStart) {
-    for (; ended < byEnd.length && byEnd[ended]!.write.endMs < write.startMs; ended += 1) {
-      if (highest === undefined || byEnd[ended]!.lsn > highest.lsn) highest = byEnd[ended]!;
-    }
-    if (highest !== undefined && lsn < highest.lsn) {
-      findings.push({
-        kind: 'misplaced',
-        key: write.key,
-        detail: `${describe(write)} began after ${describe(highest.write)} had ended`,
-      });
-    }
-  }
-  return findings;
-}
-
-function parsePosition(position: string): { readonly epoch: string; readonly lsn: number } {
-  const match = /^(\d+\.[0-9a-f]{4})-(\d+)$/.exec(position);
-  if (match === null) {
-    throw new Error(`${JSON.stringify(position)} is no position, expected one like 1.c04d-42`);
-  }
-  return { epoch: match[1]!, lsn: Number(match[2]) };
-}
-
-function describe(write: WriteRecord): string {
-  const what = write.value === null ? `the delete of ${write.key}` : shorten(write.value);
-  const at = write.position === undefined ? '' : ` at ${write.position}`;
-  return `${what} (${write.outcome}${at}, round ${write.round})`;
-}
-
-function shorten(value: string): string {
-  return JSON.stringify(value.length > 40 ? `${value.slice(0, 40)}…` : value);
+function epochOf({ epochNumber, epochTag }: Position): string {
+  return `${epochNumber}.${epochTag}`;
 }

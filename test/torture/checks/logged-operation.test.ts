@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 
 import type { DecodedFrame } from '../../support/second-decoder.ts';
+import { at } from '../../histories/small-records.ts';
 import { operationsOf, parseSalvage, readSalvage } from './logged-operation.ts';
 
 const HEADER = '{"format":1,"isComplete":true}';
@@ -16,8 +17,8 @@ describe('logged operations', () => {
   describe('of a salvage file', () => {
     it('are its puts and deletes', () => {
       expect(parseSalvage(fileOf([HEADER, PUT, DELETE, END]))).to.deep.equal([
-        { position: '1.c04d-7', key: 'k', value: 'v' },
-        { position: '1.c04d-8', key: 'k', value: null },
+        { position: at('1.c04d-7'), key: 'k', value: 'v' },
+        { position: at('1.c04d-8'), key: 'k', value: null },
       ]);
     });
 
@@ -52,8 +53,8 @@ describe('logged operations', () => {
         writeFileSync(join(directory, 'salvage/1.c04d-8.ndjson'), fileOf([HEADER, DELETE]));
         writeFileSync(join(directory, 'salvage/1.c04d-9.ndjson.tmp'), HEADER);
         expect(readSalvage(directory).map(({ position }) => position)).to.deep.equal([
-          '1.c04d-7',
-          '1.c04d-8',
+          at('1.c04d-7'),
+          at('1.c04d-8'),
         ]);
         writeFileSync(join(directory, 'salvage/1.c04d-9.ndjson'), HEADER);
         expect(() => readSalvage(directory)).to.throw('1.c04d-9.ndjson: the last line is cut off');
@@ -72,8 +73,8 @@ describe('logged operations', () => {
     it('are those of the range, each at the position that its epoch gives it', () => {
       const frames = [frameOf(1, 5, ['a', 'b']), frameOf(2, 7, ['c']), frameOf(2, 8, ['d'])];
       expect(operationsOf(frames, { afterLsn: 5, throughLsn: 7, epochTags: tags })).to.deep.equal([
-        { position: '1.c04d-6', key: 'b', value: 'of b' },
-        { position: '2.aaaa-7', key: 'c', value: 'of c' },
+        { position: at('1.c04d-6'), key: 'b', value: 'of b' },
+        { position: at('2.aaaa-7'), key: 'c', value: 'of c' },
       ]);
     });
 

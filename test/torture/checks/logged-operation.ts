@@ -6,13 +6,15 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 
+import type { Position } from '../../../lib/protocol/position.ts';
 import { type DecodedFrame, decodeLog } from '../../support/second-decoder.ts';
 import { asText } from '../../support/as-text.ts';
+import { readPosition } from '../clients/http-answer.ts';
 import { logDirectoryOf } from './final-check.ts';
 
 /** One put or delete, wherever it was found. */
 export interface LoggedOperation {
-  readonly position: string;
+  readonly position: Position;
   readonly key: string;
   /** Null for a delete. */
   readonly value: string | null;
@@ -57,7 +59,7 @@ export function operationsOf(
         throw new Error(`LSN ${lsn} is of epoch ${frame.epoch}, which the node's history does not name`);
       }
       operations.push({
-        position: `${tag}-${lsn}`,
+        position: readPosition(`${tag}-${lsn}`),
         key: operation.key,
         value: operation.kind === 'put' ? asText(operation.value) : null,
       });
@@ -130,6 +132,6 @@ export function parseSalvage(text: string): readonly LoggedOperation[] {
       throw new Error(`${position} is of kind ${kind}, which is unknown`);
     }
     if (kind === 'put' && typeof value !== 'string') throw new Error(`the put at ${position} has no value`);
-    return [{ position, key, value: kind === 'put' ? value! : null }];
+    return [{ position: readPosition(position), key, value: kind === 'put' ? value! : null }];
   });
 }

@@ -1,20 +1,21 @@
 import { expect } from 'chai';
 
-import type { Outcome, WriteRecord } from '../clients/history.ts';
+import type { MutationOutcome, MutationRecord } from '../../histories/history-record.ts';
+import { write as put } from '../../histories/small-records.ts';
 import { describeRecoveryTimes, recoveryTimeOf } from './recovery-times.ts';
 
 const MOMENTS = { strikeMs: 100, struckMs: 110, mendMs: 2_500, healedMs: 3_000 };
 const TURNS_MS = [50, 90, 2_490, 3_050];
 
-function write(startMs: number, endMs: number, outcome: Outcome = 'acknowledged'): WriteRecord {
-  return { round: 1, key: 'k', value: 'v', startMs, endMs, outcome, position: undefined, seen: undefined };
+function write(fromMs: number, untilMs: number | null, outcome: MutationOutcome = 'ok'): MutationRecord {
+  return put('k', 'v', [fromMs, untilMs], null, { outcome });
 }
 
 describe('recovery times', () => {
   it('counts from the fault to the first acknowledgement of a write that was sent after it', () => {
     const writes = [
       write(105, 120),
-      write(130, 140, 'refused'),
+      write(130, 140, 'failed'),
       write(150, 2_400),
       write(2_000, 2_300),
       write(2_900, 3_100),
@@ -28,7 +29,7 @@ describe('recovery times', () => {
   });
 
   it('gives no time if writes never came back', () => {
-    const writes = [write(105, 120), write(130, Number.POSITIVE_INFINITY, 'unknown')];
+    const writes = [write(105, 120), write(130, null, 'unknown')];
     expect(() => recoveryTimeOf(writes, TURNS_MS, MOMENTS)).to.throw(
       'no write was acknowledged after the fault',
     );

@@ -1,5 +1,5 @@
 /** How long a cluster took to get over each fault, as its clients saw it. */
-import type { WriteRecord } from '../clients/history.ts';
+import type { MutationRecord } from '../../histories/history-record.ts';
 import { longestGapMs, percentile } from './write-gap.ts';
 
 /** The moments of one fault, on the clock of the write history. */
@@ -29,8 +29,8 @@ export interface RecoveryTime {
  * Returns when the first write was acknowledged that was sent after `afterMs`, or undefined if none was. An
  * earlier write does not count, because its answer may have been on its way when the fault struck.
  */
-export function firstAcknowledgedMs(writes: readonly WriteRecord[], afterMs: number): number | undefined {
-  return acknowledgementsOf(writes.filter(({ startMs }) => startMs > afterMs))[0];
+export function firstAcknowledgedMs(writes: readonly MutationRecord[], afterMs: number): number | undefined {
+  return acknowledgementsOf(writes.filter(({ invokedAt }) => invokedAt > afterMs))[0];
 }
 
 /**
@@ -38,7 +38,7 @@ export function firstAcknowledgedMs(writes: readonly WriteRecord[], afterMs: num
  * @throws Error if the writers or the program made no progress after the cluster had healed.
  */
 export function recoveryTimeOf(
-  writes: readonly WriteRecord[],
+  writes: readonly MutationRecord[],
   turnsMs: readonly number[],
   moments: FaultMoments,
 ): RecoveryTime {
@@ -68,10 +68,11 @@ export function describeRecoveryTimes(times: readonly RecoveryTime[]): string {
   );
 }
 
-function acknowledgementsOf(writes: readonly WriteRecord[]): number[] {
+/** Returns the moments of the acknowledgements, in rising order. */
+export function acknowledgementsOf(writes: readonly MutationRecord[]): number[] {
   return writes
-    .filter(({ outcome }) => outcome === 'acknowledged')
-    .map(({ endMs }) => endMs)
+    .filter(({ outcome }) => outcome === 'ok')
+    .map(({ endedAt }) => endedAt!)
     .toSorted((a, b) => a - b);
 }
 

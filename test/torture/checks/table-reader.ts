@@ -7,6 +7,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { Finding, Reading } from './history-check.ts';
+import { readPosition } from '../clients/http-answer.ts';
 import type { Workbench } from '../rig/workbench.ts';
 
 const DIGEST_TIMEOUT_MS = 30_000;
@@ -33,7 +34,10 @@ export async function readTable(
       readonly lsn: number;
     }[];
     return new Map(
-      rows.map((row) => [row.key, { key: row.key, value: row.value, position: `${epoch}-${row.lsn}` }]),
+      rows.map((row) => [
+        row.key,
+        { key: row.key, value: row.value, position: readPosition(`${epoch}-${row.lsn}`) },
+      ]),
     );
   } finally {
     database.close();

@@ -1,57 +1,27 @@
-/**
- * Everything that the writers of one run asked for, and what they were told. Times are monotonic
- * milliseconds of this process, which is the only one that keeps a history.
- */
-
-/**
- * What is known about a write:
- *
- *   acknowledged   answered 200: it must be there from now on
- *   absent         a delete that was answered 404: nothing was written
- *   refused        certainly not carried out: 4xx but 410, 503, 507, or nobody took the connection
- *   left-behind    carried out as durably as asked for, and then lost to a failover: 410
- *   unknown        sent, but the answer did not come or says that it is not known: both may be true
- */
-export type Outcome = 'acknowledged' | 'absent' | 'refused' | 'left-behind' | 'unknown';
-
-export interface WriteRecord {
-  readonly round: number;
-  readonly key: string;
-  /** Null for a delete. No value is ever written twice, so a value names its write. */
-  readonly value: string | null;
-  readonly startMs: number;
-  /** When the answer came. Of an unknown write: when it could no longer take effect; Infinity until then. */
-  readonly endMs: number;
-  readonly outcome: Outcome;
-  /** Position of the write itself, where the answer told it (`ETag`). */
-  readonly position: string | undefined;
-  /**
-   * What the first look after its round showed, of a write whose answer did not settle it. It must stay so.
-   * set-aside: a failover left it behind, and it is in a salvage file.
-   */
-  readonly seen: 'present' | 'absent' | 'set-aside' | undefined;
-}
+/** Everything that the writers of one run asked for, and what they were told. */
+import type { Position } from '../../../lib/protocol/position.ts';
+import type { MutationRecord } from '../../histories/history-record.ts';
+import type { Reading } from '../checks/history-check.ts';
 
 /** What became of a write for good, and where it is if it is anywhere. */
 export type Fate =
-  | { readonly kind: 'survived' | 'set-aside'; readonly position: string }
+  | { readonly kind: 'survived' | 'set-aside'; readonly position: Position }
   | { readonly kind: 'gone' };
 
-export interface Answer {
-  readonly outcome: Outcome;
-  readonly position: string | undefined;
-}
+export type Answer = Pick<MutationRecord, 'outcome' | 'position'>;
+
+/** The part of a write's record that a writer knows before it sends anything. */
+export type Request = Pick<MutationRecord, 'clientId' | 'nodeId' | 'key' | 'value' | 'ackAsked'>;
+
+type OpenRecord = { -readonly [Name in keyof MutationRecord]: MutationRecord[Name] };
 
 export class History {
-  readonly #records: Mutable<WriteRecord>[] = [];
-  readonly #byKey = new Map<string, Mutable<WriteRecord>[]>();
-  readonly #nowMs: () => number;
+  readonly #records: OpenRecord[] = [];
+  readonly #byKey = new Map<string, OpenRecord[]>();
+  readonly #byRound = new Map<number, OpenRecord[]>();
+  #lastId = 0;
 
-  constructor(nowMs: () => number) {
-    this.#nowMs = nowMs;
-  }
-
-  get records(): readonly WriteRecord[] {
+  get records(): readonly MutationRecord[] {
     return this.#records;
   }
 
@@ -59,32 +29,46 @@ export class History {
     return [...this.#byKey.keys()];
   }
 
-  writesOf(key: string): readonly WriteRecord[] {
+  writesOf(key: string): readonly MutationRecord[] {
     return this.#byKey.get(key) ?? [];
   }
 
+  writesIn(round: number): readonly MutationRecord[] {
+    return this.#byRound.get(round) ?? [];
+  }
+
+  nextId(): number {
+    return (this.#lastId += 1);
+  }
+
   /** Call before the first byte leaves. Until `end`, the write counts as unknown. */
-  begin(write: { readonly round: number; readonly key: string; readonly value: string | null }): WriteRecord {
-    const record: Mutable<WriteRecord> = {
-      ...write,
-      startMs: this.#nowMs(),
-      endMs: Number.POSITIVE_INFINITY,
+  begin(round: number, { clientId, nodeId, key, value, ackAsked }: Request): MutationRecord {
+    const record: OpenRecord = {
+      id: this.nextId(),
+      kind: value === null ? 'delete' : 'write',
+      clientId,
+      nodeId,
+      key,
+      value,
+      ackAsked,
+      ackReached: null,
+      invokedAt: performance.now(),
+      endedAt: null,
       outcome: 'unknown',
-      position: undefined,
+      minPosition: null,
+      position: null,
       seen: undefined,
     };
     this.#records.push(record);
-    const ofKey = this.#byKey.get(write.key);
-    if (ofKey === undefined) this.#byKey.set(write.key, [record]);
-    else ofKey.push(record);
+    addTo(this.#byKey, key, record);
+    addTo(this.#byRound, round, record);
     return record;
   }
 
-  end(record: WriteRecord, { outcome, position }: Answer): void {
-    const mutable: Mutable<WriteRecord> = record;
-    mutable.outcome = outcome;
-    mutable.position = position;
-    if (outcome !== 'unknown') mutable.endMs = this.#nowMs();
+  end(record: OpenRecord, { outcome, position }: Answer): void {
+    record.outcome = outcome;
+    record.position = position;
+    if (outcome !== 'unknown') record.endedAt = performance.now();
   }
 
   /**
@@ -92,24 +76,11 @@ export class History {
    * writes of that round can't take effect any more. A value that was there must stay there, and one
    * that was absent, of a key that nobody else wrote, must stay away.
    */
-  settle(
-    round: number,
-    readings: readonly {
-      readonly key: string;
-      readonly value: string | null;
-      readonly position: string | undefined;
-    }[],
-  ): void {
+  settle(round: number, readings: readonly Reading[]): void {
     const byKey = new Map(readings.map((reading) => [reading.key, reading]));
-    for (const record of this.#records) {
-      if (
-        record.round !== round ||
-        record.outcome !== 'unknown' ||
-        record.endMs !== Number.POSITIVE_INFINITY
-      ) {
-        continue;
-      }
-      record.endMs = this.#nowMs();
+    for (const record of this.#byRound.get(round) ?? []) {
+      if (record.endedAt !== null) continue;
+      record.endedAt = performance.now();
       const reading = byKey.get(record.key);
       if (reading === undefined || record.value === null) continue;
       if (reading.value === record.value) {
@@ -122,26 +93,19 @@ export class History {
   }
 
   /** The same where the log and the salvage files tell it of every single write. */
-  settleByFate(round: number, fateOf: (record: WriteRecord) => Fate): void {
-    for (const record of this.#records) {
-      if (record.round !== round) continue;
-      if (record.endMs === Number.POSITIVE_INFINITY) record.endMs = this.#nowMs();
+  settleByFate(round: number, fateOf: (record: MutationRecord) => Fate): void {
+    for (const record of this.#byRound.get(round) ?? []) {
+      record.endedAt ??= performance.now();
       const fate = fateOf(record);
-      switch (fate.kind) {
-        case 'survived':
-          if (record.outcome === 'unknown') record.seen = 'present';
-          record.position = fate.position;
-          break;
-        case 'set-aside':
-          record.seen = 'set-aside';
-          record.position = fate.position;
-          break;
-        case 'gone':
-          if (record.outcome === 'unknown') record.seen = 'absent';
-          break;
-      }
+      if (fate.kind !== 'gone') record.position = fate.position;
+      if (fate.kind === 'set-aside') record.seen = 'set-aside';
+      else if (record.outcome === 'unknown') record.seen = fate.kind === 'survived' ? 'present' : 'absent';
     }
   }
 }
 
-type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
+function addTo<Key>(groups: Map<Key, OpenRecord[]>, key: Key, record: OpenRecord): void {
+  const group = groups.get(key);
+  if (group === undefined) groups.set(key, [record]);
+  else group.push(record);
+}

@@ -1,10 +1,11 @@
 /** The rig's own reading of HTTP: what it reads is evidence against lib, and must not come from there. */
+import type { Position } from '../../../lib/protocol/position.ts';
 
 export interface HttpAnswer {
   /** 0 where it is no HTTP. */
   readonly status: number;
   /** Position of a key's last write, or of the write that this answers. */
-  readonly position: string | undefined;
+  readonly position: Position | null;
   /** Undefined where the connection broke before its end. */
   readonly body: string | undefined;
   /** It has `Shiplog-Step: alone`. */
@@ -28,14 +29,22 @@ export function readAnswer(bytes: Buffer, isCut = false): HttpAnswer | undefined
   const head = bytes.toString('latin1', 0, headEnd + 2);
   const body = bodyOf(bytes.subarray(headEnd + HEAD_END.length), head);
   if (body === undefined && !isCut) return undefined;
+  const etag = /\r\netag: *"(\d+\.[0-9a-f]{4}-\d+)"/i.exec(head)?.[1];
   return {
     status: Number(/^HTTP\/1\.1 (\d{3})/.exec(head)?.[1] ?? 0),
-    position: /\r\netag: *"(\d+\.[0-9a-f]{4}-\d+)"/i.exec(head)?.[1],
+    position: etag === undefined ? null : readPosition(etag),
     body: body?.text,
     isAlone: /\r\nshiplog-step: *alone/i.test(head),
     isLast: isCut || /\r\nconnection: *close/i.test(head),
     end: headEnd + HEAD_END.length + (body?.bytes ?? 0),
   };
+}
+
+/** @throws Error if the text is no position. */
+export function readPosition(text: string): Position {
+  const match = /^(\d+)\.([0-9a-f]{4})-(\d+)$/.exec(text);
+  if (match === null) throw new Error(`${JSON.stringify(text)} is no position, expected one like 1.c04d-42`);
+  return { epochNumber: Number(match[1]), epochTag: match[2]!, lsn: Number(match[3]) };
 }
 
 function bodyOf(bytes: Buffer, head: string): { readonly text: string; readonly bytes: number } | undefined {

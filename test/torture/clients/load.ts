@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import type { Outcome } from './history.ts';
+import type { MutationOutcome } from '../../histories/history-record.ts';
 import type { WriteAnswer } from './write-client.ts';
 
 const PAUSE_MS_MAX = 3;
@@ -12,11 +12,12 @@ export class Load {
   /** A writer waits this long after a failure, so that it doesn't spin while there is no primary. */
   refusedPauseMs = 20;
   readonly #writers: Promise<void>[] = [];
-  readonly #counts: Record<Outcome, number> = {
-    acknowledged: 0,
-    absent: 0,
-    refused: 0,
-    'left-behind': 0,
+  readonly #counts: Record<MutationOutcome, number> = {
+    ok: 0,
+    'not-found': 0,
+    failed: 0,
+    'ack-timeout': 0,
+    'position-lost': 0,
     unknown: 0,
   };
   readonly #statuses = new Map<number | undefined, number>();
@@ -29,7 +30,7 @@ export class Load {
     return this.#isStopping;
   }
 
-  get counts(): Readonly<Record<Outcome, number>> {
+  get counts(): Readonly<Record<MutationOutcome, number>> {
     return this.#counts;
   }
 
@@ -72,10 +73,10 @@ export class Load {
   /** @throws Error when that takes longer than `timeoutMs`. */
   async acknowledged(count: number, timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
-    while (this.#counts.acknowledged < count) {
+    while (this.#counts.ok < count) {
       if (performance.now() > deadlineMs) {
         throw new Error(
-          `${this.#counts.acknowledged} writes were acknowledged within ${timeoutMs} ms, ` +
+          `${this.#counts.ok} writes were acknowledged within ${timeoutMs} ms, ` +
             `expected ${count}: ${JSON.stringify(this.#counts)}`,
         );
       }

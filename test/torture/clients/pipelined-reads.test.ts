@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { once } from 'node:events';
 import { type AddressInfo, type Server, createServer } from 'node:net';
 
+import { at } from '../../histories/small-records.ts';
 import { readKeys } from './pipelined-reads.ts';
 
 const FOUND = 'HTTP/1.1 200 OK\r\nETag: "1.c04d-42"\r\nContent-Length: 3\r\n\r\nä!';
@@ -21,9 +22,9 @@ describe('readKeys', () => {
       ),
     );
     expect(await readKeys(url, ['there', 'gone', 'there'])).to.deep.equal([
-      { key: 'there', value: 'ä!', position: '1.c04d-42' },
-      { key: 'gone', value: null, position: undefined },
-      { key: 'there', value: 'ä!', position: '1.c04d-42' },
+      { key: 'there', value: 'ä!', position: at('1.c04d-42') },
+      { key: 'gone', value: null, position: null },
+      { key: 'there', value: 'ä!', position: at('1.c04d-42') },
     ]);
   });
 

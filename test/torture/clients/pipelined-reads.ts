@@ -47,7 +47,7 @@ export async function readKeys(url: string, keys: readonly string[]): Promise<re
 }
 
 function readingOf(key: string, { status, body, position }: HttpAnswer, url: string): Reading {
-  if (status === 404) return { key, value: null, position: undefined };
+  if (status === 404) return { key, value: null, position: null };
   if (status !== 200 || body === undefined) {
     throw new Error(`GET /get/${key} of ${url} answered ${status} ${body}, expected 200 or 404`);
   }

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { Finding } from '../checks/history-check.ts';
-import type { WriteRecord } from './history.ts';
+import type { MutationRecord } from '../../histories/history-record.ts';
 import { WriteClient } from './write-client.ts';
 
 /** Of each round: with fewer, the nodes were hardly ever in step. */
@@ -21,7 +21,7 @@ export class SureReads {
     this.#random = random;
   }
 
-  async follow({ key, value }: WriteRecord, urls: readonly string[]): Promise<void> {
+  async follow({ key, value }: MutationRecord, urls: readonly string[]): Promise<void> {
     // Others write the shared ones meanwhile.
     if (key.startsWith('shared-')) return;
     const url = this.#random.pick(urls);

@@ -5,7 +5,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import type { History, WriteRecord } from './history.ts';
+import type { MutationRecord } from '../../histories/history-record.ts';
+import type { History, Request } from './history.ts';
 import { LOCK_PREFIX } from '../checks/lock-check.ts';
 import { Load } from './load.ts';
 import { WriteClient } from './write-client.ts';
@@ -33,8 +34,8 @@ export interface WorkloadOptions {
    * Shared keys are deleted and written again and again.
    */
   readonly deletes?: keyof typeof MIXES;
-  /** Each write asks for this level, or else gets the node's default. */
-  readonly ack?: '1' | 'local' | 'step';
+  /** Each write asks for this level, or else gets the node's default, which is `local` without an arbiter. */
+  readonly ack?: 1 | 'local' | 'step';
   /**
    * Faults may cut the primary off from all replicas. What it answers then promises nothing, and counts as
    * unknown.
@@ -43,7 +44,7 @@ export interface WorkloadOptions {
   readonly history: History;
   readonly random: SeededRandom;
   /** After each put that was acknowledged; the writer waits for it. */
-  readonly onAcknowledged?: (write: WriteRecord) => Promise<void>;
+  readonly onAcknowledged?: (write: MutationRecord) => Promise<void>;
 }
 
 export class Workload {
@@ -79,9 +80,9 @@ export class Workload {
    * @throws Error when that takes too long.
    */
   async writeThrough(url: string, load: Load, round: number): Promise<void> {
-    const { history, random } = this.#options;
+    const { random } = this.#options;
     const key = `through-${round}`;
-    const record = history.begin({ round, key, value: padded(`${key}:`, random) });
+    const record = this.#begin(round, { clientId: key, nodeId: url, key, value: padded(`${key}:`, random) });
     load.add(this.#write(this.#clientOf(url), record, load));
     const reader = new WriteClient(url, 1);
     const deadlineMs = performance.now() + SHOWN_TIMEOUT_MS;
@@ -111,13 +112,13 @@ export class Workload {
     const { history, onAcknowledged } = this.#options;
     const client = this.#clientOf(url);
     const value = `${key}:${url}`;
-    const record = history.begin({ round, key, value });
+    const record = this.#begin(round, { clientId: value, nodeId: url, key, value });
     history.end(record, await client.create(key, value));
     client.close();
-    if (record.outcome === 'acknowledged') await onAcknowledged?.(record);
+    if (record.outcome === 'ok') await onAcknowledged?.(record);
   }
 
-  async #write(client: WriteClient, record: WriteRecord, load: Load): Promise<void> {
+  async #write(client: WriteClient, record: MutationRecord, load: Load): Promise<void> {
     const answer = await client.write(record.key, record.value);
     this.#options.history.end(record, answer);
     load.count(answer);
@@ -127,29 +128,36 @@ export class Workload {
   async #runWriter(load: Load, round: number, writer: number): Promise<void> {
     const { urls, isPinned = false, mayBeAlone = false, history, random, onAcknowledged } = this.#options;
     const clients = urls.map((url) => this.#clientOf(url));
+    const clientId = `writer ${writer} of round ${round}`;
     const ownKeys: string[] = [];
     let home = writer % clients.length;
     for (let count = 0; !load.isStopping; count += 1) {
-      const record = history.begin({ round, ...this.#nextWrite(`own-${round}-${writer}-${count}`, ownKeys) });
-      const said = await clients[home]!.write(record.key, record.value);
+      const { key, value } = this.#nextWrite(`own-${round}-${writer}-${count}`, ownKeys);
+      const record = this.#begin(round, { clientId, nodeId: urls[home]!, key, value });
+      const said = await clients[home]!.write(key, value);
       const answer =
-        mayBeAlone && (said.isAlone === true || said.outcome === 'left-behind')
-          ? { ...said, outcome: 'unknown' as const, position: undefined }
+        mayBeAlone && (said.isAlone === true || said.outcome === 'position-lost')
+          ? { ...said, outcome: 'unknown' as const, position: null }
           : said;
       history.end(record, answer);
       load.count(answer);
-      if (answer.outcome !== 'acknowledged' && answer.outcome !== 'absent') {
+      if (answer.outcome !== 'ok' && answer.outcome !== 'not-found') {
         if (!isPinned) home = (home + 1) % clients.length;
         await sleep(load.refusedPauseMs);
         continue;
       }
-      if (answer.outcome === 'acknowledged' && record.value !== null) {
+      if (answer.outcome === 'ok' && record.value !== null) {
         if (record.key.startsWith('own-')) ownKeys.push(record.key);
         await onAcknowledged?.(record);
       }
       await load.pause(random);
     }
     for (const client of clients) client.close();
+  }
+
+  #begin(round: number, request: Omit<Request, 'ackAsked'>): MutationRecord {
+    const { history, ack = 'local' } = this.#options;
+    return history.begin(round, { ...request, ackAsked: ack });
   }
 
   #clientOf(url: string): WriteClient {

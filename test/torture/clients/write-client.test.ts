@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, type Server, createServer as createTcpServer } from 'node:net';
 
+import { at } from '../../histories/small-records.ts';
 import { WriteClient, outcomeOfStatus } from './write-client.ts';
 
 describe('WriteClient', () => {
@@ -19,8 +20,8 @@ describe('WriteClient', () => {
       createServer((_request, response) => response.setHeader('ETag', '"1.c04d-42"').end('OK')),
     );
     expect(await client.write('k', 'v')).to.deep.equal({
-      outcome: 'acknowledged',
-      position: '1.c04d-42',
+      outcome: 'ok',
+      position: at('1.c04d-42'),
       status: 200,
     });
   });
@@ -31,26 +32,26 @@ describe('WriteClient', () => {
       socket.once('data', () => socket.end('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nO'));
     });
     const client = await clientOf(server);
-    expect((await client.write('k', 'v')).outcome).to.equal('acknowledged');
+    expect((await client.write('k', 'v')).outcome).to.equal('ok');
   });
 
-  it('calls refusals and a connection that was never made refused', async () => {
+  it('calls refusals and a connection that was never made failed', async () => {
     expect([400, 409, 413, 503, 507].map((status) => outcomeOfStatus(status, false))).to.deep.equal(
-      Array(5).fill('refused'),
+      Array(5).fill('failed'),
     );
     const server = createTcpServer();
     const client = await clientOf(server);
     await new Promise((resolve) => server.close(resolve));
-    expect((await client.write('k', 'v')).outcome).to.equal('refused');
+    expect((await client.write('k', 'v')).outcome).to.equal('failed');
   });
 
-  it('calls a delete of a key that is not there absent', () => {
-    expect(outcomeOfStatus(404, true)).to.equal('absent');
-    expect(outcomeOfStatus(404, false)).to.equal('refused');
+  it('calls a delete of a key that is not there not-found', () => {
+    expect(outcomeOfStatus(404, true)).to.equal('not-found');
+    expect(outcomeOfStatus(404, false)).to.equal('failed');
   });
 
-  it('calls a write left behind that was carried out and then lost to a failover', () => {
-    expect(outcomeOfStatus(410, true)).to.equal('left-behind');
+  it('calls the position lost of a write that was carried out and then lost to a failover', () => {
+    expect(outcomeOfStatus(410, true)).to.equal('position-lost');
   });
 
   it('calls a connection that breaks after sending, and answers that do not know either, unknown', async () => {
@@ -91,7 +92,7 @@ describe('WriteClient', () => {
       createServer((_request, response) => response.end('OK')).on('connection', () => (open += 1)),
     );
     const answers = await Promise.all(Array.from({ length: 5 }, () => client.write('k', 'v')));
-    expect(answers.map(({ outcome }) => outcome)).to.deep.equal(Array(5).fill('acknowledged'));
+    expect(answers.map(({ outcome }) => outcome)).to.deep.equal(Array(5).fill('ok'));
     expect(open).to.equal(1);
   });
 

@@ -1,4 +1,5 @@
 /** A client that tells apart what a write became. */
+import { type Position, formatPosition } from '../../../lib/protocol/position.ts';
 import type { Answer } from './history.ts';
 import type { Reading } from '../checks/history-check.ts';
 import type { HttpAnswer } from './http-answer.ts';
@@ -14,9 +15,9 @@ export interface WriteAnswer extends Answer {
 export interface ReadAnswer {
   /** 0 where none came. */
   readonly status: number;
-  readonly value: string | undefined;
+  readonly value: string | null;
   /** Of the key's last write. */
-  readonly position: string | undefined;
+  readonly position: Position | null;
 }
 
 export class WriteClient {
@@ -62,14 +63,14 @@ export class WriteClient {
       const { status, position, isAlone } = answer;
       return {
         outcome: outcomeOfStatus(status, value === null),
-        position: status === 200 ? position : undefined,
+        position: status === 200 ? position : null,
         status,
         ...(isAlone && { isAlone }),
       };
     } catch (error) {
       return {
         outcome: outcomeOfError(error as NodeJS.ErrnoException),
-        position: undefined,
+        position: null,
         status: undefined,
       };
     }
@@ -78,7 +79,7 @@ export class WriteClient {
   /** @throws Error when the node does not say what it has: neither 200 nor 404. */
   async read(key: string): Promise<Reading> {
     const answer = await this.#exchange(`GET /get/${key}`);
-    if (answer.status === 404) return { key, value: null, position: undefined };
+    if (answer.status === 404) return { key, value: null, position: null };
     if (answer.status !== 200 || answer.body === undefined) {
       throw new Error(
         `GET /get/${key} of ${this.#url.origin} answered ${answer.status} ${answer.body ?? '(cut)'}, ` +
@@ -89,8 +90,8 @@ export class WriteClient {
   }
 
   /** A read that must not be older than `minPosition`. Never throws: status 0 where there was no answer. */
-  readAtLeast(key: string, minPosition: string): Promise<ReadAnswer> {
-    return this.#ask(key, `min=${minPosition}`);
+  readAtLeast(key: string, minPosition: Position): Promise<ReadAnswer> {
+    return this.#ask(key, `min=${formatPosition(minPosition)}`);
   }
 
   /** Answered only where the node is in step at this moment. Never throws, either. */
@@ -104,11 +105,11 @@ export class WriteClient {
       const isWhole = answer.status !== 200 || answer.body !== undefined;
       return {
         status: isWhole ? answer.status : 0,
-        value: answer.status === 200 ? answer.body : undefined,
+        value: answer.status === 200 ? (answer.body ?? null) : null,
         position: answer.position,
       };
     } catch {
-      return { status: 0, value: undefined, position: undefined };
+      return { status: 0, value: null, position: null };
     }
   }
 
@@ -133,14 +134,14 @@ export class WriteClient {
 
 /** What an HTTP status says about a write. */
 export function outcomeOfStatus(status: number, isDelete: boolean): Answer['outcome'] {
-  if (status === 200) return 'acknowledged';
-  if (status === 404 && isDelete) return 'absent';
-  if (status === 410) return 'left-behind';
-  if ((status >= 400 && status < 500) || status === 503 || status === 507) return 'refused';
+  if (status === 200) return 'ok';
+  if (status === 404 && isDelete) return 'not-found';
+  if (status === 410) return 'position-lost';
+  if ((status >= 400 && status < 500) || status === 503 || status === 507) return 'failed';
   return 'unknown';
 }
 
 /** Only a connection that was never made proves that no byte of the request arrived. */
 export function outcomeOfError({ code }: NodeJS.ErrnoException): Answer['outcome'] {
-  return code === 'ECONNREFUSED' ? 'refused' : 'unknown';
+  return code === 'ECONNREFUSED' ? 'failed' : 'unknown';
 }

@@ -81,7 +81,7 @@ export async function runEarlyCampaign(
 }
 
 export function untilMoreWrites(load: Load): Promise<void> {
-  return load.acknowledged(load.counts.acknowledged + ACKNOWLEDGED_MORE, TIMEOUT_MS);
+  return load.acknowledged(load.counts.ok + ACKNOWLEDGED_MORE, TIMEOUT_MS);
 }
 
 /** Resolves with the primary. */

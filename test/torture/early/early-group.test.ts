@@ -1,11 +1,12 @@
 import { expect } from 'chai';
+import { at } from '../../histories/small-records.ts';
 import { checkEarlyGroup } from './early-group.ts';
 
 describe('checkEarlyGroup', () => {
-  const operation = { key: 'k', value: 'v', position: '1.c04d-7' };
+  const operation = { key: 'k', value: 'v', position: at('1.c04d-7') };
   const hidden = { operations: [operation], shown: [] };
   const shown = { ...hidden, shown: [operation] };
-  const gone = { ...operation, position: undefined, outcome: 'unknown', seen: 'absent' } as const;
+  const gone = { ...operation, position: null, outcome: 'unknown', seen: 'absent' } as const;
   const kept = { ...operation, outcome: 'unknown', seen: 'present' } as const;
   const kindsOf = (...args: Parameters<typeof checkEarlyGroup>): string[] =>
     checkEarlyGroup(...args).map(({ kind }) => kind);
@@ -31,10 +32,10 @@ describe('checkEarlyGroup', () => {
   });
 
   it('finds a refused write that the replica had', () => {
-    expect(kindsOf(hidden, [{ ...gone, outcome: 'refused' }])).to.deep.equal(['phantom']);
+    expect(kindsOf(hidden, [{ ...gone, outcome: 'failed' }])).to.deep.equal(['phantom']);
   });
 
   it('finds a 200 for a write that only the replica synced', () => {
-    expect(kindsOf(hidden, [{ ...kept, outcome: 'acknowledged' }])).to.deep.equal(['unsynced']);
+    expect(kindsOf(hidden, [{ ...kept, outcome: 'ok' }])).to.deep.equal(['unsynced']);
   });
 });

@@ -1,10 +1,11 @@
 /** Finds a group that the replica has in its log while the primary's write of it is held up, and judges it. */
 import { readFileSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { formatPosition } from '../../../lib/protocol/position.ts';
 import { decodeFiles, decodeLog } from '../../support/second-decoder.ts';
 import { logDirectoryOf } from '../checks/final-check.ts';
 import type { Finding } from '../checks/history-check.ts';
-import type { WriteRecord } from '../clients/history.ts';
+import type { MutationRecord } from '../../histories/history-record.ts';
 import { type LoggedOperation, operationsOf } from '../checks/logged-operation.ts';
 import { type Seat, epochTagsOf } from '../rig/roving-cluster.ts';
 import { within } from '../rig/within.ts';
@@ -55,27 +56,30 @@ export function logEndOf(seat: Seat): number {
 /** Judges a group that the primary never synced. The writes must have been settled by their fates. */
 export function checkEarlyGroup(
   { operations, shown, mayBeRemoved = false }: Omit<EarlyGroup, 'afterLsn'>,
-  writes: readonly Pick<WriteRecord, 'key' | 'value' | 'position' | 'outcome' | 'seen'>[],
+  writes: readonly Pick<MutationRecord, 'key' | 'value' | 'position' | 'outcome' | 'seen'>[],
 ): readonly Finding[] {
   const findings: Finding[] = [];
   for (const operation of operations) {
-    const { key, value, position } = operation;
+    const { key, value } = operation;
+    const position = formatPosition(operation.position);
+    const isThere = (each: (typeof writes)[number] | undefined): boolean =>
+      each?.position?.lsn === operation.position.lsn && formatPosition(each.position) === position;
     const write = writes.find((each) => each.key === key && each.value === value);
-    const rival = writes.find((each) => each.position === position && each !== write);
+    const rival = writes.find((each) => isThere(each) && each !== write);
     // The LSNs of a removed group are free again, provided that no client has learned of it.
     const hasSurvived = value !== null && write?.seen === 'present';
-    const hasGotOut = hasSurvived || shown.includes(operation) || write?.position === position;
+    const hasGotOut = hasSurvived || shown.includes(operation) || isThere(write);
     if (rival !== undefined && (hasGotOut || !mayBeRemoved)) {
       findings.push({ kind: 'misplaced', key, detail: `${position} was given out again, to ${rival.key}` });
     }
-    if (write?.outcome === 'refused') {
+    if (write?.outcome === 'failed') {
       findings.push({
         kind: 'phantom',
         key,
         detail: `it was refused, but the replica had it at ${position}`,
       });
     }
-    if (write?.outcome === 'acknowledged' && write.position === position) {
+    if (write?.outcome === 'ok' && isThere(write)) {
       findings.push({
         kind: 'unsynced',
         key,

@@ -9,7 +9,7 @@
 import { startArbitratedCluster } from '../rig/arbitrated-cluster.ts';
 import { ClientProgram } from '../clients/client-program.ts';
 import { FailoverRounds } from '../runner/failover-rounds.ts';
-import { checkLocks } from '../checks/lock-check.ts';
+import { checkLockRaces } from '../checks/lock-check.ts';
 import { primaryFaults } from '../faults/primary-faults.ts';
 import { runRovingCampaign } from '../runner/roving-campaign.ts';
 import type { Row, RowContext, RowResult } from '../runner/row.ts';
@@ -44,10 +44,7 @@ async function runAutoFailover(context: RowContext, nodeCount: number): Promise<
     unrecordedKeys: ClientProgram.keys,
     disturb: (round) => rounds.disturb(round),
     sureReads: new SureReads(context.random.fork()),
-    judge: (round, _judged, history) => [
-      ...checkLocks(history.records.filter((write) => write.round === round)),
-      ...program.findings,
-    ],
+    judge: (round, _judged, history) => [...checkLockRaces(history.writesIn(round)), ...program.findings],
     notes: ({ setAside }) => [...rounds.notes, `${setAside} writes were found in salvage files`],
   });
 }

@@ -39,7 +39,7 @@ export const chaos: Row = {
     'die and lose their power, at ack=1',
   requirements: [...POWER_REQUIREMENTS, 'strace'],
   rounds: { full: 300, release: ROUNDS_OF_ALL_FAULTS, short: 2 },
-  run: (context) => runChaos(context, { ack: '1' }),
+  run: (context) => runChaos(context, { ack: 1 }),
 };
 
 export const chaosAckStep: Row = {
@@ -56,7 +56,7 @@ export const chaosAckStep: Row = {
 
 async function runChaos(
   context: RowContext,
-  { ack, reads }: { readonly ack: '1' | 'step'; readonly reads?: SureReads },
+  { ack, reads }: { readonly ack: 1 | 'step'; readonly reads?: SureReads },
 ): Promise<RowResult> {
   const { workbench, random, nodeEnvironment } = context;
   const clocks = new WallClocks(workbench);
@@ -139,7 +139,7 @@ class Chaos {
       for (const fault of running) await fault.end();
     }
     // Also where a promotion came to no end: nobody has to ask again.
-    await load.acknowledged(load.counts.acknowledged + RETURNED_ACKNOWLEDGED, ACKNOWLEDGED_TIMEOUT_MS);
+    await load.acknowledged(load.counts.ok + RETURNED_ACKNOWLEDGED, ACKNOWLEDGED_TIMEOUT_MS);
   }
 
   /** @throws Error where faults and promotions never met. */

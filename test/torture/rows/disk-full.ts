@@ -70,7 +70,7 @@ export const diskFull = withEarlyRounds(
           if (turn.isKilled) starts.add(await startOf(spawn(), ENDS));
           disk.makeRoom();
           if (!cluster[turn.struck].isRunning) await spawn().ready();
-          await load.acknowledged(load.counts.acknowledged + ACKNOWLEDGED_AFTERWARDS, FULL_TIMEOUT_MS);
+          await load.acknowledged(load.counts.ok + ACKNOWLEDGED_AFTERWARDS, FULL_TIMEOUT_MS);
         },
         notes: () => [`${refused} writes were answered 507`, `starts on a full disk: ${starts.text}`],
       };

@@ -9,12 +9,11 @@ import { KIB, LIMITS } from '../../../lib/base/limits.ts';
 import { WallClocks } from './clock-jump.ts';
 import { leftOpen } from '../checks/growth.ts';
 import type { Finding } from '../checks/history-check.ts';
-import type { History, WriteRecord } from '../clients/history.ts';
 import { type MemorySample, judgeMemory } from '../checks/leak-check.ts';
 import { sampleMemory, withMemoryReports } from '../checks/live-memory.ts';
 import type { Row, RowContext } from '../runner/row.ts';
 import { SeatFaults } from '../faults/seat-faults.ts';
-import { type SessionRead, checkSessionReads } from '../checks/session-check.ts';
+import { SessionReads } from '../clients/session-reads.ts';
 import { type RovingRound, runRovingCampaign } from '../runner/roving-campaign.ts';
 import { type Seat, RovingCluster } from '../rig/roving-cluster.ts';
 import { WriteClient } from '../clients/write-client.ts';
@@ -27,9 +26,6 @@ const PAUSE_MS_MAX = 700;
 const FILES_MORE_MAX = 2;
 /** In a short run each need may be the first. */
 const FILES_MORE_MAX_SHORT = 10;
-const CONNECTIONS_PER_NODE = 32;
-const READ_SHARE = 0.5;
-const ANSWERED_SHARE_MIN = 0.8;
 const FILLER_KEY = 'filler';
 const FILLER = '.'.repeat(256 * KIB);
 
@@ -49,21 +45,22 @@ export const endurance: Row = {
     const environment = { ...withMemoryReports(clocks.within(nodeEnvironment)), SHIPLOG_CACHE_BYTES: '1MiB' };
     const cluster = await RovingCluster.start({ workbench, nodeEnvironment: environment, hasLinks: true });
     const nodes = new EnduringNodes(context, cluster, new SeatFaults({ random, workbench, clocks, cluster }));
+    const sessionReads = new SessionReads(cluster.urls, random);
     try {
       await fillLogBuffers(cluster);
       return await runRovingCampaign(context, cluster, {
-        ack: '1',
+        ack: 1,
         mayBeSetAside: false,
         // A growing table would fill SQLite's page caches, which looks like a leak, too.
         deletes: 'nearly-all-own',
         unrecordedKeys: [FILLER_KEY],
         disturb: (round) => nodes.disturb(round),
-        onAcknowledged: (own) => nodes.readBack(own),
-        judge: (round, _judged, history) => nodes.judge(round, history),
-        notes: () => nodes.notes(),
+        sessionReads,
+        judge: (round) => nodes.judge(round),
+        notes: () => [...nodes.notes(), sessionReads.note],
       });
     } finally {
-      nodes.close();
+      sessionReads.close();
       await cluster.closeLinks();
     }
   },
@@ -76,7 +73,7 @@ async function fillLogBuffers(cluster: RovingCluster): Promise<void> {
   try {
     for (let bytes = 0; bytes < LIMITS.tailBytesMax; bytes += FILLER.length) {
       const { outcome } = await client.write(FILLER_KEY, FILLER);
-      if (outcome !== 'acknowledged') throw new Error(`a write before the first fault was ${outcome}`);
+      if (outcome !== 'ok') throw new Error(`a write before the first fault was ${outcome}`);
     }
   } finally {
     client.close();
@@ -96,26 +93,18 @@ class EnduringNodes {
   readonly #context: RowContext;
   readonly #faults: SeatFaults;
   readonly #seats: readonly Seat[];
-  readonly #readers: readonly { readonly url: string; readonly client: WriteClient }[];
-  readonly #reads: SessionRead[] = [];
   readonly #consumption: readonly Consumption[];
-  #answered = 0;
   #faultCount = 0;
 
-  constructor(context: RowContext, { seats, urls }: RovingCluster, faults: SeatFaults) {
+  constructor(context: RowContext, { seats }: RovingCluster, faults: SeatFaults) {
     this.#context = context;
     this.#faults = faults;
     this.#seats = seats;
-    this.#readers = urls.map((url) => ({ url, client: new WriteClient(url, CONNECTIONS_PER_NODE) }));
     this.#consumption = seats.map((seat) => ({ seat, memory: [], files: [] }));
   }
 
   get #isShort(): boolean {
     return this.#context.rounds <= ROUNDS.short;
-  }
-
-  close(): void {
-    for (const { client } of this.#readers) client.close();
   }
 
   async disturb({ load, settled: { primary } }: RovingRound): Promise<void> {
@@ -141,29 +130,17 @@ class EnduringNodes {
     }
   }
 
-  async readBack(own: WriteRecord): Promise<void> {
-    const { random } = this.#context;
-    if (own.position === undefined || !random.chance(READ_SHARE)) return;
-    const { url, client } = random.pick(this.#readers);
-    this.#reads.push({ own, url, answer: await client.readAtLeast(own.key, own.position) });
-  }
-
-  /** @throws Error when a node takes more and more, or too few reads were answered. */
-  async judge(round: number, history: History): Promise<readonly Finding[]> {
+  /**
+   * Takes a sample of each node. It has no findings of its own.
+   * @throws Error when a node takes more and more.
+   */
+  async judge(round: number): Promise<readonly Finding[]> {
     for (const { seat, files, memory } of this.#consumption) {
       files.push(openFiles(seat.process.pid));
       memory.push(await sampleMemory(seat.process));
     }
-    const reads = this.#reads.splice(0);
-    const { findings, answered } = checkSessionReads(reads, (key) => history.writesOf(key));
-    if (answered === 0 || answered < reads.length * ANSWERED_SHARE_MIN) {
-      throw new Error(
-        `${answered} of ${reads.length} reads were answered, expected ${ANSWERED_SHARE_MIN * 100} %`,
-      );
-    }
-    this.#answered += answered;
     if (round === this.#context.rounds && round > 1) this.#requireConstancy();
-    return findings;
+    return [];
   }
 
   #requireConstancy(): void {
@@ -188,7 +165,7 @@ class EnduringNodes {
           `${seat.name}: ${judgeMemory(memory).description}; ` +
           `${files[0]} files were open at first, and ${files[0]! + leftOpen(files)} at last`,
       );
-    return [`faults: ${this.#faults.shown}`, ...shown, `${this.#answered} reads with min were answered`];
+    return [`faults: ${this.#faults.shown}`, ...shown];
   }
 }
 

@@ -8,7 +8,7 @@ export const failoverAck1: Row = {
   rounds: { full: 100, release: 8, short: 1 },
   run: (context) =>
     runFailoverCampaign(context, {
-      ack: '1',
+      ack: 1,
       mayBeSetAside: false,
       // In every other round it is also left with writes that nobody confirms.
       isCutOff: (round) => round % 2 === 1,

@@ -94,7 +94,7 @@ class LongAbsence {
           const key = `writer-${writer}-${random.below(KEYS_PER_WRITER)}`;
           const value = `${this.#acknowledged}-${writer}-${index}`.padEnd(VALUE_BYTES, '.');
           const { outcome } = await client.write(key, value);
-          if (outcome === 'acknowledged') {
+          if (outcome === 'ok') {
             this.#acknowledged += 1;
             this.#expected.set(key, value);
           } else {

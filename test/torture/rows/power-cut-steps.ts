@@ -100,7 +100,7 @@ export const powerCutSteps: Row = {
     };
 
     return runRovingCampaign(context, cluster, {
-      ack: '1',
+      ack: 1,
       mayBeSetAside: false,
       disturb: async (round) => {
         const step = STEPS[(round.round - 1) % STEPS.length]!;
@@ -111,7 +111,7 @@ export const powerCutSteps: Row = {
         await (step.who === 'empty replica' ? duringInstall : duringSwitchover)(step, round);
         struck.add(`${step.who}, ${step.calls} of ${step.file}`);
         // Nobody has to ask for anything again.
-        await load.acknowledged(load.counts.acknowledged + RETURNED_ACKNOWLEDGED, ACKNOWLEDGED_TIMEOUT_MS);
+        await load.acknowledged(load.counts.ok + RETURNED_ACKNOWLEDGED, ACKNOWLEDGED_TIMEOUT_MS);
         return { strikeMs };
       },
       notes: ({ setAside }) => [

@@ -5,17 +5,19 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 
+import { requireSuccess } from '../../histories/success.ts';
 import { type Finding } from '../checks/history-check.ts';
-import { History, type WriteRecord } from '../clients/history.ts';
+import { History } from '../clients/history.ts';
 import { postPromote } from '../clients/promotion.ts';
 import { Workload } from '../clients/workload.ts';
 import type { Row, RowContext, RowResult } from '../runner/row.ts';
-import { type SessionRead, checkSessionReads } from '../checks/session-check.ts';
+import { countsOf } from '../runner/round-load.ts';
+import { SessionReads } from '../clients/session-reads.ts';
+import { acknowledgementsOf } from '../checks/recovery-times.ts';
 import { RovingCheck } from '../checks/roving-check.ts';
 import { type Seat, RovingCluster } from '../rig/roving-cluster.ts';
 import type { Load } from '../clients/load.ts';
 import { longestGapMs, percentile } from '../checks/write-gap.ts';
-import { WriteClient } from '../clients/write-client.ts';
 
 const SWITCHOVER_INTERVAL_MS = 1_000;
 const WARM_UP_ACKNOWLEDGED = 500;
@@ -25,10 +27,6 @@ const SWITCHOVER_TIMEOUT_MS = 20_000;
 const RETRY_MS = 50;
 /** Clients may feel a switchover a little after it is announced. */
 const AFTERMATH_MS = 300;
-const READ_SHARE = 0.5;
-const CONNECTIONS_PER_NODE = 32;
-const ANSWERED_SHARE_MIN = 0.8;
-const SUCCEEDED_SHARE_MIN = 0.8;
 /** All is one round of the history: writers never stop. */
 const ROUND = 1;
 const GAP_MS_MAX = 1_000;
@@ -60,8 +58,8 @@ interface Switchover {
 class SwitchoverStorm {
   readonly #context: RowContext;
   readonly #cluster: RovingCluster;
-  readonly #history = new History(() => performance.now());
-  readonly #reads: SessionRead[] = [];
+  readonly #history = new History();
+  readonly #reads: SessionReads;
   readonly #switchovers: Switchover[] = [];
   readonly #epochIds = new Set<string>();
   #refusals = 0;
@@ -69,6 +67,7 @@ class SwitchoverStorm {
   constructor(context: RowContext, cluster: RovingCluster) {
     this.#context = context;
     this.#cluster = cluster;
+    this.#reads = new SessionReads(cluster.urls, context.random);
   }
 
   async run(): Promise<RowResult> {
@@ -78,16 +77,12 @@ class SwitchoverStorm {
       { history: this.#history, random, mayBeSetAside: false },
       before.visibleLsn,
     );
-    const readers = this.#cluster.urls.map((url) => ({
-      url,
-      client: new WriteClient(url, CONNECTIONS_PER_NODE),
-    }));
     const workload = new Workload({
       urls: this.#cluster.urls,
       ack: 'local',
       history: this.#history,
       random,
-      onAcknowledged: (own) => this.#readBack(own, readers),
+      onAcknowledged: (own) => this.#reads.follow(own, this.#history),
     });
 
     const load = workload.start(ROUND);
@@ -95,22 +90,15 @@ class SwitchoverStorm {
       await load.acknowledged(WARM_UP_ACKNOWLEDGED, ACKNOWLEDGED_TIMEOUT_MS);
       let primary = before.primary;
       for (let round = 1; round <= rounds; round += 1) primary = await this.#switchOver(round, primary, load);
-      await load.acknowledged(load.counts.acknowledged + WARM_UP_ACKNOWLEDGED, ACKNOWLEDGED_TIMEOUT_MS);
+      await load.acknowledged(load.counts.ok + WARM_UP_ACKNOWLEDGED, ACKNOWLEDGED_TIMEOUT_MS);
     } finally {
       await load.stop();
-      for (const { client } of readers) client.close();
+      this.#reads.close();
     }
-    this.#requireLoad(load);
+    requireSuccess('writes', this.#history.records);
 
     const settled = await this.#cluster.settled();
     const judged = await check.judgeRound(ROUND, this.#cluster, settled);
-    const session = checkSessionReads(this.#reads, (key) => this.#history.writesOf(key));
-    if (session.answered < this.#reads.length * ANSWERED_SHARE_MIN || session.answered === 0) {
-      throw new Error(
-        `${session.answered} of ${this.#reads.length} reads were answered, ` +
-          `expected ${ANSWERED_SHARE_MIN * 100} %`,
-      );
-    }
     const leftBehind: readonly Finding[] =
       judged.setAside === 0
         ? []
@@ -121,19 +109,23 @@ class SwitchoverStorm {
               detail: `${judged.setAside} writes are in salvage files, though every switchover was planned`,
             },
           ];
-    const findings = [...judged.findings, ...leftBehind, ...session.findings, ...this.#late()];
-    return this.#result(
-      [...findings, ...(findings.length > 0 ? [] : await check.finish(this.#cluster, settled))],
-      session.answered,
-      session.unanswered,
-    );
+    const findings = [
+      ...judged.findings,
+      ...leftBehind,
+      ...this.#reads.judge(this.#history),
+      ...this.#late(),
+    ];
+    return this.#result([
+      ...findings,
+      ...(findings.length > 0 ? [] : await check.finish(this.#cluster, settled)),
+    ]);
   }
 
   async #switchOver(round: number, primary: Seat, load: Load): Promise<Seat> {
     const { random } = this.#context;
     const target = random.pick(this.#cluster.seats.filter((seat) => seat !== primary));
     const startMs = performance.now();
-    const acknowledged = load.counts.acknowledged;
+    const acknowledged = load.counts.ok;
     for (;;) {
       const end = await postPromote(target.url);
       if (end.type === 'promoted') {
@@ -162,31 +154,11 @@ class SwitchoverStorm {
     await sleep(Math.max(0, SWITCHOVER_INTERVAL_MS - (endMs - startMs)));
     this.#context.onRound({
       round,
-      acknowledged: load.counts.acknowledged - acknowledged,
-      refused: load.counts.refused,
+      acknowledged: load.counts.ok - acknowledged,
+      refused: load.counts.failed,
       unknown: load.counts.unknown,
     });
     return target;
-  }
-
-  async #readBack(
-    own: WriteRecord,
-    readers: readonly { readonly url: string; readonly client: WriteClient }[],
-  ): Promise<void> {
-    const { random } = this.#context;
-    if (own.position === undefined || !random.chance(READ_SHARE)) return;
-    const { url, client } = random.pick(readers);
-    this.#reads.push({ own, url, answer: await client.readAtLeast(own.key, own.position) });
-  }
-
-  #requireLoad({ counts }: Load): void {
-    const all = counts.acknowledged + counts.absent + counts.refused + counts.unknown;
-    if (counts.acknowledged + counts.absent < all * SUCCEEDED_SHARE_MIN) {
-      throw new Error(
-        `${counts.acknowledged} of ${all} writes succeeded, expected ${SUCCEEDED_SHARE_MIN * 100} %: ` +
-          JSON.stringify(counts),
-      );
-    }
   }
 
   /** The few rounds of CI are not judged, because the machine is then busy with a test suite. */
@@ -208,31 +180,23 @@ class SwitchoverStorm {
   }
 
   #gapsMs(): readonly number[] {
-    const acknowledgedMs = this.#history.records
-      .filter(({ outcome }) => outcome === 'acknowledged')
-      .map(({ endMs }) => endMs);
-    acknowledgedMs.sort((a, b) => a - b);
+    const acknowledgedMs = acknowledgementsOf(this.#history.records);
     return this.#switchovers.map(({ startMs, endMs }) =>
       longestGapMs(acknowledgedMs, startMs, endMs + AFTERMATH_MS),
     );
   }
 
-  #result(findings: readonly Finding[], answered: number, unanswered: number): RowResult {
-    const { records } = this.#history;
-    const count = (outcome: WriteRecord['outcome']): number =>
-      records.filter((write) => write.outcome === outcome).length;
+  #result(findings: readonly Finding[]): RowResult {
     const tookMs = this.#switchovers.map(({ startMs, endMs }) => endMs - startMs);
     return {
       rounds: this.#switchovers.length,
-      acknowledged: count('acknowledged'),
-      refused: count('refused'),
-      unknown: count('unknown'),
+      ...countsOf(this.#history.records),
       findings,
       notes: [
         'longest time between two acknowledged writes, per switchover: ' +
           `${spread(this.#gapsMs())} (aim ${GAP_MS_AIM} ms, bound ${GAP_MS_MAX} ms)`,
         `a switchover took ${spread(tookMs)}; ${this.#refusals} were refused and asked for again`,
-        `reads with min: ${answered} answered, ${unanswered} not in time`,
+        this.#reads.note,
       ],
     };
   }

@@ -1,3 +1,4 @@
+import { formatPosition } from '../../../lib/protocol/position.ts';
 import { freePort } from '../../support/free-port.ts';
 import { untilHealed } from '../rig/arbitrated-cluster.ts';
 import { startEarlyPair } from '../early/early-pair.ts';
@@ -124,10 +125,10 @@ async function writeFromManyConnections(url: string, round: number): Promise<rea
       // A colon at the end: no key is the beginning of another one.
       const key = `sync-order-${round}-${connection}-${count}:`;
       const { outcome, position } = await client.write(key, `value of ${key}`);
-      if (outcome !== 'acknowledged' || position === undefined) {
-        throw new Error(`the write of ${key} is ${outcome} at ${position}, expected a 200 with its position`);
+      if (outcome !== 'ok' || position === null) {
+        throw new Error(`the write of ${key} is ${outcome}, expected a 200 with its position`);
       }
-      writes.push({ key, position });
+      writes.push({ key, position: formatPosition(position) });
     }
     client.close();
   };

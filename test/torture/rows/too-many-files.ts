@@ -42,7 +42,7 @@ export const tooManyFiles = faultRow({
         try {
           await allTaken(primary, limit);
           connections += sockets.length;
-          await load.acknowledged(load.counts.acknowledged + ACKNOWLEDGED_MEANWHILE, ACKNOWLEDGED_TIMEOUT_MS);
+          await load.acknowledged(load.counts.ok + ACKNOWLEDGED_MEANWHILE, ACKNOWLEDGED_TIMEOUT_MS);
           if (round % 2 === 0) await primary.kill();
           else await limitDescriptors(primary, Number(usual));
         } finally {

@@ -18,10 +18,11 @@ import {
   TortureCluster,
   directoriesOf,
 } from '../rig/cluster.ts';
-import { checkLogs, verifyNodes } from '../checks/final-check.ts';
-import { type Finding, type Reading, checkPositions, checkReading } from '../checks/history-check.ts';
-import { History, type WriteRecord } from '../clients/history.ts';
+import { compareLogs, verifyNodes } from '../checks/final-check.ts';
+import { type Finding, type Reading, checkPositions, checkReadings } from '../checks/history-check.ts';
+import { History } from '../clients/history.ts';
 import { readKeys } from '../clients/pipelined-reads.ts';
+import { countsOf, requireLoad } from './round-load.ts';
 import type { RowContext, RowResult } from './row.ts';
 import { compareDigests, readTable } from '../checks/table-reader.ts';
 import type { Load } from '../clients/load.ts';
@@ -37,7 +38,6 @@ const ACKNOWLEDGED_TIMEOUT_MS = 60_000;
 const STRIKE_DELAY_MS_MAX = 20;
 /** Writers go on for a moment while the node is away: some writes have to be refused. */
 const OUTAGE_MS_MAX = 120;
-const SUCCEEDED_SHARE_MIN = 0.8;
 /** Keys of earlier rounds that are also read one by one after each round; the snapshot has all of them. */
 const OLD_KEYS_SAMPLED = 200;
 
@@ -84,7 +84,7 @@ class Campaign {
   readonly #context: RowContext;
   readonly #fault: Fault;
   readonly #directories: ClusterDirectories;
-  readonly #history = new History(() => performance.now());
+  readonly #history = new History();
 
   constructor(context: RowContext, fault: Fault, directories: ClusterDirectories) {
     this.#context = context;
@@ -113,7 +113,7 @@ class Campaign {
 
     for (let round = firstRound; round < firstRound + rounds; round += 1) {
       const findings = await this.#runRound(cluster, workload, round);
-      this.#reportRound(round);
+      this.#context.onRound({ round, ...countsOf(this.#history.writesIn(round)) });
       if (findings.length > 0) return this.#result(round - firstRound + 1, findings);
     }
     return this.#result(rounds, await this.#finish(cluster));
@@ -139,22 +139,8 @@ class Campaign {
       await load.stop();
     }
     if (!this.#fault.writersGoOn) await this.#fault.repair(cluster, load);
-    this.#requireLoad(round, load, strikeMs);
+    requireLoad(this.#history, round, strikeMs);
     return this.#judge(cluster, round, struck);
-  }
-
-  /** A fault that strikes a cluster which is broken already proves nothing. */
-  #requireLoad(round: number, load: Load, strikeMs: number): void {
-    const undisturbed = this.#history.records.filter(
-      (write) => write.round === round && write.endMs < strikeMs,
-    );
-    const succeeded = undisturbed.filter(({ outcome }) => outcome === 'acknowledged' || outcome === 'absent');
-    if (succeeded.length < undisturbed.length * SUCCEEDED_SHARE_MIN) {
-      throw new Error(
-        `round ${round}: ${succeeded.length} of ${undisturbed.length} writes succeeded before the ` +
-          `fault, expected ${SUCCEEDED_SHARE_MIN * 100} %: ${JSON.stringify(load.counts)}`,
-      );
-    }
   }
 
   /** First the primary, which decides what became of the unknown writes, then the replica. */
@@ -167,19 +153,19 @@ class Campaign {
     const keys = this.#keysToRead(round);
     const lsn = await primary.visibleLsn();
     const onPrimary = await readKeys(primary.url, keys);
-    const primaryFindings = onNode('primary', this.#judgeReadings(onPrimary));
+    const primaryFindings = checkReadings('the primary', onPrimary, this.#history);
     if (primaryFindings.length > 0) return primaryFindings;
     this.#history.settle(round, onPrimary);
 
     await replica.showsLsn(lsn);
-    const replicaFindings = onNode('replica', this.#judgeReadings(await readKeys(replica.url, keys)));
+    const replicaFindings = checkReadings('the replica', await readKeys(replica.url, keys), this.#history);
     if (replicaFindings.length > 0 || !this.#areTablesDue(round)) return replicaFindings;
 
     // The digests first: for them a node brings its table up to date. A snapshot of an older one would be
     // given to all who ask in the next five seconds.
     const different = await compareDigests(primary.url, replica.url, lsn);
     const table = await readTable(cluster[struck].url, lsn, this.#context.workbench);
-    return [...different, ...onNode(struck, this.#judgeTable(table))];
+    return [...different, ...checkReadings(`the ${struck}`, this.#readingsOf(table), this.#history)];
   }
 
   #areTablesDue(round: number): boolean {
@@ -191,67 +177,37 @@ class Campaign {
     const { random } = this.#context;
     const keys = new Set(Workload.sharedKeys);
     const { records } = this.#history;
-    for (const write of records) if (write.round === round) keys.add(write.key);
+    for (const { key } of this.#history.writesIn(round)) keys.add(key);
     for (let sampled = 0; sampled < OLD_KEYS_SAMPLED; sampled += 1) keys.add(random.pick(records).key);
     return [...keys];
   }
 
-  #judgeReadings(readings: readonly Reading[]): readonly Finding[] {
-    if (readings.length === 0) throw new Error('no key was read: an empty check proves nothing');
-    return readings.flatMap((reading) => checkReading(reading, this.#history.writesOf(reading.key)) ?? []);
-  }
-
-  /** Every key that was ever written, and whatever else the node holds. */
-  #judgeTable(table: ReadonlyMap<string, Reading>): readonly Finding[] {
+  /** Returns a reading of every key that was ever written, and of whatever else the table holds. */
+  #readingsOf(table: ReadonlyMap<string, Reading>): readonly Reading[] {
     const keys = new Set([...this.#history.keys, ...table.keys()]);
-    return this.#judgeReadings(
-      [...keys].map((key) => table.get(key) ?? { key, value: null, position: undefined }),
-    );
+    return [...keys].map((key) => table.get(key) ?? { key, value: null, position: null });
   }
 
   async #finish(cluster: TortureCluster): Promise<readonly Finding[]> {
     const keys = [...new Set([...this.#history.keys, ...Workload.sharedKeys])];
     const readings = await readKeys(cluster.primary.url, keys);
     const findings = [
-      ...onNode('primary', this.#judgeReadings(readings)),
-      ...onNode('replica', this.#judgeReadings(await readKeys(cluster.replica.url, keys))),
-      ...checkPositions(this.#history.records),
+      ...checkReadings('the primary', readings, this.#history),
+      ...checkReadings('the replica', await readKeys(cluster.replica.url, keys), this.#history),
+      ...checkPositions(this.#history.records, { isOneHistory: false }),
       ...(await verifyNodes([cluster.primary.url, cluster.replica.url])),
     ];
     // The replica first: it takes what the primary still has to send.
     await cluster.replica.stop();
     await cluster.primary.stop();
-    return [
-      ...findings,
-      ...checkLogs({
-        primaryDirectory: this.#directories.primary,
-        replicaDirectory: this.#directories.replica,
-        readings,
-      }),
+    const nodes = [
+      { name: 'the primary', dataDirectory: this.#directories.primary },
+      { name: 'the replica', dataDirectory: this.#directories.replica },
     ];
-  }
-
-  #reportRound(round: number): void {
-    const writes = this.#history.records.filter((write) => write.round === round);
-    const { acknowledged, refused, unknown } = countsOf(writes);
-    this.#context.onRound({ round, acknowledged, refused, unknown });
+    return [...findings, ...compareLogs(nodes, readings, { needsWholeLog: true })];
   }
 
   #result(rounds: number, findings: readonly Finding[]): RowResult {
     return { rounds, ...countsOf(this.#history.records), findings, notes: this.#fault.notes?.() ?? [] };
   }
-}
-
-function onNode(name: string, findings: readonly Finding[]): readonly Finding[] {
-  return findings.map((finding) => ({ ...finding, detail: `on the ${name}: ${finding.detail}` }));
-}
-
-function countsOf(writes: readonly WriteRecord[]): {
-  readonly acknowledged: number;
-  readonly refused: number;
-  readonly unknown: number;
-} {
-  const count = (outcome: WriteRecord['outcome']): number =>
-    writes.filter((write) => write.outcome === outcome).length;
-  return { acknowledged: count('acknowledged'), refused: count('refused'), unknown: count('unknown') };
 }

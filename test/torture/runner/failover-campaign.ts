@@ -31,7 +31,7 @@ const ABSENCE_MS_MAX = 300;
 const RETURNED_ACKNOWLEDGED = 100;
 
 export interface FailoverCampaign {
-  readonly ack: '1' | 'local' | 'step';
+  readonly ack: 1 | 'local' | 'step';
   /** May writes that were acknowledged be left behind, as long as a salvage file has them? */
   readonly mayBeSetAside: boolean;
   /** In which rounds the primary is cut off before it dies. */
@@ -104,7 +104,7 @@ class Failovers {
     await sleep(random.uniform() * ABSENCE_MS_MAX);
     this.#cluster.restart(primary);
     await primary.process.ready();
-    await load.acknowledged(load.counts.acknowledged + RETURNED_ACKNOWLEDGED, ACKNOWLEDGED_TIMEOUT_MS);
+    await load.acknowledged(load.counts.ok + RETURNED_ACKNOWLEDGED, ACKNOWLEDGED_TIMEOUT_MS);
     return { strikeMs };
   }
 
@@ -115,9 +115,9 @@ class Failovers {
     // All writers may be waiting for answers to what the replicas have already. This write only the primary
     // has.
     await workload.writeThrough(primary.url, load, round);
-    if (this.#campaign.ack === '1') return sleep(ALONE_MS_MIN + random.below(ALONE_MS_MORE_MAX));
+    if (this.#campaign.ack === 1) return sleep(ALONE_MS_MIN + random.below(ALONE_MS_MORE_MAX));
     return load.acknowledged(
-      load.counts.acknowledged + ALONE_ACKNOWLEDGED_MIN + random.below(ALONE_ACKNOWLEDGED_MORE_MAX),
+      load.counts.ok + ALONE_ACKNOWLEDGED_MIN + random.below(ALONE_ACKNOWLEDGED_MORE_MAX),
       ACKNOWLEDGED_TIMEOUT_MS,
     );
   }

@@ -71,7 +71,7 @@ export class FailoverRounds {
         this.#repeatedCount += 1;
         continue;
       }
-      await load.acknowledged(load.counts.acknowledged + ACKNOWLEDGED_AFTER, TIMEOUT_MS);
+      await load.acknowledged(load.counts.ok + ACKNOWLEDGED_AFTER, TIMEOUT_MS);
       await this.#programGoesOn();
       // A program with a finding has stopped, so its pause has no end. The round fails when it is judged.
       if (program.findings.length > 0) return { strikeMs };

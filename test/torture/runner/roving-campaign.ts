@@ -6,16 +6,15 @@
  * and at the end everything once more, from every side.
  */
 import type { Finding } from '../checks/history-check.ts';
-import { History, type Outcome, type WriteRecord } from '../clients/history.ts';
-import { LOCK_PREFIX } from '../checks/lock-check.ts';
+import { History } from '../clients/history.ts';
 import { Workload } from '../clients/workload.ts';
+import { countsOf, requireLoad } from './round-load.ts';
 import type { RowContext, RowResult } from './row.ts';
 import { type JudgedRound, RovingCheck } from '../checks/roving-check.ts';
 import type { SettledCluster, RovingCluster } from '../rig/roving-cluster.ts';
+import type { SessionReads } from '../clients/session-reads.ts';
 import type { SureReads } from '../clients/sure-reads.ts';
 import type { Load } from '../clients/load.ts';
-
-const SUCCEEDED_SHARE_MIN = 0.8;
 
 export interface RovingRound {
   readonly round: number;
@@ -27,7 +26,7 @@ export interface RovingRound {
 
 export interface RovingCampaign {
   /** What each write asks for. */
-  readonly ack: '1' | 'local' | 'step';
+  readonly ack: 1 | 'local' | 'step';
   /** May writes that were acknowledged be left behind, as long as a salvage file has them? */
   readonly mayBeSetAside: boolean;
   /** See `WorkloadOptions`. */
@@ -41,8 +40,8 @@ export interface RovingCampaign {
    * @returns when it struck, if the writes before that have to have succeeded.
    */
   readonly disturb: (round: RovingRound) => Promise<{ readonly strikeMs: number } | void>;
-  /** After each put that was acknowledged; the writer waits for it. */
-  readonly onAcknowledged?: (write: WriteRecord) => Promise<void>;
+  /** Reads some of the puts that were acknowledged, and passes their positions as `min`. */
+  readonly sessionReads?: SessionReads;
   /** Reads the puts that were acknowledged from nodes in step. A round lasts until it has enough answers. */
   readonly sureReads?: SureReads;
   /** Something else to break, when all has come to rest and before it is judged. */
@@ -71,7 +70,7 @@ class RovingRun {
   readonly #context: RowContext;
   readonly #cluster: RovingCluster;
   readonly #campaign: RovingCampaign;
-  readonly #history = new History(() => performance.now());
+  readonly #history = new History();
   readonly #setAside = { setAside: 0, acknowledgedSetAside: 0 };
 
   constructor(context: RowContext, cluster: RovingCluster, campaign: RovingCampaign) {
@@ -82,8 +81,8 @@ class RovingRun {
 
   async run(): Promise<RowResult> {
     const { random, firstRound, rounds, onRound } = this.#context;
-    const { ack, mayBeSetAside, mayBeAlone = false, onAcknowledged, beforeJudging, judge } = this.#campaign;
-    const { deletes = 'own', unrecordedKeys = [], sureReads } = this.#campaign;
+    const { ack, mayBeSetAside, mayBeAlone = false, beforeJudging, judge } = this.#campaign;
+    const { deletes = 'own', unrecordedKeys = [], sessionReads, sureReads } = this.#campaign;
     const history = this.#history;
     let settled = await this.#cluster.settled();
     const check = new RovingCheck({ history, random, mayBeSetAside, unrecordedKeys }, settled.visibleLsn);
@@ -95,7 +94,7 @@ class RovingRun {
       history,
       random,
       onAcknowledged: async (write) => {
-        await onAcknowledged?.(write);
+        await sessionReads?.follow(write, history);
         await sureReads?.follow(write, this.#cluster.urls);
       },
     });
@@ -107,11 +106,15 @@ class RovingRun {
       const judged = await check.judgeRound(round, this.#cluster, settled);
       this.#setAside.setAside += judged.setAside;
       this.#setAside.acknowledgedSetAside += judged.acknowledgedSetAside;
-      onRound({ round, ...countsOf(history.records.filter((write) => write.round === round)) });
+      onRound({ round, ...countsOf(history.writesIn(round)) });
       const findings =
         judged.findings.length > 0
           ? judged.findings
-          : [...((await judge?.(round, judged, history)) ?? []), ...(sureReads?.endRound() ?? [])];
+          : [
+              ...((await judge?.(round, judged, history)) ?? []),
+              ...(sessionReads?.judge(history) ?? []),
+              ...(sureReads?.endRound() ?? []),
+            ];
       if (findings.length > 0) return this.#result(round - firstRound + 1, findings);
     }
     return this.#result(rounds, await check.finish(this.#cluster, settled));
@@ -125,22 +128,7 @@ class RovingRun {
     } finally {
       await round.load.stop();
     }
-    if (struck !== undefined) this.#requireLoad(round, struck.strikeMs);
-  }
-
-  /** A fault that strikes a cluster which is broken already proves nothing. */
-  #requireLoad({ round, load }: RovingRound, strikeMs: number): void {
-    // All attempts at a lock but one are refused in a healthy cluster, too.
-    const undisturbed = this.#history.records.filter(
-      (write) => write.round === round && write.endMs < strikeMs && !write.key.startsWith(LOCK_PREFIX),
-    );
-    const succeeded = undisturbed.filter(({ outcome }) => outcome === 'acknowledged' || outcome === 'absent');
-    if (succeeded.length < undisturbed.length * SUCCEEDED_SHARE_MIN) {
-      throw new Error(
-        `round ${round}: ${succeeded.length} of ${undisturbed.length} writes succeeded before the ` +
-          `fault, expected ${SUCCEEDED_SHARE_MIN * 100} %: ${JSON.stringify(load.counts)}`,
-      );
-    }
+    if (struck !== undefined) requireLoad(this.#history, round.round, struck.strikeMs);
   }
 
   #result(rounds: number, findings: readonly Finding[]): RowResult {
@@ -151,11 +139,4 @@ class RovingRun {
       notes: this.#campaign.notes(this.#setAside),
     };
   }
-}
-
-function countsOf(
-  writes: readonly WriteRecord[],
-): Readonly<Record<'acknowledged' | 'refused' | 'unknown', number>> {
-  const count = (outcome: Outcome): number => writes.filter((write) => write.outcome === outcome).length;
-  return { acknowledged: count('acknowledged'), refused: count('refused'), unknown: count('unknown') };
 }

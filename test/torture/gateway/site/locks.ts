@@ -1,7 +1,7 @@
 /** All gateways race for one new lock after the other, in a cache that is over its bound. */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import type { Finding } from '../../checks/history-check.ts';
+import { type LockTenure, checkLocks } from '../../../histories/locks.ts';
 import { CACHE_DATABASE } from '../pages/cache.ts';
 import type { Lane } from './lane.ts';
 
@@ -18,26 +18,23 @@ export function raceForLocks(lane: Lane): Promise<void> {
   let count = 0;
   return lane.repeat(PAUSE_MS_MAX, async () => {
     const key = `lock:${(count += 1)}`;
-    const holders: string[] = [];
+    const tenures: LockTenure[] = [];
     await Promise.all(
       [0, HOLD_MS].flatMap((delayMs) =>
         clients.map(async (client) => {
           const owner = `${client.gatewayName} after ${delayMs} ms`;
           await sleep(delayMs);
           if ((await client.call('SET', key, owner, 'NX', 'EX', LIFETIME_SECONDS)) === 'OK') {
-            holders.push(owner);
+            tenures.push({ holder: owner, fromMs: performance.now(), untilMs: Infinity });
           }
         }),
       ),
     );
-    lane.tally.report(checkHolders(key, holders));
-    if (holders.length === 0) return;
+    for (const { message } of checkLocks(tenures)) {
+      lane.tally.report({ kind: 'held-twice', key, detail: message });
+    }
+    if (tenures.length === 0) return;
     lane.tally.count('locks');
-    await lane.random.pick(clients).send('EVAL', RELEASE, '1', key, holders[0]!);
+    await lane.random.pick(clients).send('EVAL', RELEASE, '1', key, tenures[0]!.holder);
   });
-}
-
-export function checkHolders(key: string, holders: readonly string[]): Finding | undefined {
-  if (holders.length <= 1) return undefined;
-  return { kind: 'held-twice', key, detail: `was granted to ${holders.join(' and to ')}` };
 }

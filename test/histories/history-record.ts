@@ -1,14 +1,11 @@
 /**
- * What a simulated run leaves behind for its judges: every operation as its client saw it, and — told by
- * the simulator, which sees all disks — the truth: the history that survived, the epochs that were ever
- * opened, what was set aside in salvage files, and what every node holds in the end.
+ * The format of histories: every operation as its client saw it. The simulation and the fault campaigns both
+ * record in it, and this folder has the checkers that need nothing else.
  *
- * Times are numbers of one counter of events for the whole world: no two events share one, so "ended
- * before" is never in doubt.
+ * The simulation's times are numbers of one counter of events for the whole world: no two events share one, so
+ * "ended before" is never in doubt. A campaign's times are the monotonic milliseconds of its process.
  */
 import type { AckLevel, ReachedAck } from '../../lib/protocol/ack-level.ts';
-import type { EpochRef } from '../../lib/protocol/epoch-history.ts';
-import type { DataOperation, EpochBeginKind, Operation } from '../../lib/protocol/operation.ts';
 import type { Position } from '../../lib/protocol/position.ts';
 
 interface RecordBase {
@@ -16,12 +13,15 @@ interface RecordBase {
   readonly id: number;
   /** A session: one client has one operation under way at a time. */
   readonly clientId: string;
-  /** Id of the node that was asked. */
+  /** Id or URL of the node that was asked. */
   readonly nodeId: string;
   readonly key: string;
-  /** Event number, before the first byte leaves. */
+  /** The time just before the first byte left. */
   readonly invokedAt: number;
-  /** Event number of the answer (or of the certain failure); null where none ever came. */
+  /**
+   * The time of the answer (or of the certain failure); null where none ever came. A campaign ends an unknown
+   * write when it can no longer take effect.
+   */
   readonly endedAt: number | null;
   /** `min` that the client passed. */
   readonly minPosition: Position | null;
@@ -59,6 +59,11 @@ export interface MutationRecord extends RecordBase {
    * event numbers of its own.
    */
   readonly batch?: BatchPlace;
+  /**
+   * What a campaign's first look after the round showed, if the answer had not settled it. It must stay so.
+   * A write is `set-aside` if a failover left it behind, and a salvage file has it.
+   */
+  readonly seen?: 'present' | 'absent' | 'set-aside' | undefined;
 }
 
 export interface BatchPlace {
@@ -84,7 +89,7 @@ export interface ReadRecord extends RecordBase {
   readonly value: string | null;
   readonly outcome: ReadOutcome;
   /**
-   * The node's role in the turn in which it read; null where the simulator can't tell: then it counts as a
+   * The node's role in the turn in which it read; null where that is not known: then it counts as a
    * replica.
    */
   readonly role: 'primary' | 'replica' | null;
@@ -95,105 +100,6 @@ export interface ReadRecord extends RecordBase {
 }
 
 export type HistoryRecord = MutationRecord | ReadRecord;
-
-/** One operation of a log. */
-export interface LoggedOperation {
-  readonly lsn: number;
-  /** Id of the epoch that it belongs to (32 hex digits). */
-  readonly epochId: string;
-  /** LSN of the first operation in its frame. */
-  readonly frameLsn: number;
-  readonly operation: Operation;
-}
-
-/** An epoch that was opened at some time on some node, whether or not it survived. */
-export interface OpenedEpoch {
-  readonly epoch: EpochRef;
-  readonly parent: EpochRef | null;
-  readonly begin: EpochBeginKind;
-  /** LSN of its epoch-begin record. Its parent ended at the LSN before. */
-  readonly firstLsn: number;
-  /** Node that opened it: the primary of this epoch. */
-  readonly nodeId: string;
-  /**
-   * Event number at or before which it was opened: no write of this epoch was answered before it.
-   * The moment at which the epoch-begin record was handed to the log is right.
-   */
-  readonly openedAt: number;
-  /**
-   * What a forced promotion was told it may give up, counted from `announcedLsn`; null = unknown. 0 for all
-   * others.
-   */
-  readonly acceptedLoss: number | null;
-  /**
-   * Of a forced promotion: the highest LSN of the parent that the target knew to have been announced.
-   * Null where the simulator does not know it: then every lost operation counts against `acceptedLoss`.
-   */
-  readonly announcedLsn: number | null;
-  /**
-   * Of a forced promotion: the lowest `ack` that it said was safe all the same (n − p + 1); null = said
-   * nothing.
-   */
-  readonly safeAck: number | null;
-  /** When an operator forgot the node that opened the epoch. It is absent if that node has followed since. */
-  readonly forgottenAt?: number | undefined;
-}
-
-export interface SalvageFile {
-  readonly nodeId: string;
-  readonly name: string;
-  /** False where the log no longer reached back to the fork: then it holds rows, not every operation. */
-  readonly isComplete: boolean;
-  /** True if the node found that no client was told that any of these operations had succeeded. */
-  readonly isUnacknowledged?: boolean;
-  /** The last position that both histories share. */
-  readonly forkLsn: number;
-  /** End of the log that was set aside. */
-  readonly throughPosition: Position;
-  readonly operations: readonly { readonly position: Position; readonly operation: DataOperation }[];
-}
-
-/** What one node holds when everything has healed and come to rest. */
-export interface NodeEnd {
-  readonly nodeId: string;
-  /** What its log still holds; a node that was reseeded begins later than LSN 1. */
-  readonly log: readonly LoggedOperation[];
-  /** As reads on this node show it. */
-  readonly table: ReadonlyMap<string, { readonly value: string; readonly lsn: number }>;
-  /** The node's own digest of its table, and the point at which it was taken. */
-  readonly digest: {
-    readonly lsn: number;
-    readonly chain: number;
-    readonly rowCount: number;
-    readonly sha256: string;
-  };
-}
-
-export interface Ruin {
-  readonly nodeId: string;
-  /** Event number of the last time. */
-  readonly at: number;
-  /**
-   * From here on its disk was there again, whole, and nobody had been told meanwhile that it is gone for
-   * good.
-   */
-  readonly backAt?: number;
-}
-
-export interface HistoryTruth {
-  /**
-   * The surviving history as a whole, from LSN 1, without gaps. Not just what one node's log still
-   * holds: where all have cut their logs, what the simulator saw committed.
-   */
-  readonly log: readonly LoggedOperation[];
-  /** All epochs that were ever opened, in any order. */
-  readonly epochs: readonly OpenedEpoch[];
-  readonly salvage: readonly SalvageFile[];
-  /** Every node that lives in the end. */
-  readonly nodes: readonly NodeEnd[];
-  /** Nodes whose disk was destroyed or rolled back at some time: no salvage can be expected of them. */
-  readonly ruins: readonly Ruin[];
-}
 
 /** What one checker has to say. */
 export interface CheckReport {

@@ -1,19 +1,12 @@
-/** Check 9: no two clients hold the lock at the same time. */
-import type { Violation } from '../history-record.ts';
+/** No two clients hold the lock at the same time. */
+import type { Violation } from './history-record.ts';
 import { violation } from './describe-record.ts';
-
-export const LOCK_PREFIX = 'lock/';
-
-/** Other checks leave locks out: their values are not unique, and the primary deletes expired ones. */
-export function isLock(key: string): boolean {
-  return key.startsWith(LOCK_PREFIX);
-}
 
 /** The span of true time in which a client relied on the lock. */
 export interface LockTenure {
   readonly holder: string;
   readonly fromMs: number;
-  /** This is before `fromMs` if the lock was confirmed too late to be used. */
+  /** This is before `fromMs` if the lock was confirmed too late to be used, and Infinity if it is never released. */
   readonly untilMs: number;
 }
 

@@ -1,90 +1,23 @@
 /**
- * Small histories for the tests of the checkers, written so that one can read them:
+ * Small logs for the tests of the checkers, written so that one can read them:
  *
  *   truthOf({ log: '1.aaaa: a=v1 -a | 2.bbbb: a=v2' })   epoch-begin records are implied: v1 is at 1.aaaa-2
  *   truthOf({ log: '1.aaaa: a=v1&b=v2' })                one frame
- *   write('a', 'v1', [1, 2], '1.aaaa-2')                 began at event 1, ended at event 2
  */
 import type { EpochRef } from '../../../lib/protocol/epoch-history.ts';
 import type { DataOperation, Operation } from '../../../lib/protocol/operation.ts';
-import { type Position, formatPosition, parsePosition } from '../../../lib/protocol/position.ts';
+import { formatPosition } from '../../../lib/protocol/position.ts';
 import type {
-  HistoryRecord,
   HistoryTruth,
   LoggedOperation,
-  MutationRecord,
   NodeEnd,
   OpenedEpoch,
-  ReadRecord,
   Ruin,
   SalvageFile,
-  Violation,
-} from '../history-record.ts';
+} from '../history-truth.ts';
+import { at } from '../../histories/small-records.ts';
 import { digestOf } from './end-state.ts';
 import { asText } from '../../support/as-text.ts';
-
-/** Event numbers of beginning and end. */
-type Span = readonly [number, number | null];
-
-export function at(text: string): Position {
-  const position = parsePosition(text);
-  if (position === undefined) throw new Error(`${text} is no position`);
-  return position;
-}
-
-export function write(
-  key: string,
-  value: string,
-  span: Span,
-  position: string | null,
-  more: Partial<MutationRecord> = {},
-): MutationRecord {
-  return {
-    ...common(key, span),
-    kind: 'write',
-    value,
-    outcome: span[1] === null ? 'unknown' : 'ok',
-    ackAsked: 'local',
-    ackReached: span[1] === null ? null : 'local',
-    position: position === null ? null : at(position),
-    ...more,
-  };
-}
-
-export function del(
-  key: string,
-  span: Span,
-  position: string | null,
-  more: Partial<MutationRecord> = {},
-): MutationRecord {
-  return { ...write(key, '', span, position), kind: 'delete', value: null, ...more };
-}
-
-/** Sent together, by one client. */
-export function batch(...members: readonly MutationRecord[]): readonly MutationRecord[] {
-  const { id, clientId } = members[0]!;
-  return members.map((member, index) => ({ ...member, clientId, batch: { id, index } }));
-}
-
-/** By the primary n1, unless told otherwise. */
-export function read(
-  key: string,
-  value: string | null,
-  span: Span,
-  position: string,
-  more: Partial<ReadRecord> = {},
-): ReadRecord {
-  return {
-    ...common(key, span),
-    kind: 'read',
-    value,
-    outcome: value === null ? 'not-found' : 'ok',
-    role: 'primary',
-    position: at(position),
-    keyPosition: null,
-    ...more,
-  };
-}
 
 export interface TruthSketch {
   readonly log: string;
@@ -171,26 +104,6 @@ export function nodeEndOf(nodeId: string, log: readonly LoggedOperation[]): Node
     log,
     table,
     digest: { lsn: log.length, chain: 0xc0ffee, rowCount: table.size, sha256: digestOf(table) },
-  };
-}
-
-export function codesOf(violations: readonly Violation[]): readonly string[] {
-  return violations.map(({ code }) => code);
-}
-
-/** The id is the event at which it began, so that a test can name it; each is of a client of its own. */
-function common(
-  key: string,
-  [invokedAt, endedAt]: Span,
-): Pick<HistoryRecord, 'id' | 'clientId' | 'nodeId' | 'key' | 'invokedAt' | 'endedAt' | 'minPosition'> {
-  return {
-    id: invokedAt,
-    clientId: `c${invokedAt}`,
-    nodeId: 'n1',
-    key,
-    invokedAt,
-    endedAt,
-    minPosition: null,
   };
 }
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 
 import { checkLocks } from './locks.ts';
-import { codesOf } from './small-history.ts';
+import { codesOf } from './small-records.ts';
 
 describe('check of locks', () => {
   it('accepts clients that take turns', () => {
@@ -10,6 +10,7 @@ describe('check of locks', () => {
 
   it('finds each client that got the lock while another one held it', () => {
     expect(judge([0, 100], [10, 20], [50, 60])).to.deep.equal(['lock-held-twice', 'lock-held-twice']);
+    expect(judge([5, Infinity], [5, Infinity])).to.deep.equal(['lock-held-twice']);
   });
 
   it('ignores a lock that was confirmed too late to be used', () => {

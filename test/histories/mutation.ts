@@ -1,7 +1,8 @@
 /**
  * What the outcome of a write or delete says about its effect. Every checker asks here, so that they agree.
  */
-import type { HistoryRecord, MutationRecord, ReadRecord } from '../history-record.ts';
+import { describeRecord } from './describe-record.ts';
+import type { HistoryRecord, MutationRecord, ReadRecord } from './history-record.ts';
 
 export function isMutation(record: HistoryRecord): record is MutationRecord {
   return record.kind !== 'read';
@@ -39,4 +40,12 @@ export function mayBeStored(record: MutationRecord): boolean {
 /** On how many replicas it was confirmed. */
 export function confirmations(record: MutationRecord): number {
   return record.outcome === 'ok' && typeof record.ackReached === 'number' ? record.ackReached : 0;
+}
+
+/** Says why `key` must not show the value of this write. Returns undefined if it may. */
+export function phantomReason(key: string, write: MutationRecord | undefined): string | undefined {
+  if (write === undefined) return 'nobody ever sent this value';
+  if (write.key !== key) return `this value was sent for another key (${describeRecord(write)})`;
+  if (write.outcome === 'failed') return `this write was refused (${describeRecord(write)})`;
+  return undefined;
 }
