@@ -146,7 +146,7 @@ describe('requests that a connection sends without waiting for answers', () => {
       server = await TestServer.start({ tokens: [{ scope: 'admin', secret: 'x'.repeat(43) }] });
     });
 
-    it('are read only up to a limit, and do not block other clients', async () => {
+    it('are read only up to a limit, and do not block other clients (slow)', async () => {
       const sockets = [await open(), await open(), await open()];
       for (const socket of sockets) await flood(socket);
       expect(server.listener.inFlightCount).to.be.below(10_000);

@@ -441,7 +441,7 @@ describe('the data routes', () => {
     await server.expectAlive();
   });
 
-  it('send the largest value whole, as text and as JSON, and take it back', async () => {
+  it('send the largest value whole, as text and as JSON, and take it back (slow)', async () => {
     const value = 'ü'.repeat(8 * MIB);
     expect((await server.post('/set/k', value)).status).to.equal(200);
     const text = await server.fetch('/get/k');

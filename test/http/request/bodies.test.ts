@@ -44,7 +44,7 @@ describe('request bodies', () => {
     );
   });
 
-  it('are taken at exactly the limit', async () => {
+  it('are taken at exactly the limit (slow)', async () => {
     await start();
     expect((await server.post('/set/k', 'x'.repeat(16 * MIB))).status).to.equal(200);
     expect(

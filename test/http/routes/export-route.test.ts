@@ -132,7 +132,7 @@ describe('the export route', () => {
     return { response, leave: () => void sent.destroy() };
   }
 
-  it('reads on only as its client does, and no more once the client has left', async () => {
+  it('reads on only as its client does, and no more once the client has left (slow)', async () => {
     await start();
     await fill(4_000, 'x'.repeat(16 * KIB));
     let rows = 0;
@@ -153,7 +153,7 @@ describe('the export route', () => {
     expect(rows).to.be.below(1_600);
   });
 
-  it('drops a client that takes nothing for a while', async () => {
+  it('drops a client that takes nothing for a while (slow)', async () => {
     const clock = FakeClock.withRealTurns();
     await start({ clock, app: { answerIdleMs: 1_000 } });
     await fill(64, 'x'.repeat(MIB));
