@@ -94,7 +94,11 @@ function checkedArchive(url: string): string {
       refuse('--archive', url, 'a path of letters, digits, dots, dashes and underscores');
     }
     if (HIDDEN_DIRECTORY.test(location.path)) {
-      refuse('--archive', url, 'a directory outside /home, /root and /tmp, which the systemd unit hides');
+      refuse(
+        '--archive',
+        url,
+        'a directory outside /home, /root, /tmp, /var/tmp and /run/user, which the systemd unit hides',
+      );
     }
   }
   return formatArchiveUrl(location);

@@ -22,7 +22,7 @@ export interface FailedAttempt {
 
 /** These connection failures can result from a wrong URL or CA. Each has a hint for the error message. */
 const ADVICE: Partial<Record<ConnectionFailure, string>> = {
-  certificate: 'check the certificate, and name its CA in the option ca',
+  certificate: 'check the certificate, and name its CA in the option ca (for the gateway: --ca-file)',
   'not-tls': 'the server speaks no TLS, so its URL begins with http://',
   'blocked-port': 'fetch does not connect to this port',
   'unknown-host': 'check the name of the host',

@@ -351,6 +351,7 @@ describe('shiplog init', () => {
       ['db1 --bucket s3://me:hunter2@backups', 'without a key'],
       ['db1 --bucket /backup', 'a URL like "s3://'],
       ['db1 --archive /home/me/backup', 'the systemd unit hides'],
+      ['db1 --archive /var/tmp/backup', '/tmp, /var/tmp and'],
       ['db1 --archive /backup/100%', 'a path of letters'],
       ['db1 --bucket-ca-file ca.pem', 'need a bucket'],
       ['db1 --arbiter-ca-file ca.pem', 'need --arbiter'],

@@ -74,7 +74,7 @@ describe("the client's URLs and credentials", () => {
   });
 
   for (const [title, urlOf, advice] of [
-    ['an unknown CA', () => secureUrl, 'the option ca'],
+    ['an unknown CA', () => secureUrl, 'the option ca (for the gateway: --ca-file)'],
     ['https for a plain node', () => plain.url.replace('http', 'https'), 'begins with http://'],
     ['http for a node with TLS', () => secureUrl.replace('https', 'http'), 'begins with https://'],
   ] as const) {
