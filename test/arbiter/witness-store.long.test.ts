@@ -4,7 +4,8 @@ import { expect } from 'chai';
 import { type Arbiter, UnfitArbiterError } from '../../lib/arbiter/arbiter.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { makeTemporaryDirectory } from '../env/temporary-directory.ts';
-import { ServeProcess } from '../support/serve-process.ts';
+import type { NodeProcess } from '../support/node-process.ts';
+import { startLoneNode } from '../support/start-lone-node.ts';
 import { NO_ABORT, WRONG_SECRET, arbiterSuite, closingAfterEach, openWith } from './arbiter-suite.ts';
 
 const WRITE_TOKEN = 'w'.repeat(32);
@@ -18,12 +19,12 @@ const FILES = {
 
 describe('a Shiplog witness as the arbiter', () => {
   const closing = closingAfterEach();
-  const nodes: ServeProcess[] = [];
+  const nodes: NodeProcess[] = [];
   let directory: Awaited<ReturnType<typeof makeTemporaryDirectory>>;
-  let witness: ServeProcess;
+  let witness: NodeProcess;
 
-  async function startNode(name: string, ...flags: string[]): Promise<ServeProcess> {
-    const node = await ServeProcess.start({
+  async function startNode(name: string, ...flags: string[]): Promise<NodeProcess> {
+    const node = await startLoneNode({
       dataDirectory: `${directory.path}/${name}`,
       // At this default, a write that names no ack level would not be readable at once.
       flags: ['--token-file', `${directory.path}/tokens`, '--ack-default', 'memory', ...flags],

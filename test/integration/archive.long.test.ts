@@ -12,7 +12,8 @@ import { shiplog } from '../cli/shiplog-process.ts';
 import { freezePrimary } from '../support/freeze-primary.ts';
 import { MinioServer } from '../support/minio-server.ts';
 import { requires } from '../support/requires.ts';
-import { ServeProcess } from '../support/serve-process.ts';
+import type { NodeProcess } from '../support/node-process.ts';
+import { startLoneNode } from '../support/start-lone-node.ts';
 
 interface Archive {
   readonly url: string;
@@ -22,7 +23,7 @@ interface Archive {
 describe('the archive of a real cluster', function () {
   this.timeout(180_000);
   let directory: string;
-  let nodes: ServeProcess[];
+  let nodes: NodeProcess[];
 
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'shiplog-archive-'));
@@ -52,7 +53,7 @@ describe('the archive of a real cluster', function () {
       const variables = { ...minio.variables, AWS_SECRET_ACCESS_KEY: 'hunter2' };
       const archive = { url: minio.urlOf('refused'), variables };
       const node = await reportsEverywhere(archive, '403 SignatureDoesNotMatch');
-      expect(node.output).not.to.include('hunter2');
+      expect(node.stderr).not.to.include('hunter2');
     });
 
     it('names a missing bucket, and catches up once the bucket is there', async () => {
@@ -71,11 +72,11 @@ describe('the archive of a real cluster', function () {
     const second = await start('machines/second', archive, [...failover, '--follow', first.url]);
     await eventually(async () => (await second.status()).failover?.isPossible === true);
     await untilArchived(first);
-    await first.put('order/1', 'paid');
-    await first.put('order/2', 'open');
+    await first.set('order/1', 'paid');
+    await first.set('order/2', 'open');
     const beforeFailover = new Date().toISOString();
     await setTimeout(5);
-    await first.put('order/2', 'paid');
+    await first.set('order/2', 'paid');
     await freezePrimary({
       primary: first,
       replica: second,
@@ -84,7 +85,7 @@ describe('the archive of a real cluster', function () {
     await first.kill();
 
     await eventually(() =>
-      second.put('order/3', 'open').then(
+      second.set('order/3', 'open').then(
         () => true,
         () => false,
       ),
@@ -127,11 +128,11 @@ describe('the archive of a real cluster', function () {
   }
 
   /** Checks that the node's status, its log and the commands all give the store's reason. */
-  async function reportsEverywhere(archive: Archive, reason: string): Promise<ServeProcess> {
+  async function reportsEverywhere(archive: Archive, reason: string): Promise<NodeProcess> {
     const node = await start('node', archive);
     await eventually(async () => (await node.status()).archive?.error?.includes(reason) === true);
-    await node.put('key', 'taken');
-    expect(node.output).to.include(reason);
+    await node.set('key', 'taken');
+    expect(node.stderr).to.include(reason);
     for (const command of [
       ['archive', 'list', archive.url],
       ['restore', '--from', archive.url, join(directory, 'restored')],
@@ -143,8 +144,8 @@ describe('the archive of a real cluster', function () {
     return node;
   }
 
-  async function start(path: string, archive: Archive, flags: readonly string[] = []): Promise<ServeProcess> {
-    const node = await ServeProcess.start({
+  async function start(path: string, archive: Archive, flags: readonly string[] = []): Promise<NodeProcess> {
+    const node = await startLoneNode({
       dataDirectory: join(directory, path),
       flags: ['--archive', archive.url, '--archive-interval-ms', '200ms', ...flags],
       variables: archive.variables,
@@ -166,11 +167,11 @@ async function list(archive: Archive): Promise<readonly CatalogSummary[]> {
   return (JSON.parse(output) as { readonly clusters: readonly CatalogSummary[] }).clusters;
 }
 
-function ordersOf(node: ServeProcess): Promise<(string | undefined)[]> {
+function ordersOf(node: NodeProcess): Promise<(string | undefined)[]> {
   return Promise.all(['order/1', 'order/2', 'order/3'].map((key) => node.get(key)));
 }
 
-function untilArchived(node: ServeProcess): Promise<void> {
+function untilArchived(node: NodeProcess): Promise<void> {
   return eventually(async () => {
     const { archive } = await node.status();
     return archive?.ageMs === 0 && archive.position !== null;

@@ -6,7 +6,8 @@ import { expect } from 'chai';
 import { makeTemporaryDirectory } from '../env/temporary-directory.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { eventually, pause } from '../support/cluster.ts';
-import { ServeProcess } from '../support/serve-process.ts';
+import type { NodeProcess } from '../support/node-process.ts';
+import { startLoneNode } from '../support/start-lone-node.ts';
 
 const CHECKED = 'checking all of it';
 const KEYS = 4_000;
@@ -15,10 +16,10 @@ describe('a data directory that was copied', () => {
   let room: Awaited<ReturnType<typeof makeTemporaryDirectory>>;
   let original: string;
   let copy: string;
-  const running: ServeProcess[] = [];
+  const running: NodeProcess[] = [];
 
-  const start = async (dataDirectory: string, ...flags: string[]): Promise<ServeProcess> => {
-    const node = await ServeProcess.start({ dataDirectory, flags });
+  const start = async (dataDirectory: string, ...flags: string[]): Promise<NodeProcess> => {
+    const node = await startLoneNode({ dataDirectory, flags });
     running.push(node);
     return node;
   };
@@ -58,7 +59,7 @@ describe('a data directory that was copied', () => {
     // The same as a backup that is put back where it was made: what did not change is left as it is.
     const restored = join(room.path, 'restored');
     const other = await start(restored);
-    await eventually(() => Promise.resolve(other.output.includes('listens at')));
+    await eventually(() => Promise.resolve(other.stderr.includes('listens at')));
     await other.stop();
     await rm(join(restored, 'gen-000001'), { recursive: true });
     for (const name of ['CURRENT', 'gen-000001']) cp(join(copy, name), restored);
@@ -74,11 +75,11 @@ describe('a data directory that was copied', () => {
     await node.kill();
     cp(original, copy);
     const moved = await start(copy);
-    expect(moved.output).to.contain(CHECKED);
+    expect(moved.stderr).to.contain(CHECKED);
     expect(await moved.get('key1')).to.match(/^1 /);
-    await eventually(() => Promise.resolve(moved.output.includes('listens at')));
+    await eventually(() => Promise.resolve(moved.stderr.includes('listens at')));
     await moved.kill();
-    expect((await start(copy)).output, 'once').to.not.contain(CHECKED);
+    expect((await start(copy)).stderr, 'once').to.not.contain(CHECKED);
   });
 
   it('after its node had stopped needs no check, and no snapshot', async () => {
@@ -88,9 +89,9 @@ describe('a data directory that was copied', () => {
     cp(original, copy);
     const again = await start(original);
     const replica = await start(copy, '--follow', again.url);
-    await again.put('more', 'x');
+    await again.set('more', 'x');
     await eventually(async () => (await replica.get('more')) === 'x');
-    expect(replica.output)
+    expect(replica.stderr)
       .to.contain('with an id of its own')
       .and.not.contain(CHECKED)
       .and.not.contain('snapshot');
@@ -102,7 +103,7 @@ function cp(from: string, to: string): void {
   expect(spawnSync('cp', ['-a', from, to]).status).to.equal(0);
 }
 
-async function fill(node: ServeProcess, round: number, first = 0, end = KEYS): Promise<void> {
+async function fill(node: NodeProcess, round: number, first = 0, end = KEYS): Promise<void> {
   for (let begin = first; begin < end; begin += 500) {
     const operations = Array.from({ length: 500 }, (_, index) => ({
       set: `key${begin + index}`,

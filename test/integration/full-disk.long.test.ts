@@ -5,7 +5,8 @@ import { expect } from 'chai';
 import { isAtLeast } from '../../lib/storage/sqlite/sqlite-connection.ts';
 import { eventually } from '../support/cluster.ts';
 import { requires, skipNaming } from '../support/requires.ts';
-import { ServeProcess } from '../support/serve-process.ts';
+import type { NodeProcess } from '../support/node-process.ts';
+import { startLoneNode } from '../support/start-lone-node.ts';
 import { LOOP_DISK_REQUIREMENTS, LoopDisk } from '../torture/rig/loop-disk.ts';
 import { Workbench } from '../torture/rig/workbench.ts';
 
@@ -15,7 +16,7 @@ const VALUES_MIN = 80;
 
 describe('a node process whose disk is full', () => {
   let workbench: Workbench;
-  let node: ServeProcess | undefined;
+  let node: NodeProcess | undefined;
 
   beforeEach(function () {
     requires(this, ...LOOP_DISK_REQUIREMENTS, 'mkfs.btrfs');
@@ -30,11 +31,11 @@ describe('a node process whose disk is full', () => {
   it('goes on reading on btrfs, where a mapped file may not change', async function () {
     if (!isAtLeast(release(), '6.17')) skipNaming(this, 'needs Linux 6.17');
     const disk = await LoopDisk.make(workbench, 'disk', { fileSystem: 'btrfs', size: '600M' });
-    node = await ServeProcess.start({
+    node = await startLoneNode({
       dataDirectory: `${disk.mountPoint}/data`,
       flags: ['--cache-bytes', '0'],
     });
-    await node.put('color', 'blue');
+    await node.set('color', 'blue');
     for (const headroomBytes of [20_000, 100_000]) {
       // What was changed in memory is on the disk by then, so the next change needs new blocks.
       execFileSync('sync', ['--file-system', disk.mountPoint]);
@@ -47,13 +48,13 @@ describe('a node process whose disk is full', () => {
       }
       if (headroomBytes === 20_000) disk.makeRoom();
     }
-    expect(await node.stop(), node.output).to.equal(0);
+    expect(await node.stop(), node.stderr).to.equal(0);
   });
 
   for (const filledBy of ['itself', 'others'] as const) {
     it(`takes deletes, which make room for other writes, where it was filled by ${filledBy}`, async () => {
       const disk = await LoopDisk.make(workbench, 'disk', { size: '120M' });
-      node = await ServeProcess.start({
+      node = await startLoneNode({
         dataDirectory: `${disk.mountPoint}/data`,
         flags: [
           '--retention-bytes-min',

@@ -3,18 +3,19 @@ import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { ServeProcess } from '../support/serve-process.ts';
+import type { NodeProcess } from '../support/node-process.ts';
+import { startLoneNode } from '../support/start-lone-node.ts';
 import { pause } from '../support/cluster.ts';
 
 describe('a node process, while a call of the system hangs in one of its threads', () => {
   let directory: string;
-  let node: ServeProcess;
+  let node: NodeProcess;
 
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'shiplog-hang-'));
     const tokenFile = join(directory, 'tokens');
     await writeFile(tokenFile, `admin ${'a'.repeat(40)}\n`);
-    node = await ServeProcess.start({
+    node = await startLoneNode({
       dataDirectory: join(directory, 'data'),
       flags: ['--token-file', tokenFile],
     });
@@ -32,7 +33,7 @@ describe('a node process, while a call of the system hangs in one of its threads
     const patience = setTimeout(() => void node.kill(), 20_000);
     const code = await node.stop();
     clearTimeout(patience);
-    expect(code, node.output).to.equal(0);
-    expect(node.output).to.include('"message":"stopped"');
+    expect(code, node.stderr).to.equal(0);
+    expect(node.stderr).to.include('"message":"stopped"');
   });
 });

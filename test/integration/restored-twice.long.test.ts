@@ -7,7 +7,8 @@ import { makeTemporaryDirectory } from '../env/temporary-directory.ts';
 import { eventually } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 import { LAUNCHER } from '../support/program.ts';
-import { ServeProcess } from '../support/serve-process.ts';
+import type { NodeProcess } from '../support/node-process.ts';
+import { startLoneNode } from '../support/start-lone-node.ts';
 
 const TWO_CLUSTERS = 'restored from the same backup as two clusters';
 
@@ -19,34 +20,34 @@ interface StartOptions {
 describe('a restored node whose configuration has follow', () => {
   let room: Awaited<ReturnType<typeof makeTemporaryDirectory>>;
   let backup: string;
-  const running: ServeProcess[] = [];
+  const running: NodeProcess[] = [];
 
   const shiplog = (...words: string[]) => promisify(execFile)(LAUNCHER, words);
   const restore = (name: string) => shiplog('snapshot', 'restore', backup, join(room.path, name));
   const urlOf = (port: number): string => `http://127.0.0.1:${port}`;
 
-  async function start(name: string, options: StartOptions = {}): Promise<ServeProcess> {
+  async function start(name: string, options: StartOptions = {}): Promise<NodeProcess> {
     const { follow, port = await freePort() } = options;
     const flags = follow === undefined ? [] : ['--follow', follow];
-    const node = await ServeProcess.start({ dataDirectory: join(room.path, name), flags, port });
+    const node = await startLoneNode({ dataDirectory: join(room.path, name), flags, port });
     running.push(node);
     return node;
   }
 
-  async function expectReplica(replica: ServeProcess, primary: ServeProcess): Promise<void> {
+  async function expectReplica(replica: NodeProcess, primary: NodeProcess): Promise<void> {
     await eventually(async () => (await fetch(`${replica.url}/replica`)).ok);
-    await replica.put('through', replica.url);
+    await replica.set('through', replica.url);
     expect(await primary.get('through')).to.equal(replica.url);
     expect(await replica.get('color')).to.equal('blue');
     // The write needs a replica that counts: no former id of the node may be left among the members.
-    await primary.put('confirmed', 'yes', '1');
+    await primary.set('confirmed', 'yes', '1');
   }
 
   before(async () => {
     room = await makeTemporaryDirectory();
     backup = join(room.path, 'backup.sqlite');
     const original = await start('original');
-    await original.put('color', 'blue');
+    await original.set('color', 'blue');
     await shiplog('snapshot', 'save', original.url, backup);
     await original.stop();
   });
@@ -58,7 +59,7 @@ describe('a restored node whose configuration has follow', () => {
   it('becomes the replica of a node with the same backup, also after a restart', async () => {
     await Promise.all([restore('first'), restore('second')]);
     const first = await start('first');
-    await first.put('later', 'x');
+    await first.set('later', 'x');
     const second = await start('second', { follow: first.url });
     expect(await second.get('later')).to.equal('x');
     await expectReplica(second, first);
@@ -80,7 +81,7 @@ describe('a restored node whose configuration has follow', () => {
       start('left', { port: leftPort, follow: urlOf(rightPort) }),
       start('right', { port: rightPort, follow: urlOf(leftPort) }),
     ]);
-    const isReplica = async ({ url }: ServeProcess): Promise<boolean> => (await fetch(`${url}/replica`)).ok;
+    const isReplica = async ({ url }: NodeProcess): Promise<boolean> => (await fetch(`${url}/replica`)).ok;
     await eventually(async () => (await isReplica(left)) || (await isReplica(right)));
     if (await isReplica(left)) await expectReplica(left, right);
     else await expectReplica(right, left);
@@ -90,9 +91,9 @@ describe('a restored node whose configuration has follow', () => {
     await Promise.all([restore('named'), restore('used')]);
     const port = await freePort();
     const used = await start('used', { follow: urlOf(port) });
-    await used.put('own', 'kept');
+    await used.set('own', 'kept');
     const named = await start('named', { port });
-    await eventually(() => Promise.resolve(used.output.includes(TWO_CLUSTERS)));
+    await eventually(() => Promise.resolve(used.stderr.includes(TWO_CLUSTERS)));
     await used.stop();
     expect((await rejectionOf(start('used', { follow: named.url }))).message).to.contain(TWO_CLUSTERS);
     expect(await (await start('used')).get('own')).to.equal('kept');

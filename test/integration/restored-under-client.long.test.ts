@@ -7,13 +7,14 @@ import { rejectionOf } from '../env/rejection.ts';
 import { makeTemporaryDirectory } from '../env/temporary-directory.ts';
 import { freePort } from '../support/free-port.ts';
 import { LAUNCHER } from '../support/program.ts';
-import { ServeProcess } from '../support/serve-process.ts';
+import type { NodeProcess } from '../support/node-process.ts';
+import { startLoneNode } from '../support/start-lone-node.ts';
 
 describe('programs that keep running through a restore', () => {
   const shiplog = (...words: string[]) => promisify(execFile)(LAUNCHER, words);
   let room: Awaited<ReturnType<typeof makeTemporaryDirectory>>;
-  let node: ServeProcess;
-  let successor: ServeProcess | undefined;
+  let node: NodeProcess;
+  let successor: NodeProcess | undefined;
 
   before(async () => void (room = await makeTemporaryDirectory()));
   after(async () => {
@@ -25,14 +26,14 @@ describe('programs that keep running through a restore', () => {
   it('get one PositionLost and go on, although they have seen a later epoch than the backup', async () => {
     const port = await freePort();
     const [backup, restored] = [join(room.path, 'backup.sqlite'), join(room.path, 'restored')];
-    node = await ServeProcess.start({ dataDirectory: join(room.path, 'old'), port });
+    node = await startLoneNode({ dataDirectory: join(room.path, 'old'), port });
     const [reader, watcher, locker] = [connect(node.url), connect(node.url), connect(node.url)];
-    successor = await ServeProcess.start({
+    successor = await startLoneNode({
       dataDirectory: join(room.path, 'successor'),
       port: await freePort(),
       flags: ['--follow', node.url],
     });
-    await node.put('price', 'right');
+    await node.set('price', 'right');
     await shiplog('snapshot', 'save', node.url, backup);
     await reader.set('price', 'wrong');
     await shiplog('promote', successor.url, '--yes');
@@ -45,7 +46,7 @@ describe('programs that keep running through a restore', () => {
 
     await shiplog('snapshot', 'restore', backup, restored);
     await Promise.all([node.kill(), successor.kill()]);
-    node = await ServeProcess.start({ dataDirectory: restored, port });
+    node = await startLoneNode({ dataDirectory: restored, port });
 
     expect(await rejectionOf(reader.get('price'))).to.be.instanceOf(PositionLost);
     expect(await reader.get('price')).to.equal('right');

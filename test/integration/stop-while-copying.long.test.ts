@@ -3,17 +3,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { eventually } from '../support/cluster.ts';
-import { ServeProcess } from '../support/serve-process.ts';
+import type { NodeProcess } from '../support/node-process.ts';
+import { startLoneNode } from '../support/start-lone-node.ts';
 
 const ENDLESS_COPIES = new URL('../support/endless-copies.ts', import.meta.url).href;
 
 describe('a node process, while its table is being copied', () => {
   let directory: string;
-  let node: ServeProcess;
+  let node: NodeProcess;
 
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'shiplog-copying-'));
-    node = await ServeProcess.start({
+    node = await startLoneNode({
       dataDirectory: directory,
       variables: { NODE_OPTIONS: `--import=${ENDLESS_COPIES}` },
     });
@@ -25,21 +26,21 @@ describe('a node process, while its table is being copied', () => {
 
   for (const path of ['/snapshot', '/export']) {
     it(`stops cleanly, without the copy for ${path}, of which nothing stays`, async () => {
-      await node.put('color', 'blue');
+      await node.set('color', 'blue');
       const asked = fetch(`${node.url}${path}`).then(
         (response) => response.status,
         () => undefined,
       );
       const copies = (): Promise<string[]> => readdir(join(directory, 'snapshots'));
       await eventually(async () => (await copies()).length > 0);
-      await node.put('color', 'green');
-      expect(await node.stop(), node.output).to.equal(0);
-      expect(node.output).to.include('"message":"stopped"');
+      await node.set('color', 'green');
+      expect(await node.stop(), node.stderr).to.equal(0);
+      expect(node.stderr).to.include('"message":"stopped"');
       expect(await asked).to.not.equal(200);
       expect(await copies()).to.deep.equal([]);
-      node = await ServeProcess.start({ dataDirectory: directory });
+      node = await startLoneNode({ dataDirectory: directory });
       expect(await node.get('color')).to.equal('green');
-      expect(node.output).to.not.include('replayed');
+      expect(node.stderr).to.not.include('replayed');
     });
   }
 });

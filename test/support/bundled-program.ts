@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { PROGRAM_VARIABLE } from './program.ts';
-import { ServeProcess } from './serve-process.ts';
+import { startLoneNode } from './start-lone-node.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const STORE_WORKER = 'lib/storage/sqlite/sqlite-worker.ts';
@@ -87,13 +87,13 @@ export async function bundleProgram({
 
   const variables = { [PROGRAM_VARIABLE]: directory, NODE_COMPILE_CACHE: join(directory, 'cache') };
   // What is compiled is kept when a process ends by itself, which nodes in tests seldom do.
-  const first = await ServeProcess.start({
+  const first = await startLoneNode({
     program: launcher,
     dataDirectory: join(directory, 'first-start'),
     variables,
   });
   if ((await first.stop()) !== 0) {
-    throw new Error(`the bundled program does not stop as it should: ${first.output}`);
+    throw new Error(`the bundled program does not stop as it should: ${first.stderr}`);
   }
   return variables;
 }

@@ -20,12 +20,15 @@ const LOG_LINES_SHOWN = 15;
 export type Flags = Readonly<Record<string, string | number | true>>;
 
 export interface NodeProcessOptions {
-  readonly name: string;
+  /** Without a name, the node keeps the one in its directory, or chooses one. */
+  readonly name?: string;
   readonly dataDirectory: string;
   readonly port: number;
   /** Clients reach the node at this address, if not on the loopback. */
   readonly host?: string | undefined;
   readonly flags: Flags;
+  /** These words follow the flags, as a user would type them. */
+  readonly words?: readonly string[];
   readonly environment: NodeJS.ProcessEnv;
   readonly agent: http.Agent;
   /** These words stand before the program. They must run it in the same process, by `exec`. */
@@ -57,7 +60,7 @@ export class NodeProcess {
   #logStart = 0;
 
   constructor(options: NodeProcessOptions) {
-    const { name, dataDirectory, port, host = '127.0.0.1', flags } = options;
+    const { name = 'node', dataDirectory, port, host = '127.0.0.1', flags } = options;
     this.#options = options;
     this.name = name;
     this.dataDirectory = dataDirectory;
@@ -67,33 +70,33 @@ export class NodeProcess {
 
   /** Starts a process, and does not wait until it is ready. */
   launch(more: Flags = {}): TestProcess {
-    const { launcher = [], environment, logFile } = this.#options;
+    const { name, launcher = [], words = [], environment, logFile } = this.#options;
     const flags: Flags = {
-      name: this.name,
+      ...(name !== undefined && { name }),
       'data-dir': this.dataDirectory,
       port: this.port,
       ...this.#options.flags,
       ...more,
     };
-    const args = Object.entries(flags).flatMap(([name, value]) =>
-      value === true ? [`--${name}`] : [`--${name}`, String(value)],
+    const args = Object.entries(flags).flatMap(([flag, value]) =>
+      value === true ? [`--${flag}`] : [`--${flag}`, String(value)],
     );
     const log = logFile === undefined ? undefined : openSync(logFile, 'a');
     if (log !== undefined) this.#logStart = fstatSync(log).size;
-    this.#process = new TestProcess([...launcher, this.program, 'serve', ...args], {
+    this.#process = new TestProcess([...launcher, this.program, 'serve', ...args, ...words], {
       env: environment,
       // With --exit-with-parent, the node stops when its input ends.
-      stdio: ['exit-with-parent' in flags ? 'pipe' : 'ignore', log ?? 'ignore', log ?? 'pipe'],
+      stdio: ['exit-with-parent' in flags ? 'pipe' : 'ignore', log ?? 'pipe', log ?? 'pipe'],
     });
     if (log !== undefined) closeSync(log);
     this.#process.child.stdin?.on('error', () => {});
     return this.#process;
   }
 
-  /** What the last process has logged. */
+  /** What the last process has logged, and anything else that it has printed. */
   get stderr(): string {
     const { logFile } = this.#options;
-    if (logFile === undefined) return this.#process?.stderr ?? '';
+    if (logFile === undefined) return this.#process?.output ?? '';
     return readFileSync(logFile).subarray(this.#logStart).toString('utf8');
   }
 
@@ -115,7 +118,7 @@ export class NodeProcess {
    * @throws Error with the end of its log if it does not.
    */
   ready(): Promise<void> {
-    return this.#until('become ready', () => this.isHealthy(), READY_TIMEOUT_MS);
+    return this.until('become ready', () => this.isHealthy());
   }
 
   async isHealthy(): Promise<boolean> {
@@ -223,14 +226,23 @@ export class NodeProcess {
     });
   }
 
-  /** @throws Error for every answer but 200. */
-  async set(key: string, value: string): Promise<void> {
-    const answer = await this.request('POST', `/set/${key}`, {
+  /** @param ack the ack level to ask for. @throws Error for every answer but 200. */
+  async set(key: string, value: string, ack?: string): Promise<void> {
+    const query = ack === undefined ? '' : `?ack=${ack}&timeout=20s`;
+    const answer = await this.request('POST', `/set/${key}${query}`, {
       headers: { 'content-type': 'text/plain' },
       body: value,
     });
     if (answer.status !== 200 || answer.body !== 'OK') {
       throw new Error(`set ${key} on ${this.name}: ${answer.status} ${answer.body}`);
+    }
+  }
+
+  /** @throws Error for every answer but 200. */
+  async delete(key: string): Promise<void> {
+    const answer = await this.request('DELETE', `/del/${key}`);
+    if (answer.status !== 200) {
+      throw new Error(`delete ${key} on ${this.name}: ${answer.status} ${answer.body}`);
     }
   }
 
@@ -292,7 +304,7 @@ export class NodeProcess {
 
   /** @throws Error if the node exits, or does not get there in time. */
   async showsLsn(lsn: number, withinMs = READY_TIMEOUT_MS): Promise<void> {
-    await this.#until(`show LSN ${lsn}`, async () => (await this.visibleLsn()) >= lsn, withinMs);
+    await this.until(`show LSN ${lsn}`, async () => (await this.visibleLsn()) >= lsn, withinMs);
   }
 
   async databasePath(): Promise<string> {
@@ -303,13 +315,14 @@ export class NodeProcess {
   async #freeze(threads: () => readonly number[]): Promise<void> {
     this.#process!.freeze();
     const isFrozen = (): boolean => threads().every((thread) => isStopped(this.pid, thread));
-    await this.#until('freeze', isFrozen, STOP_TIMEOUT_MS, 0);
+    await this.until('freeze', isFrozen, STOP_TIMEOUT_MS, 0);
   }
 
-  async #until(
+  /** Polls until a goal is reached. @throws Error if the node exits, or the time runs out. */
+  async until(
     goal: string,
     isReached: () => boolean | Promise<boolean>,
-    withinMs: number,
+    withinMs = READY_TIMEOUT_MS,
     intervalMs = POLL_INTERVAL_MS,
   ): Promise<void> {
     const deadlineMs = performance.now() + withinMs;

@@ -4,13 +4,14 @@ import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import type { BenchDocument } from '../../../lib/cli/bench/bench-report.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
-import { ServeProcess } from '../../support/serve-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
+import { startLoneNode } from '../../support/start-lone-node.ts';
 import { shiplog, spawnShiplog } from '../shiplog-process.ts';
 
 describe('shiplog bench', () => {
-  const nodes: ServeProcess[] = [];
+  const nodes: NodeProcess[] = [];
   let directory: { path: string; remove: () => Promise<void> };
-  let primary: ServeProcess;
+  let primary: NodeProcess;
 
   before(async () => {
     directory = await makeTemporaryDirectory();
@@ -21,8 +22,8 @@ describe('shiplog bench', () => {
     await directory.remove();
   });
 
-  async function start(name: string, flags: readonly string[] = []): Promise<ServeProcess> {
-    const node = await ServeProcess.start({ dataDirectory: join(directory.path, name), flags });
+  async function start(name: string, flags: readonly string[] = []): Promise<NodeProcess> {
+    const node = await startLoneNode({ dataDirectory: join(directory.path, name), flags });
     nodes.push(node);
     return node;
   }
@@ -80,8 +81,8 @@ describe('shiplog bench', () => {
   });
 
   it('deletes its keys where it is told to, and no others', async () => {
-    await primary.put('bench', 'mine');
-    await primary.put('bench:0', 'mine');
+    await primary.set('bench', 'mine');
+    await primary.set('bench:0', 'mine');
     const { load, cleaned, wrote } = await benchJson('--requests', '0', '--clean', '--keys', '50');
     expect(load).to.equal(null);
     expect(wrote).to.equal(null);

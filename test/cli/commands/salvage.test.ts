@@ -8,7 +8,7 @@ import { type FakeNode, answerProblem, startFakeNode } from '../../client/admin/
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { changeOf, collectionOf } from '../../support/paged-collection.ts';
 import { requires } from '../../support/requires.ts';
-import { ServeProcess } from '../../support/serve-process.ts';
+import { startLoneNode } from '../../support/start-lone-node.ts';
 import { LiveTable, type SampleOperation, writeSample } from '../../salvage/salvage-sample.ts';
 import { shiplog } from '../shiplog-process.ts';
 import { type TestContext, createTestContext } from '../test-context.ts';
@@ -625,16 +625,16 @@ describe('shiplog salvage', () => {
 
   it('works against a real node, as a process (slow)', async () => {
     const dataDirectory = join(directory.path, 'node');
-    const server = await ServeProcess.start({ dataDirectory });
+    const server = await startLoneNode({ dataDirectory });
     try {
-      await server.put('untouched', 'before');
-      await server.put('doomed', 'before');
+      await server.set('untouched', 'before');
+      await server.set('doomed', 'before');
       const { clusterId, history, positions } = (await (await fetch(`${server.url}/status`)).json()) as {
         clusterId: string;
         history: object[];
         positions: { durable: string };
       };
-      await server.put('newer', 'since');
+      await server.set('newer', 'since');
       const header = { clusterId, forkPosition: positions.durable, epochs: history };
       const name = await writeSample(dataDirectory, { operations: OPERATIONS, header });
       const run = (...args: readonly string[]): ReturnType<typeof shiplog> =>

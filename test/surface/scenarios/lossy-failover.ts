@@ -10,7 +10,12 @@ export async function useLossyFailover(session: Session): Promise<void> {
     session.start('ahead', '--follow', primary.url),
   ]);
   // The primary refuses this write until both replicas are members.
-  await primary.untilReady(() => primary.put('shared', 'value', '2').then(() => true));
+  await primary.until('take a write', () =>
+    primary.set('shared', 'value', '2').then(
+      () => true,
+      () => false,
+    ),
+  );
   await session.until(primary, ({ members }) => members.some((member) => member.isSettled === true));
   await session.run('verify', primary.url, behind.url);
   // The metrics have a series for a replica's table only after the replica has reported its verdict.
@@ -22,8 +27,8 @@ export async function useLossyFailover(session: Session): Promise<void> {
   await session.scrape(behind);
 
   await behind.stop();
-  await primary.put('lost', 'value', '1');
-  await primary.put('also-lost', 'value', '1');
+  await primary.set('lost', 'value', '1');
+  await primary.set('also-lost', 'value', '1');
   await primary.kill();
   await ahead.stop();
   const promoted = await session.start('behind');

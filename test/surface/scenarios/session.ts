@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
 import { freePort } from '../../support/free-port.ts';
-import { ServeProcess } from '../../support/serve-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
+import { startLoneNode } from '../../support/start-lone-node.ts';
 import type { Checkout } from '../checkout.ts';
 import { createCommandLine } from '../command-line.ts';
 import { jsonFacts } from '../facts/json-facts.ts';
@@ -17,7 +18,7 @@ export class Session implements AsyncDisposable {
   readonly #commandFacts: ReadonlySet<string>;
   readonly #directory = mkdtempSync(join(tmpdir(), 'shiplog-surface-'));
   readonly #ports = new Map<string, number>();
-  readonly #nodes: Promise<ServeProcess>[] = [];
+  readonly #nodes: Promise<NodeProcess>[] = [];
 
   constructor(checkout: Checkout, commandFacts: readonly string[]) {
     this.#checkout = checkout;
@@ -34,10 +35,10 @@ export class Session implements AsyncDisposable {
   }
 
   /** Starts a node. A node that starts again under the same name keeps its data and its port. */
-  async start(name: string, ...flags: string[]): Promise<ServeProcess> {
+  async start(name: string, ...flags: string[]): Promise<NodeProcess> {
     const port = this.#ports.get(name) ?? (await freePort());
     this.#ports.set(name, port);
-    const node = ServeProcess.start({
+    const node = startLoneNode({
       program: this.#checkout.launcher,
       dataDirectory: this.path(name),
       flags: ['--name', name, '--segment-bytes', '64KiB', ...flags],
@@ -47,8 +48,8 @@ export class Session implements AsyncDisposable {
     return node;
   }
 
-  async until(node: ServeProcess, condition: (status: NodeStatus) => boolean): Promise<void> {
-    await node.untilReady(async () => condition(await node.status()), { withinMs: 30_000, intervalMs: 250 });
+  async until(node: NodeProcess, condition: (status: NodeStatus) => boolean): Promise<void> {
+    await node.until('reach the status', () => node.status().then(condition, () => false), 30_000, 250);
   }
 
   /**
@@ -77,7 +78,7 @@ export class Session implements AsyncDisposable {
     this.json.push(...jsonFacts(command, context.said.stdout));
   }
 
-  async scrape(node: ServeProcess): Promise<void> {
+  async scrape(node: NodeProcess): Promise<void> {
     const response = await fetch(`${node.url}/metrics`);
     this.metrics.push(...metricFacts(await response.text()));
   }

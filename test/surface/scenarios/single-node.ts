@@ -1,5 +1,5 @@
 import { mkdirSync } from 'node:fs';
-import type { ServeProcess } from '../../support/serve-process.ts';
+import type { NodeProcess } from '../../support/node-process.ts';
 import type { Session } from './session.ts';
 
 /** Runs the commands that need one node. The node has an archive and an arbiter, if the release has them. */
@@ -12,7 +12,12 @@ export async function useSingleNode(session: Session): Promise<void> {
     else flags.push('--ack-default', 'step');
   }
   const node = await session.start('single', ...flags);
-  await node.untilReady(() => node.put('a/first', 'value').then(() => true));
+  await node.until('take a write', () =>
+    node.set('a/first', 'value').then(
+      () => true,
+      () => false,
+    ),
+  );
   await untilArchived(session, node);
   await useKeys(session, node);
   await untilArchived(session, node);
@@ -21,12 +26,12 @@ export async function useSingleNode(session: Session): Promise<void> {
   await inspectFiles(session);
 }
 
-async function untilArchived(session: Session, node: ServeProcess): Promise<void> {
+async function untilArchived(session: Session, node: NodeProcess): Promise<void> {
   if (!session.offers('serve --archive')) return;
   await session.until(node, (status) => status.archive?.position === status.positions.durable);
 }
 
-async function useKeys(session: Session, node: ServeProcess): Promise<void> {
+async function useKeys(session: Session, node: NodeProcess): Promise<void> {
   const run = (command: string, ...args: string[]) => session.run(command, ...args, '--url', node.url);
   // An arbiter needs another default ack level, and the level decides the type of the field `ack`.
   const write = (command: string, ...args: string[]) => run(command, ...args, '--ack', 'local');
@@ -53,7 +58,7 @@ async function useKeys(session: Session, node: ServeProcess): Promise<void> {
   await run('import', session.path('export.ndjson'));
 }
 
-async function operate(session: Session, node: ServeProcess): Promise<void> {
+async function operate(session: Session, node: NodeProcess): Promise<void> {
   await session.run('status', node.url);
   await session.run('snapshot save', node.url, session.path('snapshot'));
   await session.run('bench', node.url, '--requests', '60', '--keys', '2', '--connections', '2');
