@@ -121,7 +121,9 @@ describe('Docker', () => {
     it('passes `docker stop` on to the primary, which hands over', async () => {
       const { primary, replica } = await pair.untilReady();
       await host.run(`docker stop ${primary}`);
-      expect(await host.run(`docker logs ${primary} 2>&1`)).to.include('handing over before the stop');
+      // The power cut may have torn a line of the container's log, and `docker logs` ends at such a line.
+      const log = await host.run(`cat "$(docker inspect --format '{{.LogPath}}' ${primary})"`);
+      expect(log).to.include('handing over before the stop');
       await patiently(async () => (await pair.statusOf(replica)).role === 'primary');
     });
   });
