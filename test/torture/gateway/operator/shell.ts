@@ -57,12 +57,13 @@ export class Shell {
     args: readonly string[],
     options: RunOptions = {},
   ): Promise<string | undefined> {
-    const { tally, closing } = this.#lane;
+    const { tally, stopping, closing } = this.#lane;
     closing.throwIfAborted();
     const startedAt = new Date().toISOString();
     const running = new TestProcess([...SHIPLOG, ...command.split(' '), ...args], {
       env: { ...this.#environment, ...options.variables },
-      signal: closing,
+      // An endless command waits for a write of the site, and none comes after the last round.
+      signal: options.isEndless ? AbortSignal.any([stopping, closing]) : closing,
       timeout: TIMEOUT_MS,
       killSignal: 'SIGKILL',
     });
@@ -70,6 +71,7 @@ export class Shell {
     if (options.isEndless) running.child.stdout!.once('data', () => running.signal('SIGKILL'));
     const code = await running.exited;
     closing.throwIfAborted();
+    if (options.isEndless && stopping.aborted && running.stdout === '') return undefined;
 
     // The log of a restored directory is too short for `verify` to check every row.
     const isDone = options.isEndless

@@ -21,6 +21,8 @@ export interface Lane {
   readonly connect: (database: number, gateways?: readonly LocalGateway[]) => readonly LedgerClient[];
   /** Runs `step` with random pauses until the last round has ended. */
   readonly repeat: (pauseMsMax: number, step: () => Promise<void>) => Promise<void>;
+  /** Aborts when the last round has ended, so that no loop begins another step. */
+  readonly stopping: AbortSignal;
   /** Aborts when work that is under way must be given up. */
   readonly closing: AbortSignal;
 }

@@ -144,6 +144,7 @@ export class Site implements Disposable {
       random,
       tally: this.#tally,
       lull: this.#lull,
+      stopping: this.#stopping.signal,
       closing: this.#closing.signal,
       connect: (database, gateways = [this.#gateways.current[0]!, this.#gateways.previous]) => {
         const clients = gateways.map((gateway) => new LedgerClient(gateway, database, this.#tally));
