@@ -31,6 +31,20 @@ describe('the counts of reads', () => {
     expect(unpickedAfter(6, keys, new ReadCounts())).to.deep.equal([]);
   });
 
+  for (const [readCount, isPicked] of [
+    [5, false],
+    [8, true],
+  ] as const) {
+    it(`${isPicked ? 'forgive' : 'remember'} loans in vain if a key is then read ${readCount} times between its writes`, () => {
+      const counts = new ReadCounts();
+      for (let loan = 0; loan < 3; loan += 1) counts.noteEnd('key', 0);
+      const picks = keysOf('position', 5).flatMap((position) =>
+        Array.from({ length: readCount }, () => counts.note('key', position)),
+      );
+      expect(picks.includes(true)).to.equal(isPicked);
+    });
+  }
+
   it('tell two keys with the same hash apart', () => {
     const keys = ['k8h72hw', 'kkm8cf1'];
     expect(mixText(0, keys[0]!)).to.equal(mixText(0, keys[1]!));

@@ -24,7 +24,8 @@ export class ReadCounts {
   note(key: string, position: string): boolean {
     const slot = this.#claim(key);
     const positionHash = mixText(0, position);
-    const reads = 1 + (this.#positionHashes[slot] === positionHash ? this.#reads[slot]! : 0);
+    if (this.#positionHashes[slot] !== positionHash) this.#noteWrite(slot);
+    const reads = this.#reads[slot]! + 1;
     const isWorthLoan = reads >= READS_BEFORE_OFFER[this.#vainLoans[slot]!]!;
     this.#positionHashes[slot] = positionHash;
     this.#reads[slot] = isWorthLoan ? 0 : reads;
@@ -44,7 +45,14 @@ export class ReadCounts {
   reset(key: string): void {
     const keyHash = hashOf(key);
     const slot = this.#slotFor(keyHash, bucketOf(key, keyHash));
-    if (slot !== undefined && this.#keyHashes[slot] === keyHash) this.#reads[slot] = 0;
+    if (slot !== undefined && this.#keyHashes[slot] === keyHash) this.#noteWrite(slot);
+  }
+
+  /** Forgives a loan in vain if a loan of the old value would have paid. Otherwise bad luck could bar a key for ever. */
+  #noteWrite(slot: number): void {
+    const wouldHavePaid = this.#reads[slot]! >= READS_BEFORE_OFFER[0] + PAYING_HITS;
+    if (wouldHavePaid) this.#vainLoans[slot] = Math.max(this.#vainLoans[slot]! - 1, 0);
+    this.#reads[slot] = 0;
   }
 
   /** Returns the key's slot. In a full bucket it takes an arbitrary one, so that no keys displace each other for ever. */
