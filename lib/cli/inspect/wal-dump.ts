@@ -1,4 +1,4 @@
-import { stat } from 'node:fs/promises';
+import { statSync } from 'node:fs';
 import type { Writable } from 'node:stream';
 import type { Command } from 'commander';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
@@ -76,7 +76,7 @@ interface ResultReader {
 async function segmentPathsOf(disk: Disk, source: string): Promise<string[]> {
   if (!(await disk.exists(source))) throw new ShiplogError('bad-request', `there is no ${source}`);
   // A pipe has no size, and would pass for a damaged segment.
-  if ((await stat(source)).isFIFO()) {
+  if (statSync(source, { throwIfNoEntry: false })?.isFIFO() === true) {
     throw new ShiplogError('bad-request', `${source} is a pipe: give \`-\`, and \`< ${source}\``);
   }
   // The path `source/.` exists only if `source` is a directory.
