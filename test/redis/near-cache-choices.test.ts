@@ -97,14 +97,14 @@ describe('the choices of the near cache', () => {
     return reads;
   }
 
-  it('waits for more reads after each loan without a hit, until a loan has paid', async () => {
+  it('waits for more reads from the second loan without a hit on, until a loan has paid', async () => {
     const reads = [];
-    for (const hits of [0, 0, 0, 0, 3, 0]) {
+    for (const hits of [0, 0, 0, 0, 0, 3, 0]) {
       reads.push(await borrow('k'));
       for (let hit = 0; hit < hits; hit += 1) cache.read(['k'], true);
       await answer({ recalls: ['k'] });
     }
-    expect(reads).to.deep.equal([3, 12, 48, 192, 192, 3]);
+    expect(reads).to.deep.equal([3, 3, 12, 48, 192, 192, 3]);
   });
 
   it('shrinks to its share of the primary, coldest first, and says so for a minute', async () => {

@@ -6,9 +6,9 @@ const BUCKET_SLOTS = 8;
 const KEY_END_LENGTH = 16;
 /**
  * The reads before an offer, by the number of the key's loans that were in vain. A session or a counter is read only
- * once or twice between its writes.
+ * once or twice between its writes. One loan in vain counts as bad luck, because it also happens to a hot key.
  */
-const READS_BEFORE_OFFER = [3, 12, 48, 192] as const;
+const READS_BEFORE_OFFER = [3, 3, 12, 48, 192] as const;
 /** A loan with this many hits has saved more round trips than its offer and its recall have cost. */
 const PAYING_HITS = 3;
 
@@ -32,7 +32,7 @@ export class ReadCounts {
     return isWorthLoan;
   }
 
-  /** Takes note that a copy was recalled or evicted. If it had no hit, the key's next loan needs more reads. */
+  /** Takes note that a copy was recalled or evicted. If it had no hit, its loan was in vain. */
   noteEnd(key: string, hits: number): void {
     const slot = this.#claim(key);
     if (hits >= PAYING_HITS) this.#vainLoans[slot] = 0;
