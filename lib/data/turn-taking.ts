@@ -49,13 +49,7 @@ export class TurnTaking {
       if (unused !== undefined) turns.end(unused);
       return execute(writes);
     }
-    const conditional = writes.filter(
-      ({ condition }) => (condition.ifMatch ?? condition.ifNoneMatch) !== undefined,
-    );
-    // A key that a writer only checks, such as a setting, must not line up all its readers.
-    const written = conditional.filter(({ operation }) => operation.kind !== 'check');
-    const onlyChecks = writes.every(({ operation }) => operation.kind === 'check');
-    const keys = (onlyChecks ? conditional : written).map(({ operation }) => operation.key);
+    const { keys, conditionalKeys, onlyChecks } = keysOf(writes);
     const resumed = id === undefined ? undefined : turns.resume(id, keys);
     let turn: Turn | undefined;
     const endTurn = (): void => {
@@ -71,8 +65,7 @@ export class TurnTaking {
       const expected = this.#expectedRows.of(mayFailEarly ? keys : []);
       result ??= failureOn(expected, writes) ?? (await execute(writes, endTurn));
       if (result.outcome === 'written' || turn === undefined) return result;
-      const conditionalKeys = new Set(conditional.map(({ operation }) => operation.key));
-      const rows = await this.#rowsOf(conditionalKeys, expected);
+      const rows = await this.#rowsOf(new Set(conditionalKeys), expected);
       if (caller?.isGone === true) return result;
       const keptId = turns.keep(turn, lengthMs);
       this.#given.set(turn, expected);
@@ -127,6 +120,24 @@ export class TurnTaking {
  */
 export function failsForGood({ ifMatch }: WriteCondition): boolean {
   return typeof ifMatch === 'object' && !ifMatch.map(formatPosition).some(isProvisional);
+}
+
+/** Returns the keys for which a batch waits, and those whose rows come with its turn. */
+function keysOf(writes: readonly BatchWrite[]): {
+  readonly keys: readonly string[];
+  readonly conditionalKeys: readonly string[];
+  readonly onlyChecks: boolean;
+} {
+  const isCheck = ({ operation }: BatchWrite): boolean => operation.kind === 'check';
+  const keyOf = ({ operation }: BatchWrite): string => operation.key;
+  const conditional = writes.filter(
+    ({ condition }) => (condition.ifMatch ?? condition.ifNoneMatch) !== undefined,
+  );
+  const conditionalKeys = conditional.map(keyOf);
+  const onlyChecks = writes.every(isCheck);
+  // A key that a writer only checks, such as a setting, must not line up all its readers.
+  const keys = onlyChecks ? conditionalKeys : conditional.filter((write) => !isCheck(write)).map(keyOf);
+  return { keys, conditionalKeys, onlyChecks };
 }
 
 /** Returns the failure of the first check that an expected row is going to break. */
