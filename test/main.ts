@@ -19,7 +19,7 @@ import { QUICK_VARIABLE } from './support/effort.ts';
 import { launcherFor } from './support/own-network.ts';
 import { type Batch, batchesOf, isLongFile, type Suite } from './support/test-batches.ts';
 import { countsChildren, formatTime, slowestOf, timeSince } from './support/test-times.ts';
-import { workThrough } from './support/work-queue.ts';
+import { type Pace, workThrough } from './support/work-queue.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const SLOW_TITLE = '(slow)';
@@ -55,13 +55,15 @@ const variables = {
   ...(isQuick && { [QUICK_VARIABLE]: 'true' }),
 };
 
-const idle = batches.filter(({ isIdle }) => isIdle).map(mochaOn);
-const busy = [...staticChecks, ...batches.filter(({ isIdle }) => !isIdle).map(mochaOn)];
-const checkCount = idle.length + busy.length;
+const checkCount = staticChecks.length + batches.length;
 const results: (Result & Check)[] = [];
+const jobOf = (check: Check) => () => run(check);
+const jobsAt = (pace: Pace) =>
+  batches.filter((batch) => batch.pace === pace).map((batch) => jobOf(mochaOn(batch)));
 await workThrough({
-  idle: idle.map((check) => () => run(check)),
-  busy: busy.map((check) => () => run(check)),
+  exclusive: jobsAt('exclusive'),
+  idle: jobsAt('idle'),
+  busy: [...staticChecks.map(jobOf), ...jobsAt('busy')],
 });
 
 if (given.includes('--times')) {

@@ -1,8 +1,12 @@
 /** Divides test files into batches, one for each mocha process, and orders them so that no core idles. */
 
+import type { Pace } from './work-queue.ts';
+
 /** These files mostly wait: for timeouts, for health checks, or for threads of low priority. */
 const MOSTLY_IDLE =
   /\/(sqlite-store|snapshot-service|slow-clients|(suites|haproxy|installed-chart|slow-followers|steady-readers)\.long)\.test\./;
+/** This file keeps two cores busy, and compares the rates of its clients. Other tests would distort those rates. */
+const EXCLUSIVE = 'test/torture/gateway/gateway.long.test.ts';
 /** These files take longest. They start first, in this order, so that the run does not end with one. */
 const LONGEST = [
   'test/docs/docs.test.ts',
@@ -27,22 +31,22 @@ export type Suite = keyof typeof FILES_PER_BATCH;
 export interface Batch {
   readonly suite: Suite;
   readonly files: readonly string[];
-  /** Idle batches run one after another, beside the others. */
-  readonly isIdle: boolean;
+  readonly pace: Pace;
 }
 
 export function batchesOf(files: readonly string[], suite: Suite): readonly Batch[] {
-  const inBatchesOf = (size: number, group: readonly string[] = [], isIdle = false): readonly Batch[] =>
+  const inBatchesOf = (size: number, group: readonly string[] = [], pace: Pace = 'busy'): readonly Batch[] =>
     Array.from({ length: Math.ceil(group.length / size) }, (_, index) => ({
       suite,
       files: group.slice(index * size, (index + 1) * size),
-      isIdle,
+      pace,
     }));
   const longest = LONGEST.filter((file) => files.includes(file));
   const others = files.filter((file) => !longest.includes(file));
-  const { idle, single, shared, small } = Object.groupBy(others, kindOf);
+  const { exclusive, idle, single, shared, small } = Object.groupBy(others, kindOf);
   return [
-    ...inBatchesOf(1, idle, true),
+    ...inBatchesOf(1, exclusive, 'exclusive'),
+    ...inBatchesOf(1, idle, 'idle'),
     ...inBatchesOf(1, longest),
     ...inBatchesOf(1, single),
     ...inBatchesOf(FILES_PER_BATCH[suite], shared),
@@ -54,7 +58,8 @@ export function isLongFile(file: string): boolean {
   return file.endsWith('.long.test.ts');
 }
 
-function kindOf(file: string): 'idle' | 'single' | 'shared' | 'small' {
+function kindOf(file: string): 'exclusive' | 'idle' | 'single' | 'shared' | 'small' {
+  if (file === EXCLUSIVE) return 'exclusive';
   if (MOSTLY_IDLE.test(file)) return 'idle';
   if (isLongFile(file)) return 'single';
   return WITH_PROCESSES.test(file) ? 'small' : 'shared';

@@ -8,8 +8,12 @@ const IDLE_CORES_MIN = 0.4;
 
 type Job = () => Promise<void>;
 
-/** Each core has a worker for the busy jobs. One more worker does the idle jobs first. */
-export async function workThrough(jobs: Readonly<Record<'idle' | 'busy', readonly Job[]>>): Promise<void> {
+/** An exclusive job has the machine to itself. An idle job mostly waits. */
+export type Pace = 'exclusive' | 'idle' | 'busy';
+
+/** The exclusive jobs come first. Then each core has a worker for the busy jobs, and one more worker begins with the idle ones. */
+export async function workThrough(jobs: Readonly<Record<Pace, readonly Job[]>>): Promise<void> {
+  await work([...jobs.exclusive]);
   const busy = [...jobs.busy];
   await Promise.all([
     work([...jobs.idle]).then(() => work(busy)),
