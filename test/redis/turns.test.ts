@@ -72,6 +72,25 @@ describe('a shared key', () => {
     });
   }
 
+  const RENEWALS: Readonly<Record<string, readonly (readonly string[])[]>> = {
+    MULTI: [['multi'], ['hset', 'session', 'page', 'shop'], ['expire', 'cart', '3600'], ['exec']],
+    'a pipeline': [
+      ['hset', 'session', 'page', 'shop'],
+      ['expire', 'cart', '3600'],
+    ],
+    'a script': [['eval', "return redis.call('EXPIRE', KEYS[1], 3600)", '1', 'cart']],
+  };
+  for (const [name, commands] of Object.entries(RENEWALS)) {
+    it(`keeps another gateway's write after a renewal in ${name}`, async () => {
+      await rig.wire.call('hset', 'session', 'page', 'home');
+      await rig.wire.call('hset', 'cart', 'apples', '1');
+      await other.wire.call('hset', 'cart', 'bread', '1');
+      await rig.wire.pipeline(commands);
+      await rig.wire.call('hset', 'cart', 'cheese', '1');
+      expect(await other.wire.call('hlen', 'cart')).to.equal(':3');
+    });
+  }
+
   it('confirms the rows of a turn before it answers without a write', async () => {
     await rig.wire.call('get', 'k');
     await other.wire.call('set', 'k', 'theirs');

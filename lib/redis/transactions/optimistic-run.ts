@@ -307,7 +307,7 @@ export class OptimisticRun {
 
   #noteWritten(
     { lacksValues }: Rows,
-    { writes }: Evaluation,
+    { reads, writes }: Evaluation,
     positions: ReadonlyMap<string, string | null>,
     sentMs: number,
   ): void {
@@ -315,7 +315,9 @@ export class OptimisticRun {
     const delayMs = clock.monotonicMs() - sentMs;
     for (const [key, item] of writes) {
       const storedKey = this.#database.layout.storedKey(key);
-      if (item?.keepsValue === true && lacksValues === true) cluster.guesses.forget(storedKey);
+      // A renewal keeps whatever value the primary has. Only a condition on the row proves that it is the one at hand.
+      const isValueConfirmed = reads.get(key) === 'row' && lacksValues !== true;
+      if (item?.keepsValue === true && !isValueConfirmed) cluster.guesses.forget(storedKey);
       else cluster.guesses.noteWritten(storedKey, item, positions.get(storedKey), delayMs);
     }
   }
