@@ -186,7 +186,10 @@ describe('every command', () => {
           const start = [...pathOf(command), '--token-file', 'a', ...mandatoryOptions(command)];
           const values = names.map((each) => (each === name ? text : 'a'));
           const { isRefused, stderr } = run([...start, ...values]);
-          if (!isRefused || !stderr.includes(' -- ')) unexplained.push([command.name(), ...values].join(' '));
+          const isQuestion = ['-V', '--version', '-h', '--help'].includes(text);
+          if (isRefused === isQuestion || !stderr.includes(' -- ')) {
+            unexplained.push([command.name(), ...values].join(' '));
+          }
           expect(run([...start, '--', ...values]).received).to.deep.include(values);
         }
       }
@@ -206,6 +209,13 @@ describe('every command', () => {
       expect(run(words.split(' ')).stdout, words).to.include('Usage: shiplog set');
     }
   });
+
+  it('prints its help or the version after other flags, even if a key is still missing', () => {
+    const help = run(['get', '--url', 'node:4455', '--help']);
+    expect(help).to.include({ isRefused: false, received: undefined });
+    expect(help.stdout).to.include('Usage: shiplog get');
+    expect(run(['set', 'a', '-V'])).to.include({ isRefused: false, received: undefined, stdout: '0.0.0\n' });
+  });
 });
 
 describe('a command that changes keys', () => {
@@ -222,7 +232,8 @@ describe('a command that changes keys', () => {
     const context = createTestContext({ SHIPLOG_URL: node.url });
     const program = await programOf(context);
     const reaching: string[] = [];
-    for (const words of [...LINES.flatMap(slipsOf), 'undo user/ --all --to 1.c04d-1 --yes'.split(' ')]) {
+    const slips = LINES.flatMap(slipsOf).filter((words) => !isOpenEnded(words));
+    for (const words of [...slips, 'undo user/ --all --to 1.c04d-1 --yes'.split(' ')]) {
       const countBefore = node.requests.length;
       await program.parseAsync(words, { from: 'user' }).catch(() => {});
       if (node.requests.length > countBefore) reaching.push(words.map((word) => word || "''").join(' '));
@@ -231,6 +242,28 @@ describe('a command that changes keys', () => {
     await node.close();
     expect(reaching).to.deep.equal([]);
   });
+
+  it('warns of an empty prefix or bound of a deletion, and keeps to the others', async () => {
+    const lines = slipsOf('keys user/ --from user/1 --before user/2 --delete --yes').filter(isOpenEnded);
+    expect(lines).to.have.length(3);
+    for (const words of lines) {
+      const node = await startFakeNode(tableRoute());
+      const context = createTestContext({ SHIPLOG_URL: node.url });
+      const program = await programOf(context);
+      await program.parseAsync(words, { from: 'user' }).catch(() => {});
+      await context.environment.transport.close();
+      await node.close();
+      const deletion = node.requests.find((request) => request.startsWith('DELETE /keys?'));
+      const sent = [...new URLSearchParams(deletion?.split('?')[1]).values()];
+      expect(sent).to.include.members(words.filter((word) => word.startsWith('user/')));
+      expect(context.said.stderr).to.include('is empty');
+    }
+  });
+
+  /** Returns true if the prefix or a bound of `keys` is empty, as in the first step of a deletion in parts. */
+  function isOpenEnded(words: readonly string[]): boolean {
+    return words[0] === 'keys' && ['keys', '--from', '--before'].includes(words[words.indexOf('') - 1] ?? '');
+  }
 
   /** An unset variable leaves an empty word if it is quoted. Otherwise its option stands before the next flag. */
   function slipsOf(line: string): readonly (readonly string[])[] {

@@ -4,11 +4,12 @@
  *   slip                                             reaction
  *   an option takes the next flag for its value      error
  *   a key or value is taken for a flag               error that names `--`
+ *   -h or -V stands where a key or value is due      warning that names `--`
  *   an empty option, or an empty optional argument   warning
  *   an option with one value is repeated             warning
  *   a star in a prefix or in the key of an option    warning
  *
- * The last three only warn, because scripts may mean them.
+ * The last four only warn, because the caller may mean them.
  */
 import { Command, type ErrorOptions, type Option, type ParseOptionsResult } from 'commander';
 import type { Terminal } from '../terminal/terminal.ts';
@@ -49,9 +50,12 @@ export class GuardedCommand extends Command {
       this.#takesText &&
       ERRORS_OF_DASHES.includes(options?.code ?? '') &&
       this.#words.some((word) => word.startsWith('-'));
+    return super.error(mayBeText ? `${message}\n${this.#adviceOnDashes}` : message, options);
+  }
+
+  get #adviceOnDashes(): string {
     const names = this.registeredArguments.map((argument) => argument.name().toUpperCase()).join(' ');
-    const advice = `If an argument begins with a dash, write: shiplog ${this.name()} [FLAGS] -- ${names}`;
-    return super.error(mayBeText ? `${message}\n${advice}` : message, options);
+    return `If an argument begins with a dash, write: shiplog ${this.name()} [FLAGS] -- ${names}`;
   }
 
   /** True if an argument is a key, a prefix or a value, which can look like any flag. */
@@ -116,16 +120,16 @@ export class GuardedCommand extends Command {
     this.terminal.warn(`the * in ${JSON.stringify(text)} is no wildcard: it stands only for a star in a key`);
   }
 
-  /** Prints the version if asked. Refuses `-V` or `-h` in the place of a key or value, as in `set KEY -h`. */
+  /** Prints the version if asked. Warns of `-V` or `-h` in the place of a key or value, as in `set KEY -h`. */
   #handleVersionAndHelp({ operands, unknown }: ParseOptionsResult): void {
     const others = beforeDoubleDash(unknown);
     const question = others.find((word) => [...VERSION_FLAGS, ...HELP_FLAGS].includes(word));
     if (question === undefined) return;
     const missing = this.registeredArguments[operands.length + others.length - 1];
     if (this.#takesText && missing?.required === true && this.#words.length > 1) {
-      this.error(`error: missing required argument '${missing.name()}', because ${question} is a flag`, {
-        code: 'commander.missingArgument',
-      });
+      this.terminal.warn(
+        `${question} is taken as a flag, not as the ${missing.name()}. ${this.#adviceOnDashes}`,
+      );
     }
     if (others.some((word) => VERSION_FLAGS.includes(word))) rootOf(this).parseOptions(['--version']);
   }

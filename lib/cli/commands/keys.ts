@@ -194,9 +194,6 @@ async function deleteKeys(
   if (isWhole && !all) {
     command.error('error: --delete needs a prefix, --from or --before; to delete every key, add --all');
   }
-  if (!isWhole && Object.values(range).includes('')) {
-    command.error('error: --delete takes no empty prefix, --from or --before: fill it in, or leave it out');
-  }
   if (all && !isWhole) command.error('error: --all goes without a prefix, --from and --before');
   if (yes !== true && !canAsk(context)) {
     command.error('error: there is no terminal to ask at: add --yes to go on without being asked');
