@@ -1,6 +1,5 @@
 import { Readable } from 'node:stream';
 import { expect } from 'chai';
-import { stub } from 'sinon';
 import { createStorage } from 'unstorage';
 import { KeyvShiplog } from '../../lib/client/adapters/keyv.ts';
 import shiplogDriver from '../../lib/client/adapters/unstorage.ts';
@@ -8,6 +7,7 @@ import { type Client, type Entry, PreconditionFailed, connect } from '../../lib/
 import { ShiplogClient, openAccess } from '../../lib/client/node-index.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
+import { warningsOf } from './warnings-of.ts';
 
 /** Lets a test pass an argument that the types forbid. */
 function untyped(value: unknown): never {
@@ -105,14 +105,22 @@ describe("the client's arguments", () => {
   });
 
   it('get one warning for an unknown option that costs nothing', async () => {
-    const emitWarning = stub(process, 'emitWarning');
-    try {
+    const warnings = await warningsOf(async () => {
       await db.set('traced', 'v', untyped({ traceId: 1 }));
       expect(await db.get('traced', untyped({ traceId: 2 }))).to.equal('v');
-      expect(emitWarning.args).to.deep.equal([['Shiplog: set has no option traceId, and ignores it']]);
-    } finally {
-      emitWarning.restore();
-    }
+    });
+    expect(warnings).to.deep.equal(['Shiplog: set has no option traceId, and ignores it']);
+  });
+
+  it('get advice on an option that may cost data, even after a warning of the same name', async () => {
+    const options = untyped({ maxAge: 60 });
+    const warnings = await warningsOf(() =>
+      Promise.all([db.get('aged', options), db.set('aged', 'v', options)]),
+    );
+    expect(warnings).to.deep.equal([
+      'Shiplog: get has no option maxAge, and ignores it',
+      'Shiplog: set has no option maxAge, and ignores it: use ttl or expires',
+    ]);
   });
 
   it('may be a duration where an adapter takes a number', async () => {

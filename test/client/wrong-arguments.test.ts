@@ -1,6 +1,7 @@
 /**
  * Calls every public method of the clients and the adapters with arguments of the wrong type, name and place. A
- * proxy records what a real node then accepts. Each slip has to be refused, or to reach the node with its meaning.
+ * proxy records what a real node then accepts. Each slip has to be refused, to cause a warning, or to reach the
+ * node with its meaning.
  */
 import { once } from 'node:events';
 import { type Server, createServer, request as httpRequest } from 'node:http';
@@ -17,6 +18,7 @@ import { CLIENT, JSON_VIEW, SINGLE_NODE } from '../../lib/client/calls/signature
 import { ShiplogClient, connect, openAccess } from '../../lib/client/node-index.ts';
 import { Replica } from '../../lib/server/embedded/replica.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
+import { warningsOf } from './warnings-of.ts';
 
 type Meaning = keyof typeof SLIPS;
 /** A right call of a method up to its options, and what a caller may mean by further arguments. */
@@ -80,6 +82,7 @@ describe('wrong arguments', () => {
   let proxy: Server;
   let url: string;
   let accepted: string[] = [];
+  let warnings: readonly string[] = [];
   const access = openAccess();
 
   const [KEY, SET, DELETE] = [[['k']], [['k', 'v'], 'lifetime', 'condition'], [['k'], 'condition']] as const;
@@ -216,9 +219,13 @@ describe('wrong arguments', () => {
   async function loses(meaning: Meaning, open: () => object, method: string, given: readonly unknown[]) {
     accepted = [];
     // A refusal is a right outcome, so only the requests count.
-    await run(open, method, given).catch(() => {});
+    warnings = await warningsOf(() => run(open, method, given).catch(() => {}));
     if (accepted.some(LOSES.condition)) await restoreKeys();
     return accepted.some(LOSES[meaning]);
+  }
+
+  async function losesSilently(...call: Parameters<typeof loses>): Promise<boolean> {
+    return (await loses(...call)) && warnings.length === 0;
   }
 
   /** A watch of a quiet node yields nothing, so it ends when the node has accepted it. */
@@ -249,7 +256,7 @@ describe('wrong arguments', () => {
       expect(Object.keys(samples)).to.have.members(methods);
     });
 
-    it(`cost no lifetime, condition or selection in a method of ${title}`, async () => {
+    it(`never silently cost a lifetime, condition or selection in a method of ${title}`, async () => {
       const found: string[] = [];
       for (const [method, [right, ...meanings]] of Object.entries(samples)) {
         for (const meaning of meanings) {
@@ -258,7 +265,9 @@ describe('wrong arguments', () => {
             (slip) => typeof slip !== 'function' || title !== 'ShiplogStore',
           );
           for (const given of slips.flatMap((slip) => placesOf(slip, right))) {
-            if (await loses(meaning, open, method, given)) found.push(`${meaning}: ${method}${shown(given)}`);
+            if (await losesSilently(meaning, open, method, given)) {
+              found.push(`${meaning}: ${method}${shown(given)}`);
+            }
           }
         }
       }
@@ -280,14 +289,14 @@ describe('wrong arguments', () => {
     });
 
     if (probes === undefined) continue;
-    it(`cost no lifetime or prefix in the options of a new ${title}`, async () => {
+    it(`never silently cost a lifetime or prefix in the options of a new ${title}`, async () => {
       const found: string[] = [];
       for (const [meaning, method, slips] of [
         ['lifetime', probes[0], named('ttl TTL defaultTtl expiresIn maxAge', '7h')],
         ['selection', probes[1], named('prefix Prefix prefx keyPrefix base', 'tmp/')],
       ] as const) {
         for (const slip of slips) {
-          const isLost = await loses(meaning, () => open(slip as never), method, samples[method]![0]);
+          const isLost = await losesSilently(meaning, () => open(slip as never), method, samples[method]![0]);
           if (isLost) found.push(`${meaning}: new${shown([slip])}`);
         }
       }
@@ -299,13 +308,13 @@ describe('wrong arguments', () => {
     expect(Object.keys(CLIENT)).to.include.members(methodsOf(Object.create(Replica.prototype) as object));
   });
 
-  it('cost nothing inside an entry of Keyv, or an operation or a limit of Level', async () => {
+  it('cost nothing in silence inside an entry of Keyv, or an operation or a limit of Level', async () => {
     const [keyv, level] = [SUBJECTS['KeyvShiplog']!.open, SUBJECTS['ShiplogLevel']!.open];
     const entry = { key: 'k', value: 'v' };
     expect({
       ttl: await loses('lifetime', keyv, 'setMany', [[{ ...entry, ttl: '7h' }]]),
-      expiresIn: await loses('lifetime', keyv, 'setMany', [[{ ...entry, expiresIn: '7h' }]]),
-      operation: await loses('lifetime', level, 'batch', [[{ type: 'put', ...entry, ttl: '7h' }]]),
+      expiresIn: await losesSilently('lifetime', keyv, 'setMany', [[{ ...entry, expiresIn: '7h' }]]),
+      operation: await losesSilently('lifetime', level, 'batch', [[{ type: 'put', ...entry, ttl: '7h' }]]),
       limit: await loses('selection', level, 'clear', [{ limit: '0' }]),
     }).to.deep.equal({ ttl: false, expiresIn: false, operation: false, limit: false });
   });
@@ -317,11 +326,58 @@ describe('wrong arguments', () => {
     }
   });
 
-  it('do not widen a deletion that has a prefix', async () => {
+  it('do not widen a deletion that has a prefix, unless they fit a listing and cause a warning', async () => {
+    const { open } = SUBJECTS['Client']!;
     const found: string[] = [];
-    for (const slip of [{ limit: 1 }, { after: 'k' }, { befor: 'k' }, { match: 'k1' }, { dryRun: true }]) {
-      const given = [{ prefix: 'k', ...slip }];
-      if (await loses('condition', SUBJECTS['Client']!.open, 'clear', given)) found.push(shown(given));
+    for (const slip of [{ befor: 'k' }, { dryRun: true }]) {
+      if (await loses('condition', open, 'clear', [{ prefix: 'k', ...slip }])) found.push(shown([slip]));
+    }
+    for (const slip of [{ limit: 1 }, { after: 'k' }, { match: 'k1' }]) {
+      if (await losesSilently('condition', open, 'clear', [{ prefix: 'k', ...slip }])) {
+        found.push(shown([slip]));
+      }
+    }
+    expect(found).to.deep.equal([]);
+  });
+
+  it('are refused if a selection stands in the place of the options', async () => {
+    const selections = SLIPS.selection.filter((slip) => Object.getPrototypeOf(slip) !== Object.prototype);
+    const found: string[] = [];
+    for (const [title, { open, samples }] of Object.entries(SUBJECTS)) {
+      for (const [method, [right, meaning]] of Object.entries(samples)) {
+        if (meaning !== 'selection') continue;
+        for (const slip of selections.filter(
+          (each) => typeof each !== 'function' || title !== 'ShiplogStore',
+        )) {
+          if (await loses(meaning, open, method, [...right, slip])) {
+            found.push(`${title}.${method}${shown([slip])}`);
+          }
+        }
+      }
+    }
+    expect(found).to.deep.equal([]);
+  });
+
+  it('are refused if no caller can mean them otherwise', async () => {
+    const found: string[] = [];
+    for (const [title, meaning, method, ...given] of [
+      ['Client', 'selection', 'keys', { prefx: 'tmp/' }],
+      ['Client', 'selection', 'count', { prefix: null }],
+      ['Client', 'lifetime', 'set', 'k', 'v', '7h'],
+      ['Client', 'lifetime', 'lock', 'name', { px: 500 }],
+      ['Client', 'condition', 'set', 'k', 'v', { ifPostion: OTHER_POSITION }],
+      ['Client', 'condition', 'incr', 'k', { if_absent: true }],
+      ['Client', 'condition', 'del', 'k', OTHER_POSITION],
+      ['Client', 'condition', 'touch', 'k', '1d', { NX: true }],
+      ['JsonView', 'condition', 'set', {}, 'v'],
+      ['ShiplogClient', 'condition', 'del', 'k', { ifMatch: OTHER_POSITION }],
+      ['ShiplogClient', 'condition', 'deleteKeys', { prefix: 'k' }, { dryRun: true }],
+      ['ShiplogClient', 'condition', 'promote', { dryRun: true }],
+      ['ShiplogClient', 'condition', 'finishUpgrade', { isDryRun: true }],
+      ['KeyvShiplog', 'selection', 'clear', { prefix: 'tmp/' }],
+      ['KeyvShiplog', 'condition', 'setMany', [['k', 'v']]],
+    ] as const) {
+      if (await loses(meaning, SUBJECTS[title]!.open, method, given)) found.push(method + shown(given));
     }
     expect(found).to.deep.equal([]);
   });

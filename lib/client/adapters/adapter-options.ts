@@ -1,7 +1,8 @@
 /** Holds the options that all adapters share, and converts those options for the client. */
 import { parseDuration } from '../../base/duration.ts';
-import { Client, type ConnectOptions, type ErrorCode, ShiplogError } from '../index.ts';
+import { Client, type ConnectOptions, type ErrorCode } from '../index.ts';
 import { Nodes } from '../nodes.ts';
+import { warnOnce } from '../warnings.ts';
 
 /**
  * An adapter takes its cluster as the URLs of the nodes, or as an existing client such as an embedded
@@ -37,8 +38,8 @@ export function clientOf(cluster: Cluster, options: ConnectOptions): Client {
 
 /**
  * Converts a library's time to live to milliseconds. The result is 0 if the key should not expire.
- * @param ttl a number of units, also as a string, or a duration like `1h`.
- * @throws ShiplogError `bad-request`.
+ * @param ttl a number of units, also as a string, or a duration like `1h`. Any other value causes a warning,
+ * and the key does not expire.
  */
 export function lifetimeMsOf(ttl: unknown, unitMs: number): number {
   if (ttl == null || ttl === false) return 0;
@@ -47,7 +48,8 @@ export function lifetimeMsOf(ttl: unknown, unitMs: number): number {
   const parsed = typeof ttl === 'string' ? parseDuration(ttl) : '';
   // A duration of `0s` means that the key is due at once, and not that it stays.
   if (typeof parsed === 'number') return Math.max(1, parsed);
-  throw new ShiplogError('bad-request', "ttl is no lifetime, expected a number or a duration like '1h'");
+  warnOnce("ttl is no lifetime, expected a number or a duration like '1h', so the key does not expire");
+  return 0;
 }
 
 /**

@@ -32,7 +32,10 @@ export interface KeyvShiplogOptions extends AdapterOptions, ReportingOptions {
    * background. By default, `set` does so after 200 ms only if no primary answers, and waits otherwise.
    */
   readonly writeWait?: string | undefined;
-  /** The lifetime in milliseconds of an entry for which Keyv names none. */
+  /**
+   * @deprecated The store ignores this option, so give it to Keyv. Keyv passes no lifetime for an entry that it
+   * keeps for ever, and a default in the store would make that entry expire.
+   */
   readonly ttl?: number | undefined;
 }
 
@@ -56,7 +59,6 @@ export class KeyvShiplog {
   readonly client: Client;
   readonly #keys: CacheKeys;
   readonly #deletes: BatchedDeletes;
-  readonly #ttlMs: number | undefined;
   readonly #onError: ErrorListener | undefined;
 
   static {
@@ -65,7 +67,7 @@ export class KeyvShiplog {
 
   constructor(
     cluster: Cluster,
-    { prefix = 'keyv/', writeWait, ttl, onError, ...options }: KeyvShiplogOptions = {},
+    { prefix = 'keyv/', writeWait, onError, ...options }: KeyvShiplogOptions = {},
   ) {
     checkOf('KeyvShiplog', CONSTRUCTORS.KeyvShiplog)([...arguments]);
     this.client = clientOf(cluster, options);
@@ -75,7 +77,6 @@ export class KeyvShiplog {
         : new BackgroundWrites(writeWait, onError);
     this.#keys = new CacheKeys(new KeySpace(this.client, prefix), writes);
     this.#deletes = new BatchedDeletes((fullKey) => this.#keys.del(fullKey), onError);
-    this.#ttlMs = lifetimeMsOf(ttl, 1);
     this.#onError = onError;
   }
 
@@ -101,7 +102,7 @@ export class KeyvShiplog {
    * Returns true if the cluster has confirmed the write, and false if the write continues in the background.
    */
   async set(key: string, value: string, ttlMs?: number): Promise<boolean> {
-    return this.#keys.set(this.#start + key, value, lifetimeMsOf(ttlMs ?? this.#ttlMs, 1));
+    return this.#keys.set(this.#start + key, value, lifetimeMsOf(ttlMs, 1));
   }
 
   async setMany(

@@ -12,14 +12,14 @@ import {
   TEXT,
   kind,
   optional,
+  preferred,
   recordOf,
 } from '../calls/arguments.ts';
 import { CONNECT } from '../calls/signatures.ts';
-import { lifetimeMsOf } from './adapter-options.ts';
 
 type Table = Readonly<Record<string, Signature>>;
 
-const LIFETIME: Kind = (ttl) => void lifetimeMsOf(ttl, 1);
+const TTL_OF_KEYV = preferred('none', "KeyvShiplog ignores it: give it to Keyv's constructor", (ttl) => !ttl);
 const CALLBACK = optional(FUNCTION);
 const WRITING = ['lifetime', 'condition'] as const;
 const CONSTRUCTOR = { takes: CONNECT.takes, hazards: ['lifetime', 'scope'] } as const;
@@ -30,27 +30,32 @@ const OPENING = { createIfMissing: ANY, errorIfExists: ANY, passive: ANY };
 
 export const CONSTRUCTORS = {
   // Keyv assigns its own namespace to the store, so a program may give both the same options.
-  KeyvShiplog: { ...CONSTRUCTOR, options: { ...CACHE, namespace: ANY, ttl: LIFETIME } },
+  KeyvShiplog: { ...CONSTRUCTOR, options: { ...CACHE, namespace: ANY, ttl: TTL_OF_KEYV } },
   ShiplogStore: { ...CONSTRUCTOR, options: { ...CACHE, ttl: ANY } },
   ShiplogLevel: { ...CONSTRUCTOR, options: { ...ADAPTER, ...ENCODINGS, ...OPENING, rawBytes: ANY } },
   shiplogDriver: {
-    options: { urls: ANY, ...CACHE, base: optional(STRING), ttl: LIFETIME },
+    options: { urls: ANY, ...CACHE, base: optional(STRING), ttl: ANY },
     hazards: CONSTRUCTOR.hazards,
+    needsObject: true,
   },
 } as const satisfies Table;
 
-const KEYV_ENTRY = recordOf({ options: { key: ANY, value: ANY, ttl: LIFETIME }, hazards: WRITING });
+const KEYV_ENTRY = recordOf({
+  options: { key: ANY, value: ANY, ttl: ANY },
+  hazards: WRITING,
+  needsObject: true,
+});
 
 export const KEYV = {
   get: { takes: { key: ANY } },
   getMany: { takes: { keys: ARRAY } },
   has: { takes: { key: ANY } },
   hasMany: { takes: { keys: ARRAY } },
-  set: { takes: { key: ANY, value: ANY, ttl: LIFETIME }, hazards: WRITING },
+  set: { takes: { key: ANY, value: ANY, ttl: ANY }, hazards: WRITING },
   setMany: { takes: { entries: arrayOf(KEYV_ENTRY) }, hazards: WRITING },
   delete: { takes: { key: ANY }, hazards: ['condition'] },
-  clear: { hazards: ['selection'] },
-  iterator: { takes: { namespace: optional(STRING) }, hazards: ['selection'], throws: true },
+  clear: { hazards: ['selection'], refuses: ['prefix', 'match', 'pattern'] },
+  iterator: { takes: { namespace: optional(TEXT) }, hazards: ['selection'], throws: true },
 } as const satisfies Table;
 
 const SESSION_WRITE = {
@@ -71,19 +76,19 @@ export const SESSION_STORE = {
 } as const satisfies Table;
 
 const FOLDER = {
-  takes: { folder: optional(STRING) },
+  takes: { folder: optional(TEXT) },
   options: { maxDepth: ANY },
   hazards: ['selection'],
 } as const;
 
 export const DRIVER = {
-  hasItem: { takes: { key: STRING } },
-  getItem: { takes: { key: STRING } },
-  getMeta: { takes: { key: STRING } },
-  setItem: { takes: { key: STRING, value: ANY }, options: { ttl: LIFETIME }, hazards: WRITING },
+  hasItem: { takes: { key: TEXT } },
+  getItem: { takes: { key: TEXT } },
+  getMeta: { takes: { key: TEXT } },
+  setItem: { takes: { key: TEXT, value: ANY }, options: { ttl: ANY }, hazards: WRITING },
   // unstorage turns `setItem` of undefined into `removeItem`, with the same options.
   removeItem: {
-    takes: { key: STRING },
+    takes: { key: TEXT },
     options: { removeMeta: ANY, removeMata: ANY, ttl: ANY },
     hazards: ['condition'],
   },
@@ -94,9 +99,17 @@ export const DRIVER = {
   dispose: { throws: true },
 } as const satisfies Table;
 
-/** Level takes any other limit for none. */
-const LIMIT = optional(kind('an integer', (value) => Number.isInteger(value) || value === Infinity));
-const FLAG = optional(kind('true or false', (value) => typeof value === 'boolean'));
+const INTEGER = kind('an integer', Number.isInteger);
+const LIMIT = optional(preferred('an integer', 'Level takes it for no limit', isLevelLimit));
+/** A deletion that took a limit like `'10'` for none would remove the whole range. */
+const DELETION_LIMIT: Kind = (limit, name) => {
+  const count = Number.parseFloat(String(limit));
+  if (count >= 0 && count < Infinity) INTEGER(limit, name);
+  else LIMIT(limit, name);
+};
+const FLAG = optional(
+  preferred('true or false', 'Level takes it for true', (value) => typeof value === 'boolean'),
+);
 const LEVEL_WRITE = { options: { ...ENCODINGS, sync: ANY, sublevel: ANY }, hazards: WRITING };
 const LEVEL_RANGE = { gt: ANY, gte: ANY, lt: ANY, lte: ANY, limit: LIMIT, reverse: ANY, snapshot: ANY };
 const LEVEL_ITERATION = {
@@ -116,11 +129,18 @@ export const LEVEL = {
   batch: { ...LEVEL_WRITE, takes: { operations: ANY } },
   // The operations of a chained batch, with their options, pass only this method.
   _batch: { takes: { operations: arrayOf(LEVEL_OPERATION) } },
-  clear: { options: { ...LEVEL_RANGE, ...ENCODINGS }, hazards: ['selection', 'condition'] },
+  clear: {
+    options: { ...LEVEL_RANGE, ...ENCODINGS, limit: DELETION_LIMIT },
+    hazards: ['selection', 'condition'],
+  },
   iterator: LEVEL_ITERATION,
   keys: LEVEL_ITERATION,
   values: LEVEL_ITERATION,
 } as const satisfies Table;
+
+function isLevelLimit(value: unknown): boolean {
+  return Number.isInteger(value) || value === Infinity;
+}
 
 function arrayOf(item: Kind): Kind {
   return (value, name) => {

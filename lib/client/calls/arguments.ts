@@ -3,25 +3,32 @@
  * one table, and `guard` makes every call pass that description first. So a wrong call fails alone, before it is
  * combined with others. The node checks everything else.
  *
- * An option that a method does not know is refused if ignoring it could cost data (see `hazards.ts`). Any other
- * unknown option only gets a warning, because released programs may pass it.
+ * A call is refused only if carrying it out would be wrong for every caller. Programs share one object of options
+ * among several libraries, and pass methods as callbacks. So an unknown option or a surplus argument is ignored with
+ * one warning, which gives advice if the option may cost data (see `hazards.ts`).
  */
 import { CodedError } from '../../base/coded-error.ts';
 import { rejected } from '../errors.ts';
+import { warnOnce } from '../warnings.ts';
 import { isBytes } from './bytes.ts';
-import { type Hazard, adviceFor } from './hazards.ts';
+import { type Hazard, adviceFor, isMisplaced, misspeltOptionOf } from './hazards.ts';
 
 /** Throws a ShiplogError if `value` is not of this kind. `name` is the name of the parameter or the option. */
 export type Kind = (value: unknown, name: string) => void;
 type Kinds = Readonly<Record<string, Kind>>;
+type Fields = Readonly<Record<string, unknown>>;
 
 export interface Signature {
   /** The parameters before the options, in their order. */
   readonly takes?: Kinds;
   /** The options, which are the last parameter. Each of them may be undefined. */
   readonly options?: Kinds;
-  /** What a slip in a call could cost. A method with hazards also refuses surplus arguments. */
+  /** What a slip in a call could cost. A method with hazards also warns of surplus arguments. */
   readonly hazards?: readonly Hazard[];
+  /** The method refuses these unknown options. Each is in lower case, and is one of the method's hazards. */
+  readonly refuses?: readonly string[];
+  /** True if the method refuses anything but an object in the place of its options. */
+  readonly needsObject?: true;
   /** True if the method returns no promise, and so has to throw its refusal. */
   readonly throws?: true;
 }
@@ -32,10 +39,6 @@ export type Signatures<Class> = {
 };
 
 type Method = (...given: never[]) => unknown;
-
-/** A program that passes its data as options must not fill the log, or this set. */
-const WARNINGS_MAX = 100;
-const warnedNames = new Set<string>();
 
 /** Replaces each described method of `target` with one that first checks its arguments. */
 export function guard(target: object, signatures: Readonly<Record<string, Signature>>): void {
@@ -60,49 +63,65 @@ export function guard(target: object, signatures: Readonly<Record<string, Signat
 export function checkOf(method: string, signature: Signature): (given: unknown[]) => void {
   const names = Object.keys(signature.takes ?? {});
   const kinds = Object.values(signature.takes ?? {});
-  const count = names.length + (signature.options === undefined ? 0 : 1);
+  const optionsIndex = names.length;
+  const checksSurplus = signature.hazards !== undefined;
   return (given) => {
-    if (names.length <= 1 && isCallOfLoop(given)) given.length = 1;
+    if (optionsIndex <= 2 && isCallOfLoop(given)) given.length = Math.max(1, optionsIndex);
     for (let index = 0; index < kinds.length; index += 1) kinds[index]!(given[index], names[index]!);
-    if (given.length <= names.length) return;
-    if (signature.options !== undefined) {
-      given[names.length] ??= undefined;
-      checkOptions(method, signature, given[names.length]);
-    }
-    if (given.length <= count || signature.hazards === undefined) return;
-    const surplus = given.slice(count).find((each) => each != null);
-    if (surplus !== undefined) {
-      refuse(`argument ${given.indexOf(surplus, count) + 1} of ${method}`, surplus, 'none');
+    if (given.length <= optionsIndex || (signature.options === undefined && !checksSurplus)) return;
+    given[optionsIndex] = checkedOptions(method, signature, given[optionsIndex]);
+    if (!checksSurplus) return;
+    for (let index = optionsIndex + 1; index < given.length; index += 1) {
+      if (given[index] != null) warnOnce(`${method} takes no argument ${index + 1}, and ignores it`);
     }
   };
 }
 
-function checkOptions(method: string, signature: Signature, given: unknown): void {
-  if (given === undefined) return;
+/** Returns the options, or undefined if the method has to ignore what stands in their place. */
+function checkedOptions(method: string, signature: Signature, given: unknown): object | undefined {
+  if (given == null) return undefined;
   const { options = {}, hazards = [] } = signature;
-  if (!isRecord(given)) {
+  if (!isRecord(given, options)) {
+    const subject = `the options argument of ${method}`;
     const example = hazards.includes('selection') && 'prefix' in options ? " like { prefix: 'user/' }" : '';
-    refuse(`the options argument of ${method}`, given, `an object${example}`);
+    const expected = signature.options === undefined ? 'none' : `an object${example}`;
+    if (signature.needsObject || isMisplaced(given, hazards)) refuse(subject, given, expected);
+    warnOnce(`${mismatchOf(subject, given, expected)}, so it is ignored`);
+    return undefined;
   }
   for (const name of Object.keys(given)) {
     const value = given[name];
     if (value === undefined) continue;
-    if (Object.hasOwn(options, name)) {
-      options[name]!(value, name);
-      continue;
-    }
-    const advice = adviceFor(name, Object.keys(options), hazards);
-    if (advice !== undefined) {
-      throw new CodedError('bad-request', `${method} has no option ${name}: ${advice}`);
-    }
-    warnOnce(method, name);
+    if (Object.hasOwn(options, name)) options[name]!(value, name);
+    else checkUnknownOption(method, signature, given, name);
   }
+  return given;
+}
+
+function checkUnknownOption(method: string, signature: Signature, given: Fields, name: string): void {
+  const { options = {}, hazards = [], refuses = [] } = signature;
+  const finding = `${method} has no option ${name}`;
+  const advice = adviceFor(name, Object.keys(options), hazards);
+  if (advice === undefined) return warnOnce(`${finding}, and ignores it`, name);
+  const meant = misspeltOptionOf(name, hazards);
+  if (meant !== undefined && meant in options && given[meant] === undefined && given[name]) {
+    throw new CodedError('bad-request', `${finding}: use ${meant}`);
+  }
+  if (refuses.includes(name.toLowerCase())) throw new CodedError('bad-request', `${finding}: ${advice}`);
+  warnOnce(`${finding}, and ignores it: ${advice}`);
 }
 
 /** Returns the kind of the values that pass `test`. `expected` describes them in the error message. */
 export function kind(expected: string, test: (value: unknown) => boolean): Kind {
   return (value, name) => {
     if (!test(value)) refuse(name, value, expected);
+  };
+}
+
+/** Works like `kind`, but only warns of other values. `outcome` says what the method does with them. */
+export function preferred(expected: string, outcome: string, test: (value: unknown) => boolean): Kind {
+  return (value, name) => {
+    if (!test(value)) warnOnce(`${mismatchOf(name, value, expected)}, so ${outcome}`);
   };
 }
 
@@ -114,7 +133,7 @@ export function optional(required: Kind): Kind {
 
 /** Returns the kind of an object whose fields are checked like options, wherever that object stands. */
 export function recordOf(signature: Signature): Kind {
-  return (value, name) => checkOptions(name, signature, value);
+  return (value, name) => void checkedOptions(name, signature, value);
 }
 
 /** The node, or the code that uses such a value, refuses a wrong one. */
@@ -123,8 +142,16 @@ export const STRING = kind('a string', (value) => typeof value === 'string');
 export const ARRAY = kind('an array', Array.isArray);
 export const FUNCTION = kind('a function', (value) => typeof value === 'function');
 export const DURATION = kind("a duration like '30s'", (value) => typeof value === 'string');
-/** This is a part of a key. A number will do, and so will an id that has a `toString` of its own. */
-export const TEXT = kind('a string', isText);
+
+/**
+ * This is a part of a key. A number will do, and so will an id that has a `toString` of its own. Programs may
+ * have stored keys with `undefined`, `null` or `true` in them, so those only cause a warning.
+ */
+export const TEXT: Kind = (value, name) => {
+  if (isText(value)) return;
+  if (value != null && typeof value !== 'boolean') refuse(name, value, 'a string');
+  warnOnce(`${mismatchOf(name, value, 'a string')}, so it stands for the text "${String(value)}"`);
+};
 
 export const KEY: Kind = (key) => {
   if (typeof key !== 'string') {
@@ -160,21 +187,19 @@ function isCallOfLoop(given: readonly unknown[]): boolean {
 }
 
 /** Returns false also for the objects that have no fields to read, and would thus pass for empty options. */
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+function isRecord(value: unknown, options: Kinds): value is Fields {
   if (typeof value !== 'object' || value === null) return false;
-  return !(Symbol.iterator in value || 'then' in value || value instanceof Date || value instanceof RegExp);
-}
-
-function warnOnce(method: string, name: string): void {
-  if (warnedNames.has(name) || warnedNames.size >= WARNINGS_MAX) return;
-  warnedNames.add(name);
-  const message = `Shiplog: ${method} has no option ${name}, and ignores it`;
-  if (typeof globalThis.process?.emitWarning === 'function') process.emitWarning(message);
-  else console.warn(message);
+  const isOpaque =
+    Symbol.iterator in value || 'then' in value || value instanceof Date || value instanceof RegExp;
+  return !isOpaque || Object.keys(options).some((name) => Object.hasOwn(value, name));
 }
 
 function refuse(subject: string, value: unknown, expected: string): never {
-  throw new CodedError('bad-request', `${subject} is ${typeOf(value)}, expected ${expected}`);
+  throw new CodedError('bad-request', mismatchOf(subject, value, expected));
+}
+
+function mismatchOf(subject: string, value: unknown, expected: string): string {
+  return `${subject} is ${typeOf(value)}, expected ${expected}`;
 }
 
 function typeOf(value: unknown): string {

@@ -21,6 +21,7 @@ import type {
 import { binaryValue, isNotFound, parseJson, unexpected } from '../errors.ts';
 import type { HttpRequest, ResponseHeaders } from '../request/channel.ts';
 import type { Exchange } from '../request/exchange.ts';
+import { warnOnce } from '../warnings.ts';
 import { type ValueFields, base64Of, bytesIn, bytesOf, isBytes, sendable, textOf } from './bytes.ts';
 
 /**
@@ -112,13 +113,11 @@ export function getVersions(
 }
 
 export function set(key: string, value: string | Uint8Array, options: SetOptions): Call<Written> {
-  const { ttl, expires, ack } = options;
+  const { expires, ack } = options;
+  const ttl = ttlOf(options);
   // Send a set with `expires` as a batch of one, because only `/batch` accepts an absolute expiry time.
   if (expires !== undefined) {
-    return {
-      ...batch([{ set: key, value, ttl, expires, ...batchCondition(options) }], options),
-      read: writtenIn,
-    };
+    return { ...batch([{ set: key, value, expires, ...batchCondition(options) }], options), read: writtenIn };
   }
   const type = isBytes(value) ? 'application/octet-stream' : 'text/plain; charset=utf-8';
   return {
@@ -131,6 +130,13 @@ export function set(key: string, value: string | Uint8Array, options: SetOptions
     ack,
     read: writtenIn,
   };
+}
+
+/** Returns the `ttl` to send with a set. A node refuses a `ttl` beside `expires`, so `expires` wins. */
+export function ttlOf({ ttl, expires }: SetOptions): string | undefined {
+  if (ttl === undefined || expires === undefined) return ttl;
+  warnOnce('set got both ttl and expires, and ignores ttl');
+  return undefined;
 }
 
 export function del(key: string, options: WriteOptions): Call<Written | undefined> {

@@ -1,7 +1,8 @@
 /**
- * Recognizes the unknown options that must not be ignored, by their names. Without such an option, a key would
- * never expire, a write would overwrite what it should spare, or a call would cover more keys than were meant.
+ * Recognizes the unknown options and stray arguments that may cost data. If the caller meant them for Shiplog, a key
+ * would never expire, a write would overwrite what it should spare, or a call would cover more keys than were meant.
  */
+import { parsePosition } from '../../protocol/position.ts';
 
 /** A `scope` is the prefix of all keys of a client or an adapter. A `selection` names the keys of one call. */
 export type Hazard = 'lifetime' | 'condition' | 'selection' | 'scope';
@@ -47,6 +48,18 @@ const COUNTERPARTS: ReadonlyMap<string, string> = new Map([
   ['ifmatch', 'ifPosition'],
 ]);
 
+/** No ordinary word is one typo away from these names, whereas `tax` is that close to `max`, and `form` to `from`. */
+const UNMISTAKABLE: Readonly<Partial<Record<Hazard, readonly string[]>>> = {
+  condition: ['ifAbsent', 'ifPosition'],
+  selection: ['prefix', 'before'],
+};
+
+/** Shiplog itself uses these names elsewhere: in the operations of a batch, and in the HTTP API. */
+const SYNONYMS: ReadonlyMap<string, string> = new Map([
+  ['ifmatch', 'ifPosition'],
+  ['dryrun', 'isDryRun'],
+]);
+
 /**
  * Returns what to write in place of an unknown option, or undefined if the option is none of the `hazards`.
  * @param known the names of the method's options.
@@ -56,7 +69,7 @@ export function adviceFor(
   known: readonly string[],
   hazards: readonly Hazard[],
 ): string | undefined {
-  const plain = name.toLowerCase().replaceAll(/[_-]/g, '');
+  const plain = plainNameOf(name);
   for (const hazard of hazards) {
     const { own, foreign } = VOCABULARIES[hazard];
     const meant = own.find((each) => isTypoOf(plain, each.toLowerCase()));
@@ -67,6 +80,31 @@ export function adviceFor(
     return offered.length > 0 ? `use ${offered.join(' or ')}` : `it takes no ${hazard} in its options`;
   }
   return undefined;
+}
+
+/** Returns the option of Shiplog for which an unknown name must stand, or undefined if it may mean something else. */
+export function misspeltOptionOf(name: string, hazards: readonly Hazard[]): string | undefined {
+  // A name like `_prefix` is a private field of the caller's object.
+  if (!/^[a-z]/i.test(name)) return undefined;
+  const plain = plainNameOf(name);
+  const candidates = hazards.flatMap((hazard) => UNMISTAKABLE[hazard] ?? []);
+  return SYNONYMS.get(plain) ?? candidates.find((each) => isTypoOf(plain, each.toLowerCase()));
+}
+
+/** Returns true if a value in the place of the options can only be meant as a condition or a selection. */
+export function isMisplaced(value: unknown, hazards: readonly Hazard[]): boolean {
+  if (hazards.includes('selection')) return selectsSomeKeys(value);
+  return hazards.includes('condition') && typeof value === 'string' && parsePosition(value) !== undefined;
+}
+
+function selectsSomeKeys(value: unknown): boolean {
+  // These two strings ask for all keys, which is what the call covers without them.
+  if (typeof value === 'string') return value !== '' && value !== '*';
+  return typeof value === 'function' || (typeof value === 'object' && !(value instanceof Date));
+}
+
+function plainNameOf(name: string): string {
+  return name.toLowerCase().replaceAll(/[_-]/g, '');
 }
 
 /** Returns true if `name` is `word`, or has one letter more, less or wrong, or two letters swapped. */

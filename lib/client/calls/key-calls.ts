@@ -85,7 +85,7 @@ export class KeyCalls {
     const operation =
       options === undefined
         ? { set: key, value }
-        : { set: key, value, ttl: options.ttl, expires: options.expires };
+        : { set: key, value, ttl: calls.ttlOf(options), expires: options.expires };
     return this.#change(gatherer, operation, key.length + value.length, options) as Promise<Written>;
   }
 

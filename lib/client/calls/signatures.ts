@@ -21,7 +21,10 @@ type Table = Readonly<Record<string, Signature>>;
 const KEY_OR_NUMBER: Kind = (key, name) => {
   if (typeof key !== 'number' && typeof key !== 'bigint') KEY(key, name);
 };
-const TEXTS = kind('a string or an array of strings', (value) => [value].flat().every(isText));
+const TEXTS: Kind = (texts, name) => {
+  for (const text of [texts].flat()) TEXT(text, name);
+};
+const PREFIX = kind('a string', isText);
 const COUNT = kind('a number', (value) => isText(value) && !Number.isNaN(Number(value)));
 const TIME = kind(
   'a time in ISO 8601',
@@ -31,18 +34,27 @@ const KEYS_OR_PREFIX = kind(
   'an array of keys or { prefix }',
   (value) => Array.isArray(value) || typeof (value as { prefix?: unknown } | null)?.prefix === 'string',
 );
-const NO_LIMIT = kind('none: a range is deleted whole', (value) => value === Infinity);
+const OFF = kind('none: this call has no dry run', (value) => !value);
+const NO_DRY_RUN = { dryRun: OFF, isDryRun: OFF };
 
-const CALL = { timeout: DURATION, signal: ANY };
+/** The client has long refused these names, so no working program passes them. */
+const FOREIGN_LIFETIMES = ['ex', 'px', 'exat', 'pxat', 'keepttl', 'expiration', 'expirationttl', 'expirein'];
+const FOREIGN_CONDITIONS = ['nx', 'xx', 'condition', 'ifmatch', 'get'];
+const VALUE_WRITE = {
+  hazards: ['lifetime', 'condition'],
+  refuses: [...FOREIGN_LIFETIMES, ...FOREIGN_CONDITIONS],
+  needsObject: true,
+} as const;
+
+const CALL = { timeout: ANY, signal: ANY };
 const WRITE = { ack: ANY, ...CALL };
 const CONDITIONAL = { ifAbsent: ANY, ifPosition: optional(STRING), ...WRITE };
-const RANGE = { prefix: TEXT, from: TEXT, before: TEXT };
+const RANGE = { prefix: PREFIX, from: TEXT, before: TEXT };
 const PAGE = { after: TEXT, limit: COUNT, reverse: ANY, delimiter: TEXT, values: ANY, bytes: ANY, min: ANY };
 const WATCH = { after: ANY, initial: ANY, values: ANY, onPosition: optional(FUNCTION), ...CALL };
 const ACCESS = { token: ANY, tokenFile: ANY, ca: ANY };
 const TRANSPORT = { fetch: ANY, nodeHttp: ANY, nodeSockets: ANY, abortGrace: ANY };
 
-/** A program may pass all its settings, also a `prefix` or `ttl` that it applies itself. So those only cause a warning. */
 export const CONNECT = {
   takes: { urls: ANY },
   options: { ...ACCESS, ...TRANSPORT, timeout: ANY, fresh: ANY, ordered: ANY },
@@ -56,8 +68,9 @@ const WATCHING = { ...ITERATION, options: { prefix: TEXTS, key: TEXTS, ...WATCH 
 const UPDATE = {
   takes: { key: KEY, change: FUNCTION },
   options: { ttl: DURATION, ...WRITE },
-  hazards: ['lifetime', 'condition'],
+  ...VALUE_WRITE,
 } as const;
+const KEY_CHANGE = { options: CONDITIONAL, hazards: ['condition'] } as const;
 
 export const CLIENT = {
   get: READ,
@@ -69,14 +82,14 @@ export const CLIENT = {
   set: {
     takes: { key: KEY, value: VALUE },
     options: { ttl: DURATION, expires: TIME, ...CONDITIONAL },
-    hazards: ['lifetime', 'condition'],
+    ...VALUE_WRITE,
   },
-  del: { takes: { key: KEY }, options: CONDITIONAL, hazards: ['condition'] },
-  touch: { takes: { key: KEY_OR_NUMBER, ttl: DURATION }, options: CONDITIONAL, hazards: ['condition'] },
+  del: { takes: { key: KEY }, ...KEY_CHANGE, refuses: FOREIGN_CONDITIONS },
+  touch: { takes: { key: KEY_OR_NUMBER, ttl: DURATION }, ...KEY_CHANGE, refuses: FOREIGN_CONDITIONS },
   incr: {
     takes: { key: KEY_OR_NUMBER },
     options: { by: ANY, max: ANY, ttl: DURATION, window: DURATION, ...CONDITIONAL },
-    hazards: ['lifetime', 'condition'],
+    ...VALUE_WRITE,
   },
   batch: { takes: { operations: ARRAY }, options: WRITE, hazards: ['lifetime', 'condition'] },
   update: UPDATE,
@@ -88,12 +101,12 @@ export const CLIENT = {
   // A program may count with the options of its listing, to get the total of all pages.
   count: { ...LISTING, options: { ...RANGE, limit: ANY, reverse: ANY, min: ANY, ...CALL } },
   clear: {
-    options: { ...RANGE, all: ANY, limit: NO_LIMIT, reverse: ANY, ...CALL },
+    options: { ...RANGE, all: ANY, ...NO_DRY_RUN, reverse: ANY, ...CALL },
     hazards: ['selection', 'condition'],
   },
   watch: WATCHING,
   watchBytes: WATCHING,
-  lock: { takes: { name: TEXT }, options: { ttl: DURATION, ...WRITE }, hazards: ['lifetime', 'condition'] },
+  lock: { takes: { name: TEXT }, options: { ttl: DURATION, ...WRITE }, ...VALUE_WRITE },
   json: { takes: { prefix: TEXT }, options: {}, hazards: ['lifetime', 'scope'], throws: true },
   at: { takes: { position: ANY }, throws: true },
   settle: { takes: { keys: KEYS_OR_PREFIX }, options: CALL },
@@ -117,29 +130,31 @@ const PROMOTION = recordOf({
   hazards: ['condition'],
 });
 
+const IRREVERSIBLE = { options: NO_DRY_RUN, hazards: ['condition'] } as const;
+
 /** This table describes `ShiplogClient`. */
 export const SINGLE_NODE = {
   get: { takes: { key: TEXT }, options: { min: ANY } },
   getBytes: { takes: { key: TEXT }, options: { min: ANY } },
   set: { ...CLIENT.set, takes: { key: TEXT, value: VALUE } },
-  del: JSON_VIEW.del,
-  touch: { ...CLIENT.touch, takes: { key: TEXT, ttl: DURATION } },
+  del: { ...KEY_CHANGE, takes: { key: TEXT } },
+  touch: { ...KEY_CHANGE, takes: { key: TEXT, ttl: DURATION } },
   incr: { ...CLIENT.incr, takes: { key: TEXT } },
   batch: CLIENT.batch,
   keys: LISTING,
   countKeys: CLIENT.count,
-  usage: { options: { prefix: TEXT, delimiter: TEXT, limit: COUNT }, hazards: ['selection'] },
+  usage: { options: { prefix: PREFIX, delimiter: TEXT, limit: COUNT }, hazards: ['selection'] },
   deleteKeys: {
     takes: { range: recordOf(CLIENT.clear) },
-    options: { ack: ANY },
+    options: { ack: ANY, ...NO_DRY_RUN },
     hazards: ['selection', 'condition'],
     throws: true,
   },
   promote: { takes: { options: PROMOTION, signal: ANY }, throws: true },
   digest: { takes: { atLsn: COUNT } },
-  forget: { takes: { node: TEXT }, hazards: ['condition'] },
-  rejoin: { hazards: ['condition'] },
-  finishUpgrade: { hazards: ['condition'] },
+  forget: { takes: { node: TEXT }, ...IRREVERSIBLE },
+  rejoin: IRREVERSIBLE,
+  finishUpgrade: IRREVERSIBLE,
   pauseFailover: { hazards: ['lifetime'] },
   resumeFailover: {},
   primaryPosition: {},
