@@ -17,14 +17,21 @@ export { type GrantedTurn, turnIn } from './calls/turn.ts';
 /** The lease has ended long before this time. */
 const POLL_TIMEOUT = '1500ms';
 
+export interface BatchTerms {
+  /** If the batch asks for a turn, `turnIn` finds that in its `PreconditionFailed`. */
+  readonly turn?: TurnRequest | undefined;
+  /** Lets the primary answer at `ack=memory`, if the batch is a fill. */
+  readonly mayFill?: boolean;
+}
+
 export class BorrowingClient extends Client {
   constructor(urls: readonly string[], options: ConnectOptions) {
-    super(new Nodes(urls, options));
+    super(new Nodes(urls, options, { seesFills: true }));
   }
 
   /**
    * Sends a set by the node's fastest route. Like `batch`, and unlike `set`, it leaves at once, shares its request
-   * with no other call, and ends only when that request has ended.
+   * with no other call, and ends only when that request has ended. It may be a fill.
    */
   setAlone(
     key: string,
@@ -32,22 +39,20 @@ export class BorrowingClient extends Client {
     ttl: string | undefined,
     options: CallOptions,
   ): Promise<Written> {
-    return this.session.run(askingForFill(set(key, value, { ttl })), options);
+    return this.session.run(askingForFill(set(key, value, { ttl })), options).then(this.#noteFill);
   }
 
-  /** Works like `batch`. If the batch asks for a turn, `turnIn` finds that in its `PreconditionFailed`. */
-  async batchInTurn(
+  /** Works like `batch`, with the terms that only a gateway sets. */
+  async batchOnTerms(
     operations: Parameters<typeof batch>[0],
-    turn: TurnRequest | undefined,
+    { turn, mayFill = false }: BatchTerms,
     options: CallOptions,
   ): Promise<BatchWritten> {
-    const call = askingForFill(batch(operations, {}));
-    return this.session.run(turn === undefined ? call : askingForTurn(call, turn), options);
-  }
-
-  /** Returns whether a bound has `,async`. The sets and batches above may then be answered at `ack=memory`. */
-  hasFills(): Promise<boolean> {
-    return this.session.nodes.facts.hasFills();
+    const plain = batch(operations, {});
+    const call = mayFill ? askingForFill(plain) : plain;
+    return this.#noteFill(
+      await this.session.run(turn === undefined ? call : askingForTurn(call, turn), options),
+    );
   }
 
   /** Works like `entriesBytes`, but also takes the answer of a node that is not in step. */
@@ -73,4 +78,10 @@ export class BorrowingClient extends Client {
       throw error instanceof OutcomeUnknown ? error.cause : error;
     });
   }
+
+  /** A replica has to ask the primary about each miss of a cache that has fills, so reads go to the primary at once. */
+  readonly #noteFill = <Answer extends Pick<Written, 'ack'>>(answer: Answer): Answer => {
+    if (answer.ack === 'memory') this.session.nodes.readAtWriter();
+    return answer;
+  };
 }

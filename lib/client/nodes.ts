@@ -3,6 +3,7 @@
  * idempotency key, and hands the request to `RetriedRequest`.
  */
 import { CodedError } from '../base/coded-error.ts';
+import { SEES_FILLS_HEADER } from '../protocol/eviction-bound.ts';
 import type { CallOptions } from './call-types.ts';
 import { type Call, type CallRequest, type RequestLane, resultOf } from './calls/calls.ts';
 import { sendSettlement } from './calls/settlement.ts';
@@ -74,6 +75,7 @@ export class Nodes {
     sendSettlement(settlement, (call) => this.#call(call, deadline)),
   );
   readonly #isFresh: boolean;
+  readonly #seesFills: boolean;
   readonly #isOrdered: boolean;
   readonly #abortGraceMs: number;
   readonly #plainChannel: Channel;
@@ -85,8 +87,11 @@ export class Nodes {
   #clientId: string | undefined;
   #writeCount = 0;
 
-  /** @throws ShiplogError `bad-config` for an invalid URL or `ca`; `bad-request` for an invalid `timeout`. */
-  constructor(urls: readonly string[], options: NodesOptions) {
+  /**
+   * @param seesFills makes reads show the fills that the primary has answered, on any node.
+   * @throws ShiplogError `bad-config` for an invalid URL or `ca`; `bad-request` for an invalid `timeout`.
+   */
+  constructor(urls: readonly string[], options: NodesOptions, { seesFills = false } = {}) {
     const { timeout, fetch: ownFetch, nodeHttp = false, fresh = false } = options;
     const fetching = fetchChannel(ownFetch);
     this.#hasOwnFetch = ownFetch !== undefined;
@@ -95,6 +100,7 @@ export class Nodes {
     this.#plainChannel = nodeHttp && !this.#hasOwnFetch ? nodeChannel(fetching) : fetching;
     this.#context = this.#contextOf(urls, options);
     this.#isFresh = fresh;
+    this.#seesFills = seesFills;
     this.#isOrdered = options.ordered === true;
     this.#abortGraceMs = options.abortGrace === undefined ? 0 : msOf(options.abortGrace);
     this.#timeoutMs = msOf(timeout ?? '15s');
@@ -186,6 +192,7 @@ export class Nodes {
       throw deadline.errorOf(`the call was not sent: it waited ${deadline.timeoutMs} ms for earlier calls`);
     }
     const headers: Record<string, string> = { ...request.headers };
+    if (needsStep && this.#seesFills) headers[SEES_FILLS_HEADER] = 'true';
     let retried: RetriedRequest<Result> | undefined;
     try {
       if (this.#context.tokens.isUnread) await this.#context.tokens.reload();
@@ -240,6 +247,11 @@ export class Nodes {
   /** Directs later reads to the next node, if they still go to the node at `url`. */
   leaveReader(url: string): void {
     this.#context.selector.leave(url, false);
+  }
+
+  /** Directs later reads to the node that gets the writes. */
+  readAtWriter(): void {
+    this.#context.selector.readAtWriter();
   }
 
   hasPrimary(): Promise<boolean> {

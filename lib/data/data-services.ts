@@ -1,6 +1,7 @@
 /** Assembles the services that clients use: reads, writes, write routing, watches, imports and undo. */
 import { AwaitedPositions, type PositionsHost } from './awaited-positions.ts';
 import { TableExports, type TableExportsOptions } from './export/table-exports.ts';
+import { FillReads, type FillReadsHost } from './fill-reads.ts';
 import { Imports } from './import/imports.ts';
 import { type PastHost, PastService } from './past/past-service.ts';
 import { type ReadHost, ReadService } from './read-service.ts';
@@ -12,10 +13,17 @@ import { type WriteHost, WriteService } from './write-service.ts';
  * Everything that the data services need from the node. It combines the interfaces that the individual
  * services declare.
  */
-export type DataHost = PositionsHost & ReadHost & RoutingHost & WriteHost & WatchHost & PastHost;
+export type DataHost = PositionsHost &
+  ReadHost &
+  RoutingHost &
+  WriteHost &
+  FillReadsHost &
+  WatchHost &
+  PastHost;
 
 export interface DataServices {
   readonly reads: ReadService;
+  readonly fills: FillReads;
   readonly writes: WriteService;
   readonly routing: WriteRouter;
   readonly watches: Watches;
@@ -30,6 +38,7 @@ export function createDataServices(host: DataHost, exports: TableExportsOptions)
   const writes = new WriteService(host, routing, reads);
   return {
     reads,
+    fills: new FillReads(host, reads, routing),
     writes,
     routing,
     watches: new Watches(host, reads),

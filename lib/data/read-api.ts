@@ -5,6 +5,9 @@ import type { RowContent } from '../protocol/row.ts';
 import type { Value } from '../protocol/value.ts';
 import type { HotReads } from '../storage/hot-reads.ts';
 import type { UsageDocument, UsageRequest } from '../protocol/usage-document.ts';
+import type { ReadKeys } from '../write/fills/unshown-fills.ts';
+
+export type { ReadKeys };
 
 export interface Reads {
   /** Returns the position of the newest operation that clients can read on this node. */
@@ -56,6 +59,18 @@ export interface Reads {
    * - `not-ready`: the node has no consistent state.
    */
   waitFor(position: Position, waitMs: number, signal?: AbortSignal): Promise<void>;
+}
+
+/** Keeps reads from passing over a write that the primary has answered before its sync: see write/fills/README.md. */
+export interface ShownFills {
+  /** If this is false, no read has to wait. */
+  readonly mayExist: boolean;
+
+  /**
+   * Returns undefined if this node shows all fills of these keys. Otherwise the promise resolves when it does.
+   * @param asksPrimary makes a replica ask the primary. Otherwise a replica does not wait.
+   */
+  untilShown(read: ReadKeys, asksPrimary: boolean): Promise<void> | undefined;
 }
 
 export interface ReadResult {

@@ -133,8 +133,7 @@ export class WriteRouter implements WriteRouting {
     }
     const { replicaWrites } = this.#host;
     const upstreamUrl = this.#host.upstreamUrl();
-    const { isReplaced = false, heartbeat } = this.#host.upstreamStatus() ?? {};
-    const path = heartbeat?.path ?? [];
+    const { isReplaced = false } = this.#host.upstreamStatus() ?? {};
     const primaryUrl = this.#primary()?.url ?? upstreamUrl!;
     if (isReplaced) {
       throw new ShiplogError(
@@ -144,9 +143,7 @@ export class WriteRouter implements WriteRouting {
     }
     switch (replicaWrites) {
       case 'forward':
-        // If this replica follows the primary directly (`path` has one node), use the URL that it follows.
-        // That URL is known to work, while the one that the primary advertises may be unreachable from here.
-        return { kind: 'forward', primaryUrl: path.length === 1 ? upstreamUrl! : primaryUrl };
+        return { kind: 'forward', primaryUrl: this.#peerUrlOfPrimary(upstreamUrl!) };
       case 'redirect':
         return { kind: 'redirect', primaryUrl };
       case 'reject':
@@ -157,6 +154,22 @@ export class WriteRouter implements WriteRouting {
       default:
         return unreachable(replicaWrites);
     }
+  }
+
+  /** Returns the primary's URL, or undefined unless this node is a replica that receives the log now. */
+  followedPrimaryUrl(): string | undefined {
+    const upstreamUrl = this.#host.upstreamUrl();
+    const isStreaming = upstreamUrl !== null && this.#host.upstreamStatus()?.isConnected === true;
+    return isStreaming ? this.#peerUrlOfPrimary(upstreamUrl) : undefined;
+  }
+
+  /**
+   * A replica that follows the primary directly (`path` has one node) uses the URL that it follows. That URL is
+   * known to work, while the one that the primary advertises may be unreachable from here.
+   */
+  #peerUrlOfPrimary(upstreamUrl: string): string {
+    const isDirect = this.#host.upstreamStatus()?.heartbeat?.path.length === 1;
+    return isDirect ? upstreamUrl : (this.#primary()?.url ?? upstreamUrl);
   }
 
   /** Returns the primary's entry in the member list. */

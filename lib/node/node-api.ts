@@ -12,7 +12,7 @@ import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import type { StepReadsApi } from '../cluster/step/step-reads-api.ts';
 import type { NodeImports } from '../data/import/import-api.ts';
 import type { NodePast } from '../data/past/past-api.ts';
-import type { Reads } from '../data/read-api.ts';
+import type { Reads, ShownFills } from '../data/read-api.ts';
 import type { NodeWatches } from '../data/watch/watch-api.ts';
 import type { WriteRouting, Writes } from '../data/write-api.ts';
 
@@ -23,6 +23,7 @@ export interface NodeApi {
   readonly nodeName: string;
 
   readonly reads: Reads;
+  readonly fills: ShownFills;
   readonly step: StepReadsApi;
   readonly watches: NodeWatches;
   readonly writes: Writes;

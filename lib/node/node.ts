@@ -57,6 +57,7 @@ const CLONE_RETRY_MS = 200;
 
 export class Node implements NodeApi {
   readonly reads: NodeApi['reads'];
+  readonly fills: NodeApi['fills'];
   readonly step: StepReads;
   readonly watches: NodeApi['watches'];
   readonly writes: NodeApi['writes'];
@@ -162,6 +163,7 @@ export class Node implements NodeApi {
       directory: directory.snapshotDirectory,
     });
     this.reads = this.#data.reads;
+    this.fills = this.#data.fills;
     this.watches = this.#data.watches;
     this.writes = this.#data.writes;
     this.routing = this.#data.routing;
@@ -176,6 +178,7 @@ export class Node implements NodeApi {
       clock: environment.clock,
       snapshots: this.#snapshots,
       routing: this.#data.routing,
+      fills: this.#data.fills,
     });
     this.admin = new AdminService({
       ...this.#cluster,

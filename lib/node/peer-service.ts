@@ -9,6 +9,7 @@ import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import { ROWS_PATH, SharedRowsRoute } from '../cluster/bootstrap/shared-rows.ts';
 import { serveDigest } from '../cluster/replication/digest-route.ts';
 import { EPOCH_PATH, serveEpoch } from '../cluster/salvage/tail-judge.ts';
+import { FILLS_PATH, type FillReads } from '../data/fill-reads.ts';
 import type { WriteRouter } from '../data/write-router.ts';
 import type { ClusterParts } from './assemble-cluster.ts';
 import type { PeerApi } from './node-api.ts';
@@ -20,6 +21,7 @@ export interface PeerServiceParts extends Pick<
   readonly clock: Clock;
   readonly snapshots: Pick<SnapshotService, 'serve'>;
   readonly routing: Pick<WriteRouter, 'serveWrites'>;
+  readonly fills: Pick<FillReads, 'serve'>;
 }
 
 export class PeerService implements PeerApi {
@@ -68,6 +70,7 @@ export class PeerService implements PeerApi {
       return serveDigest(request, this.#parts.readGate.readableEngine(), this.#parts.clock);
     }
     if (path === ROWS_PATH) return this.#sharedRows.serve(request);
+    if (path === FILLS_PATH) return this.#parts.fills.serve(request);
     if (path === EPOCH_PATH) return serveEpoch(request, this.#parts.readGate.readableEngine());
     const { arbitration } = this.#parts;
     if (path === SUCCEED_ROUTE && arbitration !== undefined) return arbitration.resignation.serve(request);

@@ -25,6 +25,7 @@ import {
   type PutsCommit,
   callbacksOf,
 } from './commit-request.ts';
+import { type ReadKeys, UnshownFills } from './fills/unshown-fills.ts';
 import { PlainSets } from './plain-sets.ts';
 import { QueuedOperations, checkBatchSize } from './queued-operations.ts';
 import { QueuedPuts } from './queued-puts.ts';
@@ -81,6 +82,7 @@ export class GroupCommit {
   #committing: WriteGroup | undefined;
   /** True if anybody waits for the queued writes. Otherwise they are all fills. */
   #isAwaited = false;
+  readonly #unshownFills = new UnshownFills<QueueEntry>();
   #endRest: (() => void) | undefined;
   #isRunning = false;
   #isClosed = false;
@@ -143,6 +145,7 @@ export class GroupCommit {
     this.#enqueue(entry);
     if (isFill) {
       this.#options.metrics.fills.increment();
+      this.#unshownFills.add(commit.fill!.keys, entry);
       return commit.onResult({ outcome: 'accepted', isWritten: commit.fill!.keys.map(() => true) });
     }
     this.#hurry();
@@ -343,6 +346,11 @@ export class GroupCommit {
     for (const { commit } of queue) commit.onFailed(error);
   }
 
+  /** Returns true if a fill among these keys, or any fill, has its answer and is not visible yet. */
+  hasUnshownFill(read?: ReadKeys): boolean {
+    return this.#unshownFills.has(read);
+  }
+
   /** Calls back once all writes that are queued now have their results, even if others keep arriving. */
   whenFlushed(callback: () => void): void {
     if (!this.#isRunning) return callback();
@@ -351,6 +359,7 @@ export class GroupCommit {
   }
 
   #noteFlushed(): void {
+    this.#unshownFills.keepOnly(this.#queue);
     if (this.#flushWaiters.length === 0) return;
     const waiters = this.#flushWaiters;
     this.#flushWaiters = waiters.filter(({ last }) => last !== undefined && this.#queue.includes(last));

@@ -134,6 +134,44 @@ describe('fills', () => {
     expect(valueAt(primary, 'cache/a')).to.equal(undefined);
   });
 
+  it('are synced at once for a read of their key or prefix, and rest beside other reads', async () => {
+    const { fills } = primary.node;
+    await send(entry('cache/a'));
+    expect(fills.untilShown({ keys: ['cache/b'] }, true)).to.equal(undefined);
+    expect(fills.untilShown({ prefix: 'all/' }, true)).to.equal(undefined);
+    const startMs = cluster.clock.monotonicMs();
+    await cluster.clock.until(fills.untilShown({ prefix: 'ca' }, false)!);
+    expect(cluster.clock.monotonicMs() - startMs).to.be.below(20);
+    expect(valueAt(primary, 'cache/a')).to.equal('v');
+    expect(fills.untilShown({ keys: ['cache/a'] }, true)).to.equal(undefined);
+  });
+
+  for (const [name, keys] of [
+    ['their key', ['cache/a']],
+    ['very many keys', Array.from({ length: 500 }, (_, index) => `cache/${index === 499 ? 'a' : index}`)],
+  ] as const) {
+    it(`are shown by a replica that has asked the primary about ${name}`, async () => {
+      await send(entry('cache/a'));
+      await cluster.clock.until(replica.node.fills.untilShown({ keys }, true)!);
+      expect(valueAt(replica, 'cache/a')).to.equal('v');
+    });
+  }
+
+  it('make a replica ask only about keys under an async bound, and only if the read wants that', () => {
+    const { fills } = replica.node;
+    expect(fills.untilShown({ keys: ['session/a', 'synced/a'] }, true)).to.equal(undefined);
+    expect(fills.untilShown({ prefix: 'synced/' }, true)).to.equal(undefined);
+    expect(fills.untilShown({ keys: ['cache/a'] }, false)).to.equal(undefined);
+  });
+
+  it('hold up a read at a replica for less than a second, if the primary does not answer', async () => {
+    cluster.network.partition(primary.url, replica.url);
+    const startMs = cluster.clock.monotonicMs();
+    await cluster.clock.until(replica.node.fills.untilShown({ keys: ['cache/a'] }, true)!);
+    expect(cluster.clock.monotonicMs() - startMs).to.be.below(1_000);
+    cluster.heal();
+  });
+
   it('are found by a range delete', async () => {
     await send(entry('cache/a'));
     const deleting = async (): Promise<void> => {

@@ -67,7 +67,7 @@ async function expectAnswer({ node }: Machine, request: TransportRequest): Promi
   }
 }
 
-type Documents = Readonly<Record<'state' | 'promise' | 'withdraw' | 'handover' | 'confirm', Json>>;
+type Documents = Readonly<Record<'state' | 'promise' | 'withdraw' | 'handover' | 'fills' | 'confirm', Json>>;
 
 function documentsOf({ machines: [primary, replica] }: Pair): Documents {
   const { nodeId, name, url, history, clusterId, epoch, members } = replica.node.report.status();
@@ -93,6 +93,7 @@ function documentsOf({ machines: [primary, replica] }: Pair): Documents {
     promise: { clusterId, promise, isForced: true },
     withdraw: { epoch: next, nodeId: OTHER_ID },
     handover: { clusterId, epoch: next, target: state },
+    fills: { keys: ['key1', 'missing'] },
     confirm: {
       epoch: primary.node.report.status().epoch!.id,
       durable: 5,
@@ -157,6 +158,7 @@ function requestsTo(
     document('promise', '/peer/promise'),
     document('withdraw', '/peer/withdraw'),
     document('handover', '/peer/handover'),
+    document('fills', '/peer/fills'),
     document('confirm', '/peer/confirm?stream=x'),
   );
 }

@@ -1,22 +1,26 @@
 /** Fills, as two gateways and plain HTTP show them. test/data/fills.test.ts has the primary's rules. */
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
-import { WRITES, GatewayRig } from './gateway-rig.ts';
+import { GatewayRig } from './gateway-rig.ts';
 
 describe('a cache under an async bound', () => {
   let cluster: TestCluster;
   let node: NodeProcess;
+  let replica: NodeProcess;
   let rig: GatewayRig;
   let other: GatewayRig;
+  /** This gateway only reaches the replica, as the reads behind a proxy do. */
+  let distant: GatewayRig;
 
   before(async () => {
     cluster = await TestCluster.create();
-    [node] = await cluster.startPair({ evict: 'fills/0/=1GiB,all,async' });
+    [node, replica] = await cluster.startPair({ evict: 'fills/0/=1GiB,all,async' });
     rig = await GatewayRig.start(node, { prefix: 'fills/' });
     other = await GatewayRig.start(node, { prefix: 'fills/' });
+    distant = await GatewayRig.start(replica, { prefix: 'fills/' });
   });
   after(async () => {
-    await Promise.all([rig[Symbol.asyncDispose](), other[Symbol.asyncDispose]()]);
+    await Promise.all([rig, other, distant].map((each) => each[Symbol.asyncDispose]()));
     await cluster.dispose();
   });
 
@@ -42,18 +46,68 @@ describe('a cache under an async bound', () => {
     });
   }
 
-  it('lists a fill at its gateway, and lets the reads of other keys pass', async () => {
-    await rig.wire.call('set', 'listed', 'v');
-    rig.link.requests.length = 0;
-    await rig.wire.call('get', 'unrelated');
-    expect(rig.countRequests(WRITES)).to.equal(0);
-    expect(await rig.wire.call('keys', 'listed')).to.include('listed');
+  const COUNTS: Readonly<Record<string, (key: string) => readonly (readonly string[])[]>> = {
+    'INCRBY and EXPIRE in a pipeline': (key) => [
+      ['incrby', key, '1'],
+      ['expire', key, '3600', 'nx'],
+    ],
+    'HINCRBY in MULTI': (key) => [['multi'], ['hincrby', key, 'n', '1'], ['expire', key, '3600'], ['exec']],
+    'a sliding window': (key) => [['multi'], ['zadd', key, '1', 'hit'], ['zcard', key], ['exec']],
+    'a script that adds by itself': (key) => [
+      ['eval', "redis.call('SET', KEYS[1], 1 + (redis.call('GET', KEYS[1]) or 0))", '1', key],
+    ],
+    'a SET after WATCH': (key) => [['watch', key], ['multi'], ['set', key, '1'], ['exec']],
+  };
+  for (const [name, commandsOn] of Object.entries(COUNTS)) {
+    it(`takes ${name} for no fill`, async () => {
+      const countBefore = await fillCount();
+      await rig.wire.pipeline(commandsOn(name));
+      expect([await rig.wire.call('exists', name), await fillCount()]).to.deep.equal([':1', countBefore]);
+    });
+  }
+
+  const IF_PRESENT = "if redis.call('EXISTS', KEYS[1]) == 1 then return redis.call('INCR', KEYS[1]) end";
+  const READS: Readonly<Record<string, (key: string) => readonly [readonly string[], string]>> = {
+    GET: (key) => [['get', key], '$1 7'],
+    MGET: (key) => [['mget', 'missing', key], '$1 7'],
+    EXISTS: (key) => [['exists', key], ':1'],
+    KEYS: (key) => [['keys', `${key}*`], key],
+    SCAN: (key) => [['scan', '0', 'match', `${key}*`], key],
+    'a script that looks first': (key) => [['eval', IF_PRESENT, '1', key], ':8'],
+  };
+  for (const place of ['primary', 'replica'] as const) {
+    for (const [name, readOf] of Object.entries(READS)) {
+      it(`shows a fill to ${name} through another gateway at the ${place}`, async () => {
+        const key = `${place}:${name}`;
+        const [words, reply] = readOf(key);
+        const { wire } = place === 'primary' ? other : distant;
+        // The first call starts threads and connections, which would outlast a fill's rest.
+        await wire.call(...words);
+        await rig.wire.call('set', key, '7');
+        expect(await wire.call(...words)).to.include(reply);
+      });
+    }
+  }
+
+  it('shows a fill to the gateway that has sent it through the replica', async () => {
+    const countBefore = await fillCount();
+    await distant.wire.call('set', 'forwarded', 'v');
+    expect([await distant.wire.call('get', 'forwarded'), await fillCount()]).to.deep.equal([
+      '$1 v',
+      countBefore + 1,
+    ]);
   });
 
-  it('shows a fill to all gateways after WAIT', async () => {
+  it('counts a fill in DBSIZE', async () => {
+    const size = Number((await distant.wire.call('dbsize')).slice(1));
+    await rig.wire.call('set', 'counted', 'v');
+    expect(await distant.wire.call('dbsize')).to.equal(`:${size + 1}`);
+  });
+
+  it('replicates a fill before WAIT replies', async () => {
     await rig.wire.call('set', 'awaited', 'v');
     expect(await rig.wire.call('wait', '1', '0')).to.equal(':1');
-    expect(await other.wire.call('get', 'awaited')).to.equal('$1 v');
+    expect(await replica.get('fills/0/awaited')).to.equal('v');
   });
 
   for (const words of [['del', 'gone'], ['hdel', 'gone', 'field'], ['flushdb'], ['flushall']]) {
@@ -63,6 +117,22 @@ describe('a cache under an async bound', () => {
       await other.wire.call(...words);
       expect(await rig.wire.call('exists', 'gone')).to.equal(':0');
     });
+  }
+
+  for (const target of ['/get/KEY', '/keys?prefix=KEY', '/export?prefix=KEY', '/history/KEY']) {
+    for (const place of ['primary', 'replica with read=step'] as const) {
+      it(`shows a fill to ${target} at the ${place}`, async () => {
+        const name = `${target.replaceAll(/\W/g, '')}-${place.split(' ')[0]}`;
+        const url = new URL(
+          target.replace('KEY', `fills/0/${name}`),
+          place === 'primary' ? node.url : replica.url,
+        );
+        if (place !== 'primary') url.searchParams.set('read', 'step');
+        await (await fetch(url)).text();
+        await rig.wire.call('set', name, 'new-entry');
+        expect(await (await fetch(url)).text()).to.include(target.startsWith('/keys') ? name : 'new-entry');
+      });
+    }
   }
 
   it('answers a write over HTTP early only if it asks for that, and names no ack', async () => {

@@ -2,7 +2,7 @@
  * Describes each data call as an HTTP request and a parser for its response. This module sends nothing, so
  * that `Client` and `ShiplogClient` can share it.
  */
-import { FILL_HEADER } from '../../protocol/eviction-bound.ts';
+import { SEES_FILLS_HEADER } from '../../protocol/eviction-bound.ts';
 import { CodedError } from '../../base/coded-error.ts';
 import type {
   BatchOperation,
@@ -190,9 +190,9 @@ export function batch(
   };
 }
 
-/** Lets the primary answer a write before its sync, if it is a fill. The caller's next read may then miss it. */
+/** Lets the primary answer a write before its sync, if it is a fill. */
 export function askingForFill<Result>(write: Call<Result>): Call<Result> {
-  return { ...write, headers: { ...write.headers, [FILL_HEADER]: 'true' } };
+  return { ...write, headers: { ...write.headers, [SEES_FILLS_HEADER]: 'true' } };
 }
 
 /** Returns the keys that the operations change. It skips checks, and operations that a node would refuse. */

@@ -15,7 +15,6 @@ export interface StatusFacts {
   readonly timeMs?: number;
   readonly failover?: { readonly isPaused: boolean } | null;
   readonly allowedFormats?: readonly string[];
-  readonly hasFills?: boolean;
 }
 
 interface Sample extends StatusFacts {
@@ -60,10 +59,6 @@ export class ClusterFacts {
 
   async allowsFormat(name: string): Promise<boolean> {
     return (await this.#recent()).allowedFormats?.includes(name) === true;
-  }
-
-  async hasFills(): Promise<boolean> {
-    return (await this.#recent()).hasFills === true;
   }
 
   /** Drops the facts, also those that are on their way, because they may be another cluster's. */

@@ -54,6 +54,11 @@ export class NodeSelector {
     this.noteTakesWrites(url);
   }
 
+  /** Moves reads to the node that gets the writes. */
+  readAtWriter(): void {
+    this.#reader = this.#writer;
+  }
+
   /** Records whether the node's latest response had the header `Shiplog-Step: alone`. */
   noteIsolation(url: string, isIsolated: boolean): void {
     if (isIsolated) {

@@ -62,7 +62,10 @@ export interface DataCall {
 }
 
 /** The parts of a node that data calls use. */
-export type DataNode = Pick<NodeApi, 'clusterId' | 'reads' | 'step' | 'writes' | 'routing' | 'report'>;
+export type DataNode = Pick<
+  NodeApi,
+  'clusterId' | 'reads' | 'fills' | 'step' | 'writes' | 'routing' | 'report'
+>;
 
 /** What the handler of a data route works with: the local node, and methods to send the response. */
 export interface CallContext {
@@ -118,6 +121,8 @@ export class DataRequest implements WaitingRequest {
    */
   isQueued = false;
   isVerified = false;
+  /** True once a read has waited for the fills of the keys that it has missed. */
+  hasAwaitedFills = false;
   earlierDoubt: StepDoubt | undefined;
   beganMs = 0;
   /** The key that names this request in the log of slow calls. A `/get` needs none, because it keeps its bytes. */

@@ -18,7 +18,14 @@ import { LARGE_ANSWER_BYTES, checkJsonBudget, reserveIfLarge, untilTurn } from '
 import { evaluateRead } from '../request/conditions.ts';
 import { BINARY_TYPE, acceptsOnlyText } from '../request/media-type.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
-import { isFresh, isReplicated, replicatedPosition, untilEverywhere, untilShown } from './until-shown.ts';
+import {
+  isFresh,
+  isReplicated,
+  replicatedPosition,
+  untilEverywhere,
+  untilFillsShown,
+  untilShown,
+} from './until-shown.ts';
 
 type Answering = DataAnswer | Promise<DataAnswer>;
 
@@ -65,6 +72,8 @@ function whenEverywhere(
   calls: CallContext,
   hasTurn: boolean,
 ): Answering {
+  const filling = row === undefined && untilFillsShown(request, calls.node, () => [textOf(request.key)]);
+  if (filling) return readAfter(filling, request, calls, false);
   // Take the log position for the response before any wait, so that the position matches `row`. The key may
   // change during the wait. If the response had a later position, a client that starts a watch from that
   // position would miss the change.

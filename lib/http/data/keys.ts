@@ -13,13 +13,13 @@ import { encodeKeepingSlashes, encodeKey } from '../request/key.ts';
 import type { ValueFormat } from '../request/media-type.ts';
 import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
-import { untilEverywhere, untilShown } from './until-shown.ts';
+import { untilEverywhere, untilPrefixShown } from './until-shown.ts';
 
 const PAGE_PARAMETERS = ['after', 'reverse', 'limit', 'delimiter', 'values'] as const;
 export const KEYS_PARAMETERS = [...RANGE_PARAMETERS, ...PAGE_PARAMETERS, 'count', 'pages', BYTES_PARAMETER];
 
 export async function keys(request: DataRequest, { node, largeAnswers }: CallContext): Promise<DataAnswer> {
-  const { reading, query: asked, format } = request.head;
+  const { query: asked, format } = request.head;
   const wanted = pageOf(asked, format);
   const hasBase64 = acceptsBase64(asked);
   const isCount = asked.flag('count');
@@ -33,7 +33,7 @@ export async function keys(request: DataRequest, { node, largeAnswers }: CallCon
   if (asked.flag('values') && format !== 'json') {
     throw new ShiplogError('bad-request', 'values come as JSON only: send Accept: application/json');
   }
-  await untilShown(request, node, reading);
+  await untilPrefixShown(request, node, wanted.prefix ?? '');
   const answer = (position: Position, lines: () => string, document: () => object): DataAnswer =>
     documentAnswer(
       format,

@@ -17,7 +17,13 @@ import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
 import { type Value, isBinary } from '../../protocol/value.ts';
 import type { CallContext, DataNode, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
-import { isReplicated, replicatedPosition, untilEverywhere, untilShown } from './until-shown.ts';
+import {
+  isReplicated,
+  replicatedPosition,
+  untilEverywhere,
+  untilFillsShown,
+  untilShown,
+} from './until-shown.ts';
 
 /** A key's row. It has no value if the request says `values=false`. */
 type Found = Omit<ReadResult, 'value'> & { readonly value: Value | undefined };
@@ -50,6 +56,10 @@ function answerWith(
 ): DataAnswer | Promise<DataAnswer> {
   const { node, clock, largeAnswers } = calls;
   const values = readWithin(node.reads, keys, request.head.query.flag('values', true));
+  const filling = untilFillsShown(request, node, () =>
+    keys.filter((_, index) => values[index] === undefined),
+  );
+  if (filling !== undefined) return filling.then(() => answerWith(keys, request, calls));
   const length = values.reduce((sum, found) => sum + (found?.value?.length ?? 0), 0);
   if (length >= LARGE_ANSWER_BYTES) {
     if (!hasTurn) {

@@ -4,7 +4,7 @@ import type { NodeApi } from '../../node/node-api.ts';
 import { noteDoubt } from '../answer/step-stamp.ts';
 import type { Freshness } from '../request/parameters.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import type { WaitingRequest } from './data-request.ts';
+import type { DataRequest, WaitingRequest } from './data-request.ts';
 
 type ReadingNode = Pick<NodeApi, 'reads' | 'step'>;
 
@@ -41,6 +41,32 @@ export async function untilShown(
   // The data is about to be read, so note now whether this node may be missing acknowledged writes. If so,
   // the response must warn of stale data, even if the node catches up before sending it.
   if (request.isRead) noteDoubt(request, node.step);
+}
+
+/** Works like `untilShown`, for a read of the keys under a prefix. It also waits for their fills. */
+export async function untilPrefixShown(
+  request: WaitingRequest,
+  node: ReadingNode & Pick<NodeApi, 'fills'>,
+  prefix: string,
+  freshness: Freshness = request.head.reading,
+): Promise<void> {
+  const filling = node.fills.untilShown({ prefix }, freshness.seesFills);
+  if (filling !== undefined) await filling;
+  await untilShown(request, node, freshness);
+}
+
+/**
+ * Call this when a read has missed keys. If the result is a promise, a fill may have created one of them, and the
+ * caller has to read again after it.
+ */
+export function untilFillsShown(
+  request: DataRequest,
+  { fills }: Pick<NodeApi, 'fills'>,
+  missedKeys: () => readonly string[],
+): Promise<void> | undefined {
+  if (!fills.mayExist || request.hasAwaitedFills) return undefined;
+  request.hasAwaitedFills = true;
+  return fills.untilShown({ keys: missedKeys() }, request.head.reading.seesFills);
 }
 
 async function waitUntilFresh(

@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { ACK_LEVEL_EXPECTED, parseAckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { FILL_HEADER } from '../../protocol/eviction-bound.ts';
+import { FILL_HEADER, SEES_FILLS_HEADER } from '../../protocol/eviction-bound.ts';
 import { type Position, parsePosition } from '../../protocol/position.ts';
 import type { WriteDurability } from '../../data/write-api.ts';
 import type { Query } from './query.ts';
@@ -15,6 +15,8 @@ export interface Freshness {
   readonly waitMs: number;
   /** True for `read=step`: the read must reflect every write that was acknowledged before it. */
   readonly isSure: boolean;
+  /** True if a read on a replica has to show the fills that the primary has answered. */
+  readonly seesFills: boolean;
 }
 
 export interface DataParameters extends Freshness {
@@ -48,15 +50,17 @@ export function parametersOf(
   const isSure = query.matching('read', /^step$/, 'step') !== undefined;
   const fill = headers[FILL_HEADER];
   if (fill !== undefined && fill !== 'true') throw unexpectedText('Shiplog-Fill', String(fill), 'true');
+  const seesFills = headers[SEES_FILLS_HEADER] === 'true';
   const timeoutMs = query.durationMs('timeout', LIMITS.requestWaitMsMax);
   return {
     min: typeof min === 'string' ? positionOf('min', min) : undefined,
     waitMs: query.durationMs('wait', LIMITS.requestWaitMsMax) ?? LIMITS.positionWaitMs,
     isSure,
+    seesFills: seesFills || isSure,
     durability: {
       ...(ack !== undefined && { ack: levelOf(ack) }),
       ...(timeoutMs !== undefined && { timeoutMs }),
-      ...(fill !== undefined && ack === undefined && { mayFill: true }),
+      ...((fill !== undefined || seesFills) && ack === undefined && { mayFill: true }),
     },
   };
 }

@@ -13,7 +13,7 @@ import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { NDJSON_TYPE, PROGRESS_PARAMETER, wantsProgress } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
-import { untilEverywhere, untilShown, verifyStep } from '../data/until-shown.ts';
+import { untilEverywhere, untilPrefixShown, verifyStep } from '../data/until-shown.ts';
 import { stampedRequestOf } from './koa-request.ts';
 
 export function addExportRoute(router: Router<HttpState>, options: RouteOptions): void {
@@ -22,10 +22,10 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
   router.get('/export', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
     const request = stampedRequestOf(ctx, node, ['prefix', PROGRESS_PARAMETER]);
-    const { query, reading } = request.head;
+    const { query } = request.head;
     const prefix = query.get('prefix') ?? '';
     const readsOutcome = wantsProgress(query);
-    await untilShown(request, node, reading);
+    await untilPrefixShown(request, node, prefix);
     ctx.set('Content-Type', NDJSON_TYPE);
     if (ctx.method === 'HEAD') {
       verifyStep(request, node);

@@ -18,7 +18,7 @@ import {
   wantsProgress,
 } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
-import { untilEverywhere, untilShown } from '../data/until-shown.ts';
+import { untilEverywhere, untilPrefixShown } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { decodeKey } from '../request/key.ts';
 import { momentIn } from '../request/moment.ts';
@@ -32,13 +32,13 @@ export function addHistoryRoute(router: Router<HttpState>, options: RouteOptions
   router.get('/history/', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
     const request = stampedRequestOf(ctx, node, ['limit', 'until', BYTES_PARAMETER, PROGRESS_PARAMETER]);
-    const { query, reading } = request.head;
+    const { query } = request.head;
     const rawKey = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
     const key = textOf(decodeKey({ bytes: rawKey, start: 0, end: rawKey.length }));
     const asked = { key, limit: limitIn(query), until: momentIn(query, 'until') };
     const hasBase64 = acceptsBase64(query);
     const hasProgress = wantsProgress(query);
-    await untilShown(request, node, reading);
+    await untilPrefixShown(request, node, key);
     const position = node.reads.visiblePosition();
     await untilEverywhere(request, node, position.lsn, key);
     ctx.set(POSITION_HEADER, formatPosition(position));

@@ -1,7 +1,7 @@
 /** The routes that nodes call on each other. People may call `/wal` and `/snapshot` too. */
 import type { Router } from '@koa/router';
 
-import { untilShown, verifyStep } from '../data/until-shown.ts';
+import { untilPrefixShown, verifyStep } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { stampedRequestOf } from './koa-request.ts';
 import { ForwardedWrites } from './forwarded-writes.ts';
@@ -17,7 +17,7 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
   router.get('/snapshot', async (ctx: HttpContext) => {
     const request = stampedRequestOf(ctx, node);
     const freshness = request.head.reading;
-    await untilShown(request, node, freshness);
+    await untilPrefixShown(request, node, '');
     verifyStep(request, node);
     // The snapshot must include the log at least up to the position `min`. With `read=step`, the client
     // demands every acknowledged write, so `min` is this node's current position.

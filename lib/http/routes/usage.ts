@@ -5,7 +5,7 @@ import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { UsageRequest } from '../../protocol/usage-document.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
-import { untilShown } from '../data/until-shown.ts';
+import { untilPrefixShown } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import type { Query } from '../request/query.ts';
 import { stampedRequestOf } from './koa-request.ts';
@@ -15,7 +15,7 @@ export function addUsageRoute(router: Router<HttpState>, { node, streams }: Rout
     ctx.set(DATA_HEADERS);
     const request = stampedRequestOf(ctx, node, ['prefix', 'delimiter', 'limit']);
     const asked = usageRequestOf(request.head.query);
-    await untilShown(request, node, request.head.reading);
+    await untilPrefixShown(request, node, asked.prefix);
     const usage = await node.reads.measureUsage(asked, streams.open(ctx.res));
     ctx.type = 'application/json';
     ctx.body = `${JSON.stringify(usage)}\n`;

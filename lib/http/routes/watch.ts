@@ -12,7 +12,7 @@ import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { logIfInternal, problemOf } from '../answer/problem.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 import { type WatchFormat, watchFormatOf, watchLine } from '../answer/watch-lines.ts';
-import { untilShown } from '../data/until-shown.ts';
+import { untilPrefixShown } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { type WatchParameters, watchParametersOf } from '../request/watch-parameters.ts';
 import { stampedRequestOf } from './koa-request.ts';
@@ -32,7 +32,7 @@ export function addWatchRoute(router: Router<HttpState>, options: RouteOptions):
     ctx.set(DATA_HEADERS);
     const asked = watchParametersOf(ctx.state.target.search.slice(1), req.headers);
     const request = stampedRequestOf(ctx, node);
-    await untilShown(request, node, asked.freshness);
+    await untilPrefixShown(request, node, '', asked.freshness);
     request.isVerified = asked.freshness.isSure;
     const watch = await node.watches.open(asked, streams.open(res));
     const format = watchFormatOf(req.headers.accept);

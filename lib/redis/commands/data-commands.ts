@@ -64,7 +64,6 @@ export function runCommand(view: View, words: Words): Reply {
   if (command.flags.includes('readonly') && !command.flags.includes('script_runner')) {
     for (const key of keysOf(command, words)) view.counts[view.has(key) ? 'hits' : 'misses'] += 1;
   }
-  view.hasWriteCommand ||= command.flags.includes('write') && !command.flags.includes('script_runner');
   try {
     return command.run(view, argumentsOf(words), nameOf(words));
   } catch (error) {

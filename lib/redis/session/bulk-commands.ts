@@ -52,7 +52,6 @@ export async function flushDatabase(session: Session): Promise<void> {
   const { context, caller, database } = session;
   await context.queue.waitForReservations(caller);
   await caller.call('read', (options) => context.cluster.settle({ prefix: database.layout.prefix }, options));
-  await flushFills(session);
   await deleteUnder(session, [{ prefix: database.layout.prefix }]);
 }
 
@@ -61,7 +60,6 @@ export async function flushAll(session: Session): Promise<void> {
   const { queue, databases, cursors } = context;
   await queue.waitForReservations(caller);
   await caller.call('read', (options) => databases.settle(options));
-  await flushFills(session);
   const indexes = await caller.call('read', (options) => databases.usedIndexes(options));
   await deleteUnder(
     session,
@@ -71,11 +69,6 @@ export async function flushAll(session: Session): Promise<void> {
   await deleteUnder(session, [{ prefix: cursors.prefix }]).catch((error: unknown) => {
     if (!isShiplogError(error) || error.status !== 403) throw brokenOff(error);
   });
-}
-
-/** Other gateways have answered their fills already, so a deletion has to find those too. */
-function flushFills({ context, caller, database }: Session): Promise<void> {
-  return caller.call('read', (options) => context.cluster.flushFills(database.layout.prefix, options));
 }
 
 /** Selects a database, without the keys of a neighbouring gateway. The session's own database has no neighbour. */

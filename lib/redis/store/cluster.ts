@@ -1,6 +1,6 @@
 /** The gateway's only way to the nodes. It fails at once in an outage, and otherwise calls Shiplog's client. */
 import { LIMITS } from '../../base/limits.ts';
-import { type BorrowingClient, type GrantedTurn, keysWrittenBy } from '../../client/borrowing-client.ts';
+import type { BatchTerms, BorrowingClient, GrantedTurn } from '../../client/borrowing-client.ts';
 import {
   type BatchCheck,
   type BatchOperation,
@@ -8,16 +8,13 @@ import {
   type CallOptions,
   type Written,
   PositionLost,
-  PreconditionFailed,
   isShiplogError,
 } from '../../client/index.ts';
-import type { TurnRequest } from '../../protocol/turn-document.ts';
 import type { NearCache } from '../near-cache/near-cache.ts';
 import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
 import { Guesses } from './guesses.ts';
 import { KeyClaims } from './key-claims.ts';
 import { KeyLayout } from './key-layout.ts';
-import { OwnFills } from './own-fills.ts';
 import { checkKeyCount, rethrowForSplit } from './request-limits.ts';
 
 export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
@@ -38,7 +35,6 @@ export class Cluster {
   readonly guesses = new Guesses();
   readonly claims = new KeyClaims();
   readonly #client: BorrowingClient;
-  readonly #ownFills: OwnFills;
   /** The gateway never stores this key, so a check for its absence passes. */
   readonly #absentKey: string;
   readonly #parts: BreakerParts;
@@ -58,20 +54,11 @@ export class Cluster {
     const check = { check: probeKey, ifAbsent: true } as const;
     this.reads = new CircuitBreaker('reads', () => client.getBytes(probeKey, options), parts);
     this.writes = new CircuitBreaker('writes', () => client.batch([check], options), parts);
-    this.#ownFills = new OwnFills(parts.clock, (key) => this.#flush(key, options));
     this.#probeWhileIdle();
   }
 
-  /**
-   * Retries after `PositionLost`, which a restore causes, because a Redis client could do nothing about it.
-   * @param keys the keys that the call reads. Without them, it waits for all of this gateway's fills.
-   */
-  async read<Result>(
-    call: (client: BorrowingClient) => Promise<Result>,
-    keys?: readonly string[],
-  ): Promise<Result> {
-    const filling = this.#ownFills.untilShown(keys);
-    if (filling !== undefined) await filling;
+  /** Retries after `PositionLost`, which a restore causes, because a Redis client could do nothing about it. */
+  async read<Result>(call: (client: BorrowingClient) => Promise<Result>): Promise<Result> {
     for (let repeats = 0; ; repeats += 1) {
       try {
         return await this.reads.run(() => call(this.#client));
@@ -92,16 +79,6 @@ export class Cluster {
     return this.#client.allowsFormat('pages');
   }
 
-  /** Returns whether a key that reads find missing may have been filled by another gateway. Call it after `nowMs`. */
-  hasFills(): Promise<boolean> {
-    return this.#client.hasFills();
-  }
-
-  /** Resolves when reads show the fills of all gateways. @param prefix a prefix that the token may write. */
-  async flushFills(prefix: string, options: CallOptions): Promise<void> {
-    if (await this.hasFills()) await this.#flush(new KeyLayout(prefix).hashedPrefix, options);
-  }
-
   /**
    * Sends a batch. Shiplog's client sends it after the earlier batches of its keys have ended, or were settled.
    * @throws SplitAndRetry if the operations exceed a batch.
@@ -109,20 +86,20 @@ export class Cluster {
   async write(
     operations: readonly Operation[],
     options: CallOptions,
-    turn?: TurnRequest,
+    terms: BatchTerms = {},
   ): Promise<BatchWritten> {
     checkKeyCount(operations.length, LIMITS.batchOperationsMax);
-    const written = await this.writes
-      .run(() => this.#client.batchInTurn(operations, turn, options))
+    return this.writes
+      .run(() => this.#client.batchOnTerms(operations, terms, options))
       .catch(rethrowForSplit);
-    if (written.ack === 'memory') this.#ownFills.note(keysWrittenBy(operations));
-    return written;
   }
 
   /** Ends a turn with a batch that writes nothing. Its answer does not matter, because the turn lapses anyway. */
   giveTurnBack({ id, key }: GrantedTurn): void {
     const options = { timeout: PROBE_TIMEOUT, signal: this.#parts.closed };
-    this.#client.batchInTurn([{ check: key, ifAbsent: true }], { lengthMs: 0, id }, options).catch(() => {});
+    this.#client
+      .batchOnTerms([{ check: key, ifAbsent: true }], { turn: { lengthMs: 0, id } }, options)
+      .catch(() => {});
   }
 
   /** Sends one set without a condition. It is ordered and settled like a batch, and costs the primary less. */
@@ -132,13 +109,7 @@ export class Cluster {
     ttl: string | undefined,
     options: CallOptions,
   ): Promise<Written> {
-    const noteFill = (written: Written): Written => {
-      if (written.ack === 'memory') this.#ownFills.note([key]);
-      return written;
-    };
-    return this.writes
-      .run(() => this.#client.setAlone(key, value, ttl, options))
-      .then(noteFill, rethrowForSplit);
+    return this.writes.run(() => this.#client.setAlone(key, value, ttl, options)).catch(rethrowForSplit);
   }
 
   /** Returns how many replicas have confirmed all writes so far. It asks with a batch that writes nothing. */
@@ -166,15 +137,6 @@ export class Cluster {
       await this.writes.check();
       await this.#client.settle(keys, options);
     });
-  }
-
-  /** Sends a batch that writes no key. Whether its check holds or not, later reads show all writes before it. */
-  async #flush(key: string, options: CallOptions): Promise<void> {
-    try {
-      await this.writes.run(() => this.#client.batch([{ check: key, ifAbsent: true }], options));
-    } catch (error) {
-      if (!(error instanceof PreconditionFailed)) throw error;
-    }
   }
 
   #probeWhileIdle(): void {

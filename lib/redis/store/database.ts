@@ -63,10 +63,7 @@ export class Database {
   /** Asks a node. The calls of one turn of the event loop share a request. */
   async get(key: Bytes): Promise<StoredItem | undefined> {
     const storedKey = this.layout.storedKey(key);
-    const item = this.#itemOf(
-      key,
-      await this.cluster.read((client) => client.entryBytes(storedKey), [storedKey]),
-    );
+    const item = this.#itemOf(key, await this.cluster.read((client) => client.entryBytes(storedKey)));
     this.#noteRead(storedKey, { item, hasValue: true });
     return item;
   }
@@ -218,7 +215,7 @@ export class Database {
       }
       // Without a timeout of its own, the read shares its request with those of other transactions.
       return [await client.entryBytes(storedKeys[0]!, { signal: options.signal })];
-    }, storedKeys);
+    });
   }
 
   #itemOf(key: Bytes, entry: Entry | undefined): StoredItem | undefined {

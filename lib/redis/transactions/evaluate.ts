@@ -28,7 +28,6 @@ export interface Evaluation extends Pick<
   /** True if a row, a value or a listing was missing. */
   readonly isVoid: boolean;
   readonly hasWholeRead: boolean;
-  readonly hasWriteCommand: boolean;
   readonly usesTime: boolean;
 }
 
@@ -59,7 +58,7 @@ export function evaluate(
   });
   view.encodeCollections();
   const { reads, writes, removals, needsValues, missingListings, missingPages, warnings, counts } = view;
-  const { unread, hasWholeRead, hasWriteCommand, usesTime } = view;
+  const { unread, hasWholeRead, usesTime } = view;
   return {
     results,
     reads,
@@ -72,7 +71,6 @@ export function evaluate(
     counts,
     isVoid: unread.size > 0,
     hasWholeRead,
-    hasWriteCommand,
     usesTime,
   };
 }

@@ -8,7 +8,7 @@ import { OK } from '../resp/reply.ts';
 import { blindOperation } from '../store/batch-operations.ts';
 import type { Operation } from '../store/cluster.ts';
 import { SplitAndRetry } from './evaluate.ts';
-import { type Job, isAwaited, sendFor } from './job.ts';
+import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
 import { type GroupParts, OptimisticRun } from './optimistic-run.ts';
 
 /** Commands that need not be atomic are split after this many conflicts. */
@@ -90,7 +90,9 @@ export class JobGroup {
         jobs[0]!.database.noteBlindWrite(jobs[0]!.blindWrites![0]![0]!, position);
         return jobs[0]!.result.resolve([OK]);
       }
-      const { results } = await sendFor(jobs, () => cluster.write(operations, this.#options));
+      const { results } = await sendFor(jobs, () =>
+        cluster.write(operations, this.#options, { mayFill: mayFill(jobs) }),
+      );
       let end = 0;
       for (const job of jobs) {
         const replies = job.blindWrites!.map((own) => {

@@ -4,6 +4,7 @@ import type { Caller } from '../caller.ts';
 import type { BlindWrite } from '../commands/blind-writes.ts';
 import { argumentsOf, keysOf, mayWriteAnyKey, nameOf } from '../commands/command.ts';
 import { COLLECTION_COMMANDS, dataCommandOf } from '../commands/data-commands.ts';
+import { mayBePartOfFill } from '../commands/fill-commands.ts';
 import type { Words } from '../resp/command-parser.ts';
 import type { Database } from '../store/database.ts';
 import type { KeyLayout } from '../store/key-layout.ts';
@@ -62,6 +63,13 @@ export class Job implements QueuedJob {
 
 export function isAwaited(job: Job): boolean {
   return !job.isAbandoned;
+}
+
+/** Returns true if these jobs only store cache entries, so that a failover may lose their batch. */
+export function mayFill(jobs: readonly Job[]): boolean {
+  return jobs.every(
+    ({ transaction }) => !transaction.watched?.size && transaction.commands.every(mayBePartOfFill),
+  );
 }
 
 /** Sends the batch that holds the writes of these jobs. A job that is abandoned meanwhile has an unknown outcome. */

@@ -19,7 +19,7 @@ import type { Database, FetchedRows } from '../store/database.ts';
 import type { Claim } from '../store/key-claims.ts';
 import type { CommandClock } from './command-clock.ts';
 import { type Evaluation, SplitAndRetry, evaluate } from './evaluate.ts';
-import { type Job, isAwaited, sendFor } from './job.ts';
+import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
 import { PageReplaced } from './read-pages.ts';
 import { ReadSet, type ReadSources } from './read-set.ts';
 import type { Rows } from './view.ts';
@@ -241,11 +241,9 @@ export class OptimisticRun {
     const { cluster, sizeLimit } = this.#parts;
     const { reads, writes } = evaluation;
     assert(!evaluation.isVoid, 'a void evaluation is never committed');
-    const mayMissFill = writes.size === 0 && (await this.#mayMissFill(rows, evaluation));
     if (!jobs.every(isAwaited)) return undefined;
     // A batch of checks confirms rows of several moments, and ends a turn that others wait for.
-    const needsBatch =
-      writes.size > 0 || mayMissFill || (reads.size > 0 && (!rows.isSnapshot || this.#turn !== undefined));
+    const needsBatch = writes.size > 0 || (reads.size > 0 && (!rows.isSnapshot || this.#turn !== undefined));
     if (rows.isGuess && !needsBatch) return 'doubtful';
     if (needsBatch) {
       sizeLimit.check(rows, evaluation);
@@ -281,12 +279,6 @@ export class OptimisticRun {
     return 'done';
   }
 
-  /** A command such as HDEL must not pass over a key that another gateway has filled, and that reads don't show yet. */
-  #mayMissFill({ items }: Rows, { reads, hasWriteCommand }: Evaluation): Promise<boolean> | false {
-    const hasMiss = hasWriteCommand && reads.keys().some((key) => items.get(key) === undefined);
-    return hasMiss && this.#parts.cluster.hasFills();
-  }
-
   /** Sends a batch with conditions on these rows, and takes the turn that its failure brings. */
   async #send(operations: readonly Operation[], rows: FetchedRows): Promise<BatchWritten> {
     const { cluster, clock } = this.#parts;
@@ -296,7 +288,7 @@ export class OptimisticRun {
     const request = isAsking ? { lengthMs: turnLengthFor(workedMs), id: this.#turn?.id } : undefined;
     this.#turn = undefined;
     try {
-      return await cluster.write(operations, this.#options, request);
+      return await cluster.write(operations, this.#options, { turn: request, mayFill: mayFill(this.#jobs) });
     } catch (error) {
       const turn = error instanceof PreconditionFailed ? turnIn(error) : undefined;
       if (turn !== undefined) this.#database.noteTurn(rows.items.keys(), turn);

@@ -122,8 +122,6 @@ export class View {
   needsValues = false;
   /** True if a command has asked for the time. */
   usesTime = false;
-  /** True if a command that writes has run, even if it has found nothing to change. */
-  hasWriteCommand = false;
   /** True if a whole read was refused its pages. */
   hasWholeRead = false;
   pageMissCount = 0;

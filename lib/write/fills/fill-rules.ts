@@ -6,6 +6,7 @@ import type { AliasedRequest, RequestedOperation } from '../../protocol/requeste
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { AckPolicy, AckSettings } from '../ack-policy.ts';
 import type { ConditionalOperation, Fill } from '../commit-request.ts';
+import type { ReadKeys } from './unshown-fills.ts';
 
 export interface FillRulesOptions {
   readonly table: VisibleTable;
@@ -34,6 +35,16 @@ export class FillRules {
 
   boundOf(key: string): EvictionBound | undefined {
     return this.#bounds.find(({ prefix }) => key.startsWith(prefix));
+  }
+
+  /** Returns the part of a read that may have fills, or undefined if there is none. */
+  covered(read: ReadKeys): ReadKeys | undefined {
+    if ('keys' in read) {
+      const keys = read.keys.filter((key) => this.boundOf(key) !== undefined);
+      return keys.length > 0 ? { keys } : undefined;
+    }
+    const holdsBound = this.#bounds.some(({ prefix }) => prefix.startsWith(read.prefix));
+    return holdsBound || this.boundOf(read.prefix) !== undefined ? read : undefined;
   }
 
   /** Returns undefined unless the write consists of puts that a bound could evict. The queue checks the rest. */

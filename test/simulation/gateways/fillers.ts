@@ -1,6 +1,6 @@
 /**
  * Two gateways that use a cache under an `async` bound. Each entry gets one command at a time, so its value is known.
- * A read has to give that value. It may only miss an entry that a fill may have created, and that nobody has seen yet.
+ * A read has to give that value. Only a fault may lose an entry that a fill has created, and that nobody has seen yet.
  */
 import type { EvictionBound } from '../../../lib/protocol/eviction-bound.ts';
 import type { Reply } from '../../../lib/redis/resp/reply.ts';
@@ -20,16 +20,16 @@ interface Entry {
   readonly key: string;
   /** The value of the last acknowledged write. It is null after a delete. */
   value: string | null;
-  /** This is set while the value may have come with a fill that is not durable yet. */
-  fill?: { readonly gateway: CommandRunner; readonly answeredMs: number } | undefined;
+  /** This is true while the value may have come with a fill that is not durable yet. */
+  mayBeFill?: boolean;
 }
 
 const ENTRIES_AT_ONCE = 2;
 const TTL_S = '100000';
 const THINK_MS_MAX = 1_000;
-/** Without faults, every gateway sees a fill after this time. */
-const SHOWN_AFTER_MS = 200;
-/** The last fills are confirmed, and a batch that was given up may still land. */
+/** Without faults, a fill that nobody reads is on every node after this time. */
+const SYNCED_AFTER_MS = 200;
+/** A batch that was given up may still land. */
 const LANDING_MS = 2_000;
 const COMMANDS = ['set', 'set', 'set-if-absent', 'del', 'getdel', 'get', 'get', 'get'] as const;
 
@@ -61,18 +61,19 @@ export class Fillers {
       entry ??= { key: this.#newNumber(), value: null };
       // A write without an answer may land at any time, so its entry is not used again.
       if (!(await this.#use(entry, random.pick(gateways), random.pick(COMMANDS)))) entry = undefined;
+      if (entry?.mayBeFill === true && random.chance(0.2)) await this.#expectSynced(entry);
       await this.#world.sleep(entry !== undefined && random.chance(0.7) ? 0 : random.below(THINK_MS_MAX));
     }
   }
 
   /** Returns false if the command has failed. */
   async #use(entry: Entry, gateway: CommandRunner, command: (typeof COMMANDS)[number]): Promise<boolean> {
-    const { clock, trace } = this.#world;
+    const { plan, trace } = this.#world;
     const value = this.#newNumber();
     const set = ['set', entry.key, value, 'ex', TTL_S];
     const words =
       command === 'set' ? set : command === 'set-if-absent' ? [...set, 'nx'] : [command, entry.key];
-    const mayMiss = entry.value === null || this.#mayMissFill(entry, gateway, command === 'get');
+    const mayMiss = entry.value === null || (entry.mayBeFill === true && plan.fills !== 'never-lost');
     const [reply] = (await gateway.execute([words])) ?? [];
     trace.event('fills', `gateway ${gateway.name}: ${words.join(' ')} gives ${JSON.stringify(reply)}`);
     if (reply === undefined) return false;
@@ -84,24 +85,22 @@ export class Fillers {
     }
     if (isFound === false && !mayMiss) this.#violate('lost-entry', entry, words, reply);
 
-    if (command === 'del' || command === 'getdel') Object.assign(entry, { value: null, fill: undefined });
-    else if (isFound === true) entry.fill = undefined;
+    if (command === 'del' || command === 'getdel') Object.assign(entry, { value: null, mayBeFill: false });
+    else if (isFound === true) entry.mayBeFill = false;
     else if (command !== 'get') {
-      const mayBeFill = entry.value === null || entry.fill !== undefined;
-      Object.assign(entry, {
-        value,
-        fill: mayBeFill ? { gateway, answeredMs: clock.monotonicMs() } : undefined,
-      });
+      Object.assign(entry, { value, mayBeFill: entry.value === null || entry.mayBeFill === true });
     }
     return true;
   }
 
-  /** In a world without faults, only another gateway's read may miss a fill, and only at first. */
-  #mayMissFill({ fill }: Entry, gateway: CommandRunner, isRead: boolean): boolean {
-    const { plan, clock } = this.#world;
-    if (fill === undefined) return false;
-    if (plan.fills !== 'never-lost') return true;
-    return isRead && gateway !== fill.gateway && clock.monotonicMs() - fill.answeredMs < SHOWN_AFTER_MS;
+  /** Looks into the nodes' tables, because a read would make the primary sync the fill. */
+  async #expectSynced({ key, value }: Entry): Promise<void> {
+    const world = this.#world;
+    if (world.plan.fills !== 'never-lost') return;
+    await world.sleep(SYNCED_AFTER_MS);
+    if (world.machines.some(({ node }) => node?.reads.read(FILLED_BOUND.prefix + key)?.value !== value)) {
+      world.violate('lost-entry', `the fill of ${key} is not on all nodes after ${SYNCED_AFTER_MS} ms`);
+    }
   }
 
   #violate(code: string, entry: Entry, words: readonly string[], reply: Reply): void {

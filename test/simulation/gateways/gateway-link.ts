@@ -3,11 +3,12 @@
  * for each. Only the calls of the simulation's commands are there.
  */
 import { ShiplogError } from '../../../lib/base/errors.ts';
+import type { BatchTerms } from '../../../lib/client/borrowing-client.ts';
 import type { BatchWritten, ReadValue } from '../../../lib/client/call-types.ts';
 import { type Call, askingForFill, batch, getManyBytes } from '../../../lib/client/calls/calls.ts';
 import { askingForTurn, turnIn } from '../../../lib/client/calls/turn.ts';
 import { PreconditionFailed, outcomeUnknown, refusalOf } from '../../../lib/client/errors.ts';
-import type { TurnRequest } from '../../../lib/protocol/turn-document.ts';
+import { SEES_FILLS_HEADER } from '../../../lib/protocol/eviction-bound.ts';
 import type { Operation } from '../../../lib/redis/store/cluster.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { Connection } from '../connection.ts';
@@ -44,20 +45,17 @@ export class GatewayLink {
     return Promise.resolve();
   }
 
-  hasFills(): Promise<boolean> {
-    return Promise.resolve(this.#world.plan.fills !== undefined);
-  }
-
   versions(keys: readonly string[]): Promise<readonly Entry[]> {
     return this.entriesBytes(keys);
   }
 
   setAlone(key: string, value: string | Uint8Array, ttl: string | undefined): Promise<BatchWritten> {
-    return this.batchInTurn([{ set: key, value, ttl }], undefined);
+    return this.batchOnTerms([{ set: key, value, ttl }], { mayFill: true });
   }
 
   entriesBytes(keys: readonly string[]): Promise<readonly Entry[]> {
-    return this.#send(getManyBytes(keys, 'base64'));
+    const call = getManyBytes(keys, 'base64');
+    return this.#send({ ...call, headers: { ...call.headers, [SEES_FILLS_HEADER]: 'true' } });
   }
 
   async entryBytes(key: string): Promise<Entry> {
@@ -72,9 +70,12 @@ export class GatewayLink {
     return this.#send(batch(operations, {}));
   }
 
-  async batchInTurn(operations: readonly Operation[], turn: TurnRequest | undefined): Promise<BatchWritten> {
+  async batchOnTerms(
+    operations: readonly Operation[],
+    { turn, mayFill = false }: BatchTerms,
+  ): Promise<BatchWritten> {
     const { clock, counters } = this.#world;
-    const call = askingForFill(batch(operations, {}));
+    const call = mayFill ? askingForFill(batch(operations, {})) : batch(operations, {});
     const sentMs = clock.monotonicMs();
     try {
       return await this.#send(turn === undefined ? call : askingForTurn(call, turn));
