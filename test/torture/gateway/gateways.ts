@@ -85,7 +85,7 @@ export async function startGateways(
     distant('three'),
     local('tenant', SHIPLOG, ['--prefix', TENANT_PREFIX, ...PAGE_FLAGS]),
     released(releases()[0]!),
-    released(releases()[1]!),
+    released(releases().find(({ version }) => version === LAST_VERSION_WITHOUT_PAGES)!),
   ]);
   return { current: [one, two], remote, tenant, previous, oldest };
 }
