@@ -3,7 +3,7 @@ import { HASH_COMMANDS } from '../collections/hashes.ts';
 import { SET_COMMANDS } from '../collections/sets.ts';
 import { SORTED_SET_COMMANDS } from '../collections/sorted-sets.ts';
 import type { Words } from '../resp/command-parser.ts';
-import { OK, type Reply, ReplyError } from '../resp/reply.ts';
+import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
 import {
   type Arguments,
   type DataCommand,
@@ -30,6 +30,7 @@ const EVAL: DataCommand = {
   run: evaluateScript,
 };
 const EVAL_RO: DataCommand = { ...EVAL, flags: ['readonly', 'script_runner', 'noscript'] };
+const SHA1_LENGTH = 40;
 const NO_SCRIPT: Reply = { error: 'NOSCRIPT No matching script.' };
 
 export const COLLECTION_COMMANDS = { ...HASH_COMMANDS, ...SET_COMMANDS, ...SORTED_SET_COMMANDS };
@@ -48,8 +49,8 @@ export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
     eval: EVAL,
     eval_ro: EVAL_RO,
     // A connection turns EVALSHA into EVAL if the gateway knows the script.
-    evalsha: { ...EVAL, run: () => NO_SCRIPT },
-    evalsha_ro: { ...EVAL_RO, run: () => NO_SCRIPT },
+    evalsha: { ...EVAL, run: refuseUnknownScript },
+    evalsha_ro: { ...EVAL_RO, run: refuseUnknownScript },
   }),
 );
 
@@ -82,13 +83,24 @@ function keysOfScript([, count, ...rest]: Words): Words {
 }
 
 function evaluateScript(view: View, [source, count, ...rest]: Arguments, name: string): Reply {
-  const keyCount = Number(parseInteger(count));
-  if (keyCount > rest.length) throw new ReplyError("ERR Number of keys can't be greater than number of args");
-  if (keyCount < 0) throw new ReplyError("ERR Number of keys can't be negative");
+  const keyCount = parseKeyCount(count, rest);
   return view.runScript({
     source,
     keys: rest.slice(0, keyCount),
     args: rest.slice(keyCount),
     isReadOnly: name === 'eval_ro',
   });
+}
+
+/** Valkey judges the number of keys before it looks for the script, unless the name can't be a SHA-1. */
+function refuseUnknownScript(_view: View, [sha, count, ...rest]: Arguments): Reply {
+  if (sha.length === SHA1_LENGTH) parseKeyCount(count, rest);
+  return NO_SCRIPT;
+}
+
+function parseKeyCount(count: Bytes, rest: Words): number {
+  const keyCount = Number(parseInteger(count));
+  if (keyCount > rest.length) throw new ReplyError("ERR Number of keys can't be greater than number of args");
+  if (keyCount < 0) throw new ReplyError("ERR Number of keys can't be negative");
+  return keyCount;
 }
