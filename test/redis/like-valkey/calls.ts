@@ -1,0 +1,119 @@
+/** Draws the commands of a round, and wraps commands in scripts. */
+import { COMMANDS } from '../../../lib/redis/command-table.ts';
+import type { CommandFlag } from '../../../lib/redis/commands/command.ts';
+import { COMMANDS_BY_KIND, COMMANDS_FOR_ALL_KINDS, GENERATORS } from './commands/catalog.ts';
+import { wordsOf } from './commands/parts.ts';
+import type { Key, Kind, Scene } from './scene.ts';
+
+export interface Call {
+  readonly words: readonly string[];
+  /** An EXEC or a script returns the replies of these calls as an array, unless it fails or skips them. */
+  readonly inner?: readonly Call[];
+  /** A script returns the reply of this call as its own. */
+  readonly relayed?: Call;
+}
+
+/** Says whether a command may stand in a certain place. */
+export type Filter = (name: string) => boolean;
+
+const hasFlag = (name: string, flag: CommandFlag): boolean => COMMANDS.get(name)!.flags.includes(flag);
+export const fitsMulti: Filter = (name) => !hasFlag(name, 'no_multi');
+export const fitsScript: Filter = (name) => !hasFlag(name, 'noscript');
+const isWrite: Filter = (name) => hasFlag(name, 'write');
+export const isRead: Filter = (name) => hasFlag(name, 'readonly');
+
+/** Each round has these commands, so that its keys exist, change and are read. */
+const STAPLES: Readonly<Record<Kind, readonly string[]>> = {
+  text: ['set', 'setex', 'append', 'get'],
+  counter: ['set', 'setex', 'incrby', 'get'],
+  hash: ['hset', 'hset', 'hincrby', 'hgetall'],
+  set: ['sadd', 'sadd', 'srem', 'smembers'],
+  zset: ['zadd', 'zincrby', 'zrem', 'zrange'],
+};
+
+/** These commands build on a key's value, so their results show whether a gateway has used an old one. */
+const UPDATES: Readonly<Record<Kind, readonly string[]>> = {
+  text: ['append'],
+  counter: ['incrby', 'getset'],
+  hash: ['hset', 'hincrby'],
+  set: ['sadd'],
+  zset: ['zincrby', 'zadd'],
+};
+
+/** A round uses only a few of the commands, because most faults need the same ones to meet again and again. */
+export class Repertoire {
+  readonly #scene: Scene;
+  readonly #namesByKey: ReadonlyMap<Key, readonly string[]>;
+
+  constructor(scene: Scene) {
+    const { random, keys } = scene;
+    const sample = (group: object, count: number): string[] =>
+      Array.from({ length: count }, () => random.pick(Object.keys(group)));
+    const namesFor = ({ kind }: Key): string[] => [
+      ...STAPLES[kind],
+      ...STAPLES[kind],
+      'del',
+      ...sample(COMMANDS_BY_KIND[kind], 5),
+      ...sample(COMMANDS_FOR_ALL_KINDS, 4),
+    ];
+    this.#scene = scene;
+    this.#namesByKey = new Map(keys.map((key) => [key, namesFor(key)]));
+  }
+
+  draw(filter: Filter = () => true, subject = this.#scene.random.pick(this.#scene.keys)): Call {
+    const scene = this.#scene;
+    const names = scene.makesMistake() ? Object.keys(GENERATORS) : this.#namesByKey.get(subject)!;
+    return this.drawNamed(scene.random.pick(names.filter(filter)), subject);
+  }
+
+  /** Returns a write that is allowed in scripts and in MULTI, and that probably changes this key. */
+  drawWrite(subject: Key): Call {
+    const { random } = this.#scene;
+    if (random.chance(0.7)) return this.drawNamed(random.pick(UPDATES[subject.kind]), subject);
+    return this.draw((name) => isWrite(name) && fitsScript(name), subject);
+  }
+
+  drawNamed(name: string, subject: Key): Call {
+    const scene = this.#scene;
+    const generator = COMMANDS_BY_KIND[subject.kind][name] ?? GENERATORS[name]!;
+    const spelling = scene.random.chance(0.2) ? name.toUpperCase() : name;
+    return { words: [spelling, ...wordsOf(generator, scene, subject)] };
+  }
+}
+
+export function callOf(...words: readonly string[]): Call {
+  return { words };
+}
+
+export function nameOf({ words }: Call): string {
+  return words[0]!.toLowerCase();
+}
+
+/** Returns reads that show all of a key, whichever type it has by now. */
+export function readsOf({ name }: Key): Call[] {
+  const reads = ['get', 'hgetall', 'smembers', 'pttl'].map((command) => callOf(command, name));
+  return [...reads, callOf('zrange', name, '0', '-1', 'WITHSCORES')];
+}
+
+export interface ScriptOptions {
+  /** `call` ends the script at the first error, and `pcall` goes on. */
+  readonly caller: 'call' | 'pcall';
+  readonly keys: readonly string[];
+  /** The script runs its calls only if this Lua expression is true. */
+  readonly condition?: string;
+}
+
+/** Returns a script that runs the calls, and lists their replies. Their words are its arguments. */
+export function scriptOf(inner: readonly Call[], { caller, keys, condition }: ScriptOptions): Call {
+  let wordCount = 0;
+  const expressions = inner.map(({ words }) => {
+    wordCount += words.length;
+    return `redis.${caller}(unpack(ARGV, ${wordCount - words.length + 1}, ${wordCount}))`;
+  });
+  const body = `return {${expressions.join(', ')}}`;
+  const source = condition === undefined ? body : `if ${condition} then ${body} end return 'skipped'`;
+  return {
+    words: ['eval', source, String(keys.length), ...keys, ...inner.flatMap(({ words }) => words)],
+    inner,
+  };
+}

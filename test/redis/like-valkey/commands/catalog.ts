@@ -1,0 +1,33 @@
+/** Says for each command of the gateway's table how the test generates it, or why it does not. */
+import type { Kind } from '../scene.ts';
+import { HASH_COMMANDS, SET_COMMANDS, SORTED_SET_COMMANDS } from './collections.ts';
+import { KEY_COMMANDS } from './keys.ts';
+import type { Generators } from './parts.ts';
+import { SCRIPT_COMMANDS } from './scripts.ts';
+import { SERVER_COMMANDS } from './server.ts';
+import { COUNTER_COMMANDS, TEXT_COMMANDS } from './strings.ts';
+
+export const COMMANDS_BY_KIND: Readonly<Record<Kind, Generators>> = {
+  text: TEXT_COMMANDS,
+  counter: COUNTER_COMMANDS,
+  hash: HASH_COMMANDS,
+  set: SET_COMMANDS,
+  zset: SORTED_SET_COMMANDS,
+};
+
+export const COMMANDS_FOR_ALL_KINDS: Generators = { ...KEY_COMMANDS, ...SCRIPT_COMMANDS, ...SERVER_COMMANDS };
+
+export const GENERATORS: Generators = Object.fromEntries(
+  [...Object.values(COMMANDS_BY_KIND), COMMANDS_FOR_ALL_KINDS].flatMap((group) => Object.entries(group)),
+);
+
+/** These commands change the state of a connection, so `../steps.ts` sends them around other commands. */
+export const FRAMING_COMMANDS = ['multi', 'exec', 'discard', 'watch', 'select'];
+
+/** The recorded cases cover these commands. */
+export const EXCUSED_COMMANDS: Readonly<Record<string, string>> = {
+  hello: 'The reply names the server and the connection. Each round sends it only to choose RESP2 or RESP3.',
+  info: "The reply has the server's own figures.",
+  command: "The reply describes the server's own table of commands.",
+  quit: 'It ends the connection, and touches no data.',
+};

@@ -1,0 +1,36 @@
+/** A client waits for each reply, turns to any of three gateways, and has to get Valkey's answer. */
+import { expect } from 'chai';
+import { requires } from '../../support/requires.ts';
+import { playRound } from './play-round.ts';
+import { roundOf } from './round.ts';
+import { MS_PER_VARIANT, REPLAYED_SEED, seedsFor } from './seeds.ts';
+import { TwinServers } from './twin-servers.ts';
+import { VARIANTS } from './variants.ts';
+
+describe('three gateways on a pair', () => {
+  before(function () {
+    requires(this, 'valkey-server');
+  });
+
+  for (const variant of VARIANTS) {
+    it(`answer as one Valkey does ${variant.title}`, async function () {
+      this.timeout(this.timeout() + (MS_PER_VARIANT ?? 0));
+      await using servers = await TwinServers.start(variant);
+      const hasPages = variant.figures.includes('pagedCollections');
+      let roundCount = 0;
+      for (const seed of seedsFor(variant)) {
+        const round = roundOf(seed);
+        const story = await playRound(servers, round, hasPages);
+        if (story !== undefined) expect.fail(story);
+        if (hasPages) await servers.countPagedCollections(round.keys);
+        roundCount += 1;
+      }
+
+      const figures = await servers.figures();
+      console.log(`${roundCount} rounds: ${JSON.stringify(figures)}`);
+      // A single round need not use every feature.
+      if (REPLAYED_SEED !== undefined) return;
+      for (const figure of variant.figures) expect(figures[figure], figure).to.be.above(0);
+    });
+  }
+});

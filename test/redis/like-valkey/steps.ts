@@ -1,0 +1,204 @@
+/** The forms in which a client sends commands. */
+import {
+  type Call,
+  type Filter,
+  type Repertoire,
+  callOf,
+  fitsMulti,
+  fitsScript,
+  isRead,
+  nameOf,
+  readsOf,
+  scriptOf,
+} from './calls.ts';
+import type { Key, Scene } from './scene.ts';
+
+/** The client sends these calls to one gateway at once, and waits for all their replies. */
+export interface Exchange {
+  readonly gateway: number;
+  readonly calls: readonly Call[];
+}
+
+export interface Visit {
+  readonly scene: Scene;
+  readonly repertoire: Repertoire;
+  /** The gateway to which the client has turned. */
+  readonly gateway: number;
+  /** The key on which the step centres. */
+  readonly subject: Key;
+  /** One of the `FEATURING_FORMS` sends this call, if the call is allowed there. */
+  readonly featured?: Call;
+}
+
+interface Form {
+  readonly weight: number;
+  readonly draw: (visit: Visit) => readonly Exchange[];
+}
+
+export const GATEWAY_COUNT = 3;
+
+export const FORMS = {
+  alone: {
+    weight: 8,
+    draw: (visit) => oneByOne(visit, [visit.featured ?? visit.repertoire.draw(undefined, visit.subject)]),
+  },
+  pipeline: { weight: 4, draw: pipeline },
+  'long pipeline': { weight: 1, draw: longPipeline },
+  multi: { weight: 4, draw: transaction },
+  watch: { weight: 3, draw: watchedTransaction },
+  script: { weight: 4, draw: script },
+  'script that looks first': { weight: 4, draw: scriptThatLooksFirst },
+  'script that relays': { weight: 2, draw: scriptThatRelays },
+  'repeated read': { weight: 3, draw: repeatedRead },
+  interruption: { weight: 4, draw: interruption },
+  detour: { weight: 1, draw: detour },
+} satisfies Readonly<Record<string, Form>>;
+
+export type FormName = keyof typeof FORMS;
+
+export const FEATURING_FORMS: readonly FormName[] = [
+  'alone',
+  'pipeline',
+  'multi',
+  'watch',
+  'script',
+  'script that looks first',
+];
+
+function atOnce({ gateway }: Visit, calls: readonly Call[]): Exchange[] {
+  return [{ gateway, calls }];
+}
+
+function oneByOne({ gateway }: Visit, calls: readonly Call[]): Exchange[] {
+  return calls.map((call) => ({ gateway, calls: [call] }));
+}
+
+/** Sites often renew the lifetime of one key while they work on another, so many groups do that. */
+function severalCalls({ scene, repertoire, subject, featured }: Visit, filter: Filter = () => true): Call[] {
+  const { random, keys } = scene;
+  if (featured !== undefined && filter(nameOf(featured)))
+    return inAnyOrder(scene, featured, repertoire.draw(filter));
+  if (random.chance(0.5)) {
+    return Array.from({ length: random.pick([1, 2, 2, 3, 5]) }, () => repertoire.draw(filter));
+  }
+  const renewal = repertoire.drawNamed(random.pick(['expire', 'pexpire']), subject);
+  const other = random.pick(keys.filter((key) => key !== subject));
+  const work = random.chance(0.5) ? repertoire.drawWrite(other) : repertoire.draw(filter, other);
+  return inAnyOrder(scene, renewal, work);
+}
+
+function inAnyOrder({ random }: Scene, one: Call, other: Call): Call[] {
+  return random.chance(0.5) ? [one, other] : [other, one];
+}
+
+function pipeline(visit: Visit): Exchange[] {
+  return atOnce(visit, severalCalls(visit));
+}
+
+function longPipeline(visit: Visit): Exchange[] {
+  const calls = Array.from({ length: 5 + visit.scene.random.below(25) }, () => visit.repertoire.draw());
+  return atOnce(visit, calls);
+}
+
+function transaction(visit: Visit): Exchange[] {
+  const { random } = visit.scene;
+  const mayBeVain = visit.featured === undefined;
+  const inner = mayBeVain && random.chance(0.03) ? [] : severalCalls(visit, fitsMulti);
+  const end = mayBeVain && random.chance(0.1) ? callOf('discard') : { words: ['exec'], inner };
+  const send = random.chance(0.8) ? atOnce : oneByOne;
+  return send(visit, [callOf('multi'), ...inner, end]);
+}
+
+/** Only one command comes between WATCH and MULTI, because WATCH misses a key that is created and deleted again. */
+function watchedTransaction(visit: Visit): Exchange[] {
+  const { scene, repertoire } = visit;
+  const { random, keys } = scene;
+  const watched = random.chance(0.7) ? [random.pick(keys)] : keys;
+  const rival = { gateway: random.below(GATEWAY_COUNT), calls: [repertoire.draw()] };
+  return [
+    ...atOnce(visit, [callOf('watch', ...watched.map(({ name }) => name))]),
+    ...(random.chance(0.6) ? [rival] : []),
+    ...transaction(visit),
+  ];
+}
+
+/** A script may use keys that it does not declare. */
+function script(visit: Visit): Exchange[] {
+  const { random, keys } = visit.scene;
+  const declared = random.chance(0.7) ? keys.map(({ name }) => name) : [];
+  const caller = random.pick(['call', 'pcall'] as const);
+  return atOnce(visit, [scriptOf(severalCalls(visit, fitsScript), { caller, keys: declared })]);
+}
+
+function scriptThatLooksFirst(visit: Visit): Exchange[] {
+  const { scene, repertoire, subject } = visit;
+  const { random } = scene;
+  const condition = random.pick([
+    "redis.call('exists', KEYS[1]) == 1",
+    "redis.call('exists', KEYS[1]) == 0",
+    "redis.call('type', KEYS[1]).ok ~= 'none'",
+    "redis.call('pttl', KEYS[1]) > 0",
+    "redis.pcall('get', KEYS[1])",
+  ]);
+  const hasOneCall = visit.featured === undefined && random.chance(0.6);
+  const inner = hasOneCall ? [repertoire.draw(fitsScript, subject)] : severalCalls(visit, fitsScript);
+  return atOnce(visit, [scriptOf(inner, { caller: 'call', keys: [subject.name], condition })]);
+}
+
+/** These scripts show how a reply turns into a Lua value and back, and what a read-only script refuses. */
+function scriptThatRelays(visit: Visit): Exchange[] {
+  const { random, keys } = visit.scene;
+  const relayed = visit.repertoire.draw(fitsScript);
+  const name = random.pick(['eval', 'eval', 'eval_ro']);
+  const wordsFor = (source: string): string[] => [
+    name,
+    source,
+    '1',
+    random.pick(keys).name,
+    ...relayed.words,
+  ];
+  const call = random.pick<Call>([
+    { words: wordsFor('return redis.call(unpack(ARGV))'), relayed },
+    { words: wordsFor('redis.setresp(3) return type(redis.call(unpack(ARGV)))') },
+    { words: wordsFor("redis.call('append', KEYS[1], 1) return type(redis.call(unpack(ARGV)))") },
+  ]);
+  return atOnce(visit, [call]);
+}
+
+/** A gateway borrows a key that it reads often. After any gateway's next command, it must not answer from a stale copy. */
+function repeatedRead(visit: Visit): Exchange[] {
+  const { scene, repertoire, subject } = visit;
+  const { random } = scene;
+  const reads = Array.from({ length: random.pick([1, 1, 2]) }, () => repertoire.draw(isRead, subject));
+  return [
+    ...Array.from({ length: 6 }, () => atOnce(visit, reads)).flat(),
+    { gateway: random.below(GATEWAY_COUNT), calls: [repertoire.draw(undefined, subject)] },
+    ...atOnce(visit, reads),
+  ];
+}
+
+/** Another gateway changes a key that this one remembers. This one then sends a group, and writes the key again. */
+function interruption(visit: Visit): Exchange[] {
+  const { scene, repertoire, gateway, subject } = visit;
+  const { random, keys } = scene;
+  const rival = { ...visit, gateway: (gateway + 1 + random.below(GATEWAY_COUNT - 1)) % GATEWAY_COUNT };
+  const group = random.pick([pipeline, transaction, script]);
+  return [
+    ...atOnce(
+      visit,
+      keys.map((key) => repertoire.drawWrite(key)),
+    ),
+    ...atOnce(rival, [repertoire.drawWrite(subject)]),
+    ...group(visit),
+    ...atOnce(visit, [repertoire.drawWrite(subject)]),
+    ...atOnce(random.pick([visit, rival]), readsOf(subject)),
+  ];
+}
+
+/** Visits another database, or ends a transaction that has not begun. */
+function detour(visit: Visit): Exchange[] {
+  const { random } = visit.scene;
+  if (random.chance(0.2)) return atOnce(visit, [callOf(random.pick(['exec', 'discard']))]);
+  const index = random.pick(['1', '1', '1024', 'x']);
+  return atOnce(visit, [callOf('select', index), ...severalCalls(visit), callOf('select', '0')]);
+}

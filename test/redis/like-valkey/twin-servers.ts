@@ -1,0 +1,79 @@
+import { isHead } from '../../../lib/redis/collections/page-refs.ts';
+import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
+import { spawnGateway } from '../gateway-process.ts';
+import { Wire } from '../wire.ts';
+import { LOADED_SCRIPTS } from './commands/scripts.ts';
+import type { Key } from './scene.ts';
+import { GATEWAY_COUNT } from './steps.ts';
+import { spawnValkey } from './valkey-process.ts';
+import type { Figure, Variant } from './variants.ts';
+
+/** Each connection to a gateway has a twin at Valkey, which gets the same commands. So both have the same watches. */
+export interface TwinWires {
+  readonly own: Wire;
+  readonly valkey: Wire;
+}
+
+/** Runs a pair of nodes with its gateways, and one Valkey beside them. */
+export class TwinServers implements AsyncDisposable {
+  /** The client's connections, by the index of the gateway. */
+  readonly wires: readonly TwinWires[];
+  readonly #primary: NodeProcess;
+  readonly #resources: AsyncDisposableStack;
+  #pagedCollections = 0;
+
+  private constructor(wires: readonly TwinWires[], primary: NodeProcess, resources: AsyncDisposableStack) {
+    this.wires = wires;
+    this.#primary = primary;
+    this.#resources = resources;
+  }
+
+  static async start({ nodeFlags, gatewayFlags }: Variant): Promise<TwinServers> {
+    await using resources = new AsyncDisposableStack();
+    const cluster = resources.adopt(await TestCluster.create(), (created) => created.dispose());
+    // A pair lends keys only if it has an arbiter. A busy machine must cause no failover, which may lose fills.
+    const failover = { arbiter: `file://${cluster.directory}/arbiter`, 'failover-after-ms': '60s' };
+    const [primary, replica] = await cluster.startPair({ ...failover, ...nodeFlags });
+    const valkey = resources.use(await spawnValkey(cluster.directory));
+    const wires = [];
+    for (let index = 0; index < GATEWAY_COUNT; index += 1) {
+      // One gateway names the replica first, as one on the replica's machine would.
+      const nodes = index === 1 ? [replica, primary] : [primary, replica];
+      const gateway = resources.use(await spawnGateway(nodes, ...(gatewayFlags?.(index) ?? [])));
+      wires.push({
+        own: resources.use(new Wire(gateway.port)),
+        valkey: resources.use(new Wire(valkey.port)),
+      });
+    }
+    const servers = new TwinServers(wires, primary, resources.move());
+    await servers.sendToAll(LOADED_SCRIPTS.map((source) => ['script', 'load', source]));
+    return servers;
+  }
+
+  async sendToAll(commands: readonly (readonly string[])[]): Promise<void> {
+    await Promise.all(
+      this.wires.flatMap(({ own, valkey }) => [own.pipeline(commands), valkey.pipeline(commands)]),
+    );
+  }
+
+  /** Counts those keys that the primary stores as the head of a tree. It skips keys with odd names. */
+  async countPagedCollections(keys: readonly Key[]): Promise<void> {
+    for (const { name } of keys.filter((key) => /^\w:\d+$/.test(key.name))) {
+      if (isHead((await this.#primary.get(`redis/0/${name}`)) ?? '')) this.#pagedCollections += 1;
+    }
+  }
+
+  async figures(): Promise<Readonly<Record<Figure, number>>> {
+    let nearCacheHits = 0;
+    for (const { own } of this.wires) {
+      nearCacheHits += Number(/shiplog_near_cache_hits:(\d+)/.exec(await own.call('info', 'shiplog'))![1]);
+    }
+    const metrics = await (await fetch(`${this.#primary.url}/metrics`)).text();
+    const fills = Number(/^shiplog_fills_total\S* (\d+)/m.exec(metrics)?.[1] ?? 0);
+    return { nearCacheHits, pagedCollections: this.#pagedCollections, fills };
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#resources.disposeAsync();
+  }
+}
