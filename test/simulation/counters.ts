@@ -55,6 +55,7 @@ export const ALSO_COUNTED = [
   'divergences',
   'calmOperations',
   'calmSuccesses',
+  'judgedReads',
   'heldReads',
   'heldWrites',
   'watchedBatches',

@@ -138,7 +138,7 @@ export class ExpiringClient {
     if (outcome.kind !== 'answered') return;
     const { value, readMs } = outcome.value;
     world.trace.event(this.#key, `read at ${machine.name}: ${value ?? 'nothing'}`);
-    world.counters.calmOperations += 1;
+    world.counters.judgedReads += 1;
     const about =
       `${machine.name} at ${Math.round(readMs)} ms, ` +
       (lease === undefined

@@ -108,7 +108,7 @@ export class ListingClient {
       for (const key of present) if (!this.#present.has(key)) present.delete(key);
     }
     world.trace.event(this.#prefix, `listed ${shown.length}`);
-    world.counters.calmOperations += 1;
+    world.counters.judgedReads += 1;
     const missing = [...present].filter((key) => !shown.includes(key));
     if (missing.length > 0) {
       world.violate(

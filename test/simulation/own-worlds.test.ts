@@ -39,7 +39,7 @@ describe('replicas in step, in the simulation', () => {
     it(`show every acknowledged write, under all faults (seed ${seed})`, async () => {
       const { violations, counters } = await runSimulation({ seed, plan: { ...IN_STEP, operations: 600 } });
       expect(violations.map(({ code, message }) => `${code}: ${message}`)).to.deep.equal([]);
-      expect(counters.calmOperations, 'reads of nodes in step').to.be.greaterThan(500);
+      expect(counters.judgedReads, 'reads of nodes in step').to.be.greaterThan(500);
       for (const name of ['doubtfulReads', 'heldReads', 'heldWrites'] as const) {
         expect(counters[name], name).to.be.greaterThan(0);
       }
@@ -52,7 +52,7 @@ describe('pages of keys, in the simulation', () => {
     it(`list each key that existed throughout exactly once, from any node (seed ${seed})`, async () => {
       const { violations, counters } = await runSimulation({ seed, plan: LISTED_KEYS });
       expect(violations.map(({ code, message }) => `${code}: ${message}`)).to.deep.equal([]);
-      expect(counters.calmOperations, 'lists that came to their end').to.be.greaterThan(50);
+      expect(counters.judgedReads, 'lists that came to their end').to.be.greaterThan(50);
     });
   }
 });

@@ -108,7 +108,7 @@ export class StepClient {
       if (name === 'getInStep') world.violate('stamped-in-step', `${what} is stamped ${answer.stamp}`);
       return judged;
     }
-    world.counters.calmOperations += 1;
+    world.counters.judgedReads += 1;
     if (answer.value < known && !this.#wasForced) {
       world.violate(
         'stale-in-step',
