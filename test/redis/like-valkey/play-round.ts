@@ -21,8 +21,8 @@ export async function playRound(
       story.push(`${sender} ${call.words.map(shownWord).join(' ')}  ->  ${shownReply(replies[index]!)}`);
       if (comparisonFor(call, hasPages)(replies[index]!, expected[index]!)) continue;
       story.push(`Valkey answers ${shownReply(expected[index]!)}`);
-      if (index + 1 < calls.length)
-        story.push(`The pipeline went on with ${JSON.stringify(commands.slice(index + 1))}`);
+      const rest = commands.slice(index + 1);
+      if (rest.length > 0) story.push(`The pipeline went on with ${JSON.stringify(rest)}`);
       return [...story, `Replay the round with LIKE_VALKEY_SEED=${round.seed}.`].join('\n');
     }
   }

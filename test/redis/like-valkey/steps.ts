@@ -76,8 +76,9 @@ function oneByOne({ gateway }: Visit, calls: readonly Call[]): Exchange[] {
 /** Sites often renew the lifetime of one key while they work on another, so many groups do that. */
 function severalCalls({ scene, repertoire, subject, featured }: Visit, filter: Filter = () => true): Call[] {
   const { random, keys } = scene;
-  if (featured !== undefined && filter(nameOf(featured)))
+  if (featured !== undefined && filter(nameOf(featured))) {
     return inAnyOrder(scene, featured, repertoire.draw(filter));
+  }
   if (random.chance(0.5)) {
     return Array.from({ length: random.pick([1, 2, 2, 3, 5]) }, () => repertoire.draw(filter));
   }
