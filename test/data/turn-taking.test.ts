@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { MIB } from '../../lib/base/limits.ts';
 import { type BatchResult, type BatchWrite, executeBatch } from '../../lib/data/write-api.ts';
 import { formatPosition, parsePosition } from '../../lib/protocol/position.ts';
 import type { TurnDocument } from '../../lib/protocol/turn-document.ts';
@@ -60,6 +61,23 @@ describe('turns on the primary', () => {
       { key: 'c', value: null },
     ]);
     expect(pair.primary.node.reads.visiblePosition().lsn).to.equal(lsn);
+  });
+
+  it('gives a loser its turn without the rows if they have more than 1 MiB', async () => {
+    for (const key of ['a', 'b', 'c', 'd']) await pair.write(put(key, 'v'.repeat(MIB / 2)));
+    await pair.write(put('e', 'v'));
+    expect((await turnOf(send('one', ['a', 'b'].map(stale)))).rows).to.have.length(2);
+    expect(await turnOf(send('two', ['c', 'd', 'e'].map(stale)))).to.have.all.keys('id');
+  });
+
+  it('gives a loser its turn without the rows if they are more than 256', async () => {
+    const missing = (prefix: string, length: number): BatchWrite[] =>
+      Array.from({ length }, (_, index) => ({
+        operation: put(`${prefix}${index}`, 'v'),
+        condition: { ifMatch: '*' },
+      }));
+    expect((await turnOf(send('one', missing('few', 256)))).rows).to.have.length(256);
+    expect(await turnOf(send('two', missing('many', 257)))).to.have.all.keys('id');
   });
 
   it('records a failure that a later attempt could escape, and repeats a success to its retry', async () => {
