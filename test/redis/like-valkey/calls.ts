@@ -1,6 +1,6 @@
 /** Draws the commands of a round, and wraps commands in scripts. */
 import { COMMANDS } from '../../../lib/redis/command-table.ts';
-import type { CommandFlag } from '../../../lib/redis/commands/command.ts';
+import { type CommandFlag, NO_KEYS } from '../../../lib/redis/commands/command.ts';
 import { COMMANDS_BY_KIND, COMMANDS_FOR_ALL_KINDS, GENERATORS } from './commands/catalog.ts';
 import { wordsOf } from './commands/parts.ts';
 import type { Key, Kind, Scene } from './scene.ts';
@@ -20,7 +20,8 @@ const hasFlag = (name: string, flag: CommandFlag): boolean => COMMANDS.get(name)
 export const fitsMulti: Filter = (name) => !hasFlag(name, 'no_multi');
 export const fitsScript: Filter = (name) => !hasFlag(name, 'noscript');
 const isWrite: Filter = (name) => hasFlag(name, 'write');
-export const isRead: Filter = (name) => hasFlag(name, 'readonly');
+export const readsKeys: Filter = (name) =>
+  hasFlag(name, 'readonly') && fitsScript(name) && COMMANDS.get(name)!.keys !== NO_KEYS;
 
 /** Each round has these commands, so that its keys exist, change and are read. */
 const STAPLES: Readonly<Record<Kind, readonly string[]>> = {

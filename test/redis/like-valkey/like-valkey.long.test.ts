@@ -16,13 +16,10 @@ describe('three gateways on a pair', () => {
     it(`answer as one Valkey does ${variant.title}`, async function () {
       this.timeout(this.timeout() + (MS_PER_VARIANT ?? 0));
       await using servers = await TwinServers.start(variant);
-      const hasPages = variant.figures.includes('pagedCollections');
       let roundCount = 0;
       for (const seed of seedsFor(variant)) {
-        const round = roundOf(seed);
-        const story = await playRound(servers, round, hasPages);
+        const story = await playRound(servers, roundOf(seed));
         if (story !== undefined) expect.fail(story);
-        if (hasPages) await servers.countPagedCollections(round.keys);
         roundCount += 1;
       }
 

@@ -1,32 +1,65 @@
+import { pause } from '../../support/cluster.ts';
 import { comparisonFor } from './agreement.ts';
 import type { Round } from './round.ts';
+import type { Exchange } from './steps.ts';
 import type { TwinServers } from './twin-servers.ts';
 
+interface Report {
+  readonly lines: readonly string[];
+  readonly hasDifference: boolean;
+}
+
+/** A gateway offers a key with its next poll, which leaves within 200 ms. It may never get the loan. */
+const READS_FOR_COPY_MAX = 12;
+const READ_INTERVAL_MS = 25;
 const WORD_LENGTH_MAX = 400;
 
 /** Plays a round up to its first difference. Returns the story that has led to it, or undefined if there is none. */
-export async function playRound(
-  servers: TwinServers,
-  round: Round,
-  hasPages: boolean,
-): Promise<string | undefined> {
+export async function playRound(servers: TwinServers, round: Round): Promise<string | undefined> {
   await servers.sendToAll([['hello', round.protocol]]);
   const story = [`Seed ${round.seed}, in RESP${round.protocol}. A bar joins the commands of a pipeline.`];
-  for (const { gateway, calls } of round.steps.flatMap(({ exchanges }) => exchanges)) {
-    const { own, valkey } = servers.wires[gateway]!;
-    const commands = calls.map(({ words }) => words);
-    const [replies, expected] = await Promise.all([own.pipeline(commands), valkey.pipeline(commands)]);
-    for (const [index, call] of calls.entries()) {
-      const sender = index === 0 ? `gateway ${gateway}:` : '         |';
-      story.push(`${sender} ${call.words.map(shownWord).join(' ')}  ->  ${shownReply(replies[index]!)}`);
-      if (comparisonFor(call, hasPages)(replies[index]!, expected[index]!)) continue;
-      story.push(`Valkey answers ${shownReply(expected[index]!)}`);
-      const rest = commands.slice(index + 1);
-      if (rest.length > 0) story.push(`The pipeline went on with ${JSON.stringify(rest)}`);
-      return [...story, `Replay the round with LIKE_VALKEY_SEED=${round.seed}.`].join('\n');
+  for (const { form, exchanges } of round.steps) {
+    for (const exchange of exchanges) {
+      const { lines, hasDifference } = await (exchange.awaitsCopy ? playUntilCopy : play)(servers, exchange);
+      story.push(...lines);
+      if (hasDifference) return [...story, `Replay it with LIKE_VALKEY_SEED=${round.seed}.`].join('\n');
     }
+    const mayCountPages = servers.hasPages && (form === 'opening' || form === 'closing');
+    if (mayCountPages) await servers.countPagedCollections(round.keys);
   }
   return undefined;
+}
+
+async function playUntilCopy(servers: TwinServers, exchange: Exchange): Promise<Report> {
+  const hitsBefore = await servers.nearCacheHitsOf(exchange.gateway);
+  for (let count = 1; ; count += 1) {
+    const { lines, hasDifference } = await play(servers, exchange);
+    const isHit = (await servers.nearCacheHitsOf(exchange.gateway)) > hitsBefore;
+    if (hasDifference || isHit || count === READS_FOR_COPY_MAX) {
+      const source = isHit ? 'the near cache' : 'a node';
+      return {
+        lines: [`The client repeats a read. Reply ${count} comes from ${source}:`, ...lines],
+        hasDifference,
+      };
+    }
+    await pause(READ_INTERVAL_MS);
+  }
+}
+
+async function play(servers: TwinServers, { gateway, calls }: Exchange): Promise<Report> {
+  const { own, valkey } = servers.wires[gateway]!;
+  const commands = calls.map(({ words }) => words);
+  const [replies, expected] = await Promise.all([own.pipeline(commands), valkey.pipeline(commands)]);
+  const lines = [];
+  let hasDifference = false;
+  for (const [index, call] of calls.entries()) {
+    const sender = index === 0 ? `gateway ${gateway}:` : '         |';
+    lines.push(`${sender} ${call.words.map(shownWord).join(' ')}  ->  ${shownReply(replies[index]!)}`);
+    if (comparisonFor(call, servers.hasPages)(replies[index]!, expected[index]!)) continue;
+    lines.push(`Valkey answers ${shownReply(expected[index]!)}`);
+    hasDifference = true;
+  }
+  return { lines, hasDifference };
 }
 
 function shownWord(word: string): string {

@@ -37,7 +37,7 @@ export function roundOf(seed: number): Round {
     calls,
   });
 
-  const fillers = random.chance(0.4) ? keys.flatMap(fillersOf) : [];
+  const fillers = random.chance(0.5) ? keys.flatMap(fillersOf) : [];
   const steps: Step[] = [{ form: 'opening', exchanges: [atAnyGateway([callOf('flushall'), ...fillers])] }];
   let gateway = 0;
   const addStep = (form: FormName, focus: Pick<Visit, 'subject' | 'featured'>): void => {

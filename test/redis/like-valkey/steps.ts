@@ -6,8 +6,8 @@ import {
   callOf,
   fitsMulti,
   fitsScript,
-  isRead,
   nameOf,
+  readsKeys,
   readsOf,
   scriptOf,
 } from './calls.ts';
@@ -17,6 +17,8 @@ import type { Key, Scene } from './scene.ts';
 export interface Exchange {
   readonly gateway: number;
   readonly calls: readonly Call[];
+  /** If true, the calls only read, and the client repeats them until the near cache answers. */
+  readonly awaitsCopy?: true;
 }
 
 export interface Visit {
@@ -38,10 +40,7 @@ interface Form {
 export const GATEWAY_COUNT = 3;
 
 export const FORMS = {
-  alone: {
-    weight: 8,
-    draw: (visit) => oneByOne(visit, [visit.featured ?? visit.repertoire.draw(undefined, visit.subject)]),
-  },
+  alone: { weight: 8, draw: alone },
   pipeline: { weight: 4, draw: pipeline },
   'long pipeline': { weight: 1, draw: longPipeline },
   multi: { weight: 4, draw: transaction },
@@ -49,8 +48,9 @@ export const FORMS = {
   script: { weight: 4, draw: script },
   'script that looks first': { weight: 4, draw: scriptThatLooksFirst },
   'script that relays': { weight: 2, draw: scriptThatRelays },
-  'repeated read': { weight: 3, draw: repeatedRead },
+  'repeated read': { weight: 2, draw: repeatedRead },
   interruption: { weight: 4, draw: interruption },
+  'new entry': { weight: 4, draw: newEntry },
   detour: { weight: 1, draw: detour },
 } satisfies Readonly<Record<string, Form>>;
 
@@ -90,6 +90,10 @@ function severalCalls({ scene, repertoire, subject, featured }: Visit, filter: F
 
 function inAnyOrder({ random }: Scene, one: Call, other: Call): Call[] {
   return random.chance(0.5) ? [one, other] : [other, one];
+}
+
+function alone(visit: Visit): Exchange[] {
+  return atOnce(visit, [visit.featured ?? visit.repertoire.draw(undefined, visit.subject)]);
 }
 
 function pipeline(visit: Visit): Exchange[] {
@@ -168,32 +172,62 @@ function scriptThatRelays(visit: Visit): Exchange[] {
 
 /** A gateway borrows a key that it reads often. After any gateway's next command, it must not answer from a stale copy. */
 function repeatedRead(visit: Visit): Exchange[] {
-  const { scene, repertoire, subject } = visit;
+  const { scene, repertoire, gateway, subject } = visit;
   const { random } = scene;
-  const reads = Array.from({ length: random.pick([1, 1, 2]) }, () => repertoire.draw(isRead, subject));
+  const reads = Array.from({ length: random.pick([1, 1, 2]) }, () => repertoire.draw(readsKeys, subject));
+  const change = random.pick([alone, pipeline, transaction, script, write, write, write]);
   return [
-    ...Array.from({ length: 6 }, () => atOnce(visit, reads)).flat(),
-    { gateway: random.below(GATEWAY_COUNT), calls: [repertoire.draw(undefined, subject)] },
+    { gateway, calls: reads, awaitsCopy: true },
+    ...change({ ...visit, gateway: random.below(GATEWAY_COUNT) }),
     ...atOnce(visit, reads),
   ];
 }
 
+function write(visit: Visit): Exchange[] {
+  return atOnce(visit, [visit.repertoire.drawWrite(visit.subject)]);
+}
+
 /** Another gateway changes a key that this one remembers. This one then sends a group, and writes the key again. */
 function interruption(visit: Visit): Exchange[] {
-  const { scene, repertoire, gateway, subject } = visit;
+  const { scene, repertoire, subject } = visit;
   const { random, keys } = scene;
-  const rival = { ...visit, gateway: (gateway + 1 + random.below(GATEWAY_COUNT - 1)) % GATEWAY_COUNT };
+  const rival = elsewhere(visit);
   const group = random.pick([pipeline, transaction, script]);
   return [
     ...atOnce(
       visit,
       keys.map((key) => repertoire.drawWrite(key)),
     ),
-    ...atOnce(rival, [repertoire.drawWrite(subject)]),
+    ...write(rival),
     ...group(visit),
-    ...atOnce(visit, [repertoire.drawWrite(subject)]),
+    ...write(visit),
     ...atOnce(random.pick([visit, rival]), readsOf(subject)),
   ];
+}
+
+/** Under an async bound, the creation of a key is answered before its sync. Another gateway has to see it at once. */
+function newEntry(visit: Visit): Exchange[] {
+  const { scene, repertoire, subject } = visit;
+  const isString = subject.kind === 'text' || subject.kind === 'counter';
+  const creation = isString
+    ? [repertoire.drawNamed('setex', subject)]
+    : [repertoire.drawWrite(subject), repertoire.drawNamed('expire', subject)];
+  const look = scene.random.pick([alone, alone, pipeline, watchedTransaction, scriptThatLooksFirst, listing]);
+  return [
+    ...atOnce(visit, [callOf('del', subject.name)]),
+    ...atOnce(visit, creation),
+    ...look(elsewhere(visit)),
+  ];
+}
+
+function listing(visit: Visit): Exchange[] {
+  const { scene, repertoire, subject } = visit;
+  return atOnce(visit, [repertoire.drawNamed(scene.random.pick(['keys', 'scan', 'dbsize']), subject)]);
+}
+
+function elsewhere(visit: Visit): Visit {
+  const distance = 1 + visit.scene.random.below(GATEWAY_COUNT - 1);
+  return { ...visit, gateway: (visit.gateway + distance) % GATEWAY_COUNT };
 }
 
 /** Visits another database, or ends a transaction that has not begun. */

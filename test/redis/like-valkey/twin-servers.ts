@@ -18,34 +18,40 @@ export interface TwinWires {
 export class TwinServers implements AsyncDisposable {
   /** The client's connections, by the index of the gateway. */
   readonly wires: readonly TwinWires[];
+  readonly hasPages: boolean;
   readonly #primary: NodeProcess;
   readonly #resources: AsyncDisposableStack;
   #pagedCollections = 0;
 
-  private constructor(wires: readonly TwinWires[], primary: NodeProcess, resources: AsyncDisposableStack) {
+  private constructor(
+    wires: readonly TwinWires[],
+    hasPages: boolean,
+    primary: NodeProcess,
+    resources: AsyncDisposableStack,
+  ) {
     this.wires = wires;
+    this.hasPages = hasPages;
     this.#primary = primary;
     this.#resources = resources;
   }
 
-  static async start({ nodeFlags, gatewayFlags }: Variant): Promise<TwinServers> {
+  static async start({ nodeFlags, gatewayFlags, figures }: Variant): Promise<TwinServers> {
     await using resources = new AsyncDisposableStack();
     const cluster = resources.adopt(await TestCluster.create(), (created) => created.dispose());
     // A pair lends keys only if it has an arbiter. A busy machine must cause no failover, which may lose fills.
     const failover = { arbiter: `file://${cluster.directory}/arbiter`, 'failover-after-ms': '60s' };
     const [primary, replica] = await cluster.startPair({ ...failover, ...nodeFlags });
     const valkey = resources.use(await spawnValkey(cluster.directory));
-    const wires = [];
-    for (let index = 0; index < GATEWAY_COUNT; index += 1) {
+    const connecting = Array.from({ length: GATEWAY_COUNT }, async (_, index): Promise<TwinWires> => {
       // One gateway names the replica first, as one on the replica's machine would.
       const nodes = index === 1 ? [replica, primary] : [primary, replica];
       const gateway = resources.use(await spawnGateway(nodes, ...(gatewayFlags?.(index) ?? [])));
-      wires.push({
-        own: resources.use(new Wire(gateway.port)),
-        valkey: resources.use(new Wire(valkey.port)),
-      });
-    }
-    const servers = new TwinServers(wires, primary, resources.move());
+      return { own: resources.use(new Wire(gateway.port)), valkey: resources.use(new Wire(valkey.port)) };
+    });
+    // If one gateway fails to start, the others have to be among the resources before those are disposed of.
+    await Promise.allSettled(connecting);
+    const wires = await Promise.all(connecting);
+    const servers = new TwinServers(wires, figures.includes('pagedCollections'), primary, resources.move());
     await servers.sendToAll(LOADED_SCRIPTS.map((source) => ['script', 'load', source]));
     return servers;
   }
@@ -63,11 +69,14 @@ export class TwinServers implements AsyncDisposable {
     }
   }
 
+  async nearCacheHitsOf(gateway: number): Promise<number> {
+    const info = await this.wires[gateway]!.own.call('info', 'shiplog');
+    return Number(/shiplog_near_cache_hits:(\d+)/.exec(info)![1]);
+  }
+
   async figures(): Promise<Readonly<Record<Figure, number>>> {
     let nearCacheHits = 0;
-    for (const { own } of this.wires) {
-      nearCacheHits += Number(/shiplog_near_cache_hits:(\d+)/.exec(await own.call('info', 'shiplog'))![1]);
-    }
+    for (const gateway of this.wires.keys()) nearCacheHits += await this.nearCacheHitsOf(gateway);
     const metrics = await (await fetch(`${this.#primary.url}/metrics`)).text();
     const fills = Number(/^shiplog_fills_total\S* (\d+)/m.exec(metrics)?.[1] ?? 0);
     return { nearCacheHits, pagedCollections: this.#pagedCollections, fills };

@@ -10,28 +10,28 @@ export interface Variant {
   readonly gatewayFlags?: (index: number) => readonly string[];
   /** Each of these has to be above zero after the rounds. */
   readonly figures: readonly Figure[];
-  /** The number of rounds in a run that has no time set. */
+  /** The number of rounds in a run that has no time set. All variants together need one for each command. */
   readonly roundCount: number;
 }
 
 export const VARIANTS: readonly Variant[] = [
-  { title: 'with the default settings', figures: ['nearCacheHits'], roundCount: 45 },
+  { title: 'with the default settings', figures: ['nearCacheHits'], roundCount: 40 },
   {
     title: 'with a page for each member',
     gatewayFlags: () => ['--page-size', '1'],
     figures: ['nearCacheHits', 'pagedCollections'],
-    roundCount: 30,
+    roundCount: 25,
   },
   {
     title: 'under an async bound',
     nodeFlags: { evict: 'redis/0/=1GiB,async' },
     figures: ['nearCacheHits', 'fills'],
-    roundCount: 30,
+    roundCount: 25,
   },
   {
     title: 'under an async bound on all keys, with small pages and one gateway without a near cache',
     nodeFlags: { evict: 'redis/=1GiB,all,async' },
-    gatewayFlags: (index) => ['--page-size', '64', ...(index === 0 ? ['--no-near-cache'] : [])],
+    gatewayFlags: (index) => ['--page-size', '32', ...(index === 0 ? ['--no-near-cache'] : [])],
     figures: ['nearCacheHits', 'pagedCollections', 'fills'],
     roundCount: 25,
   },
