@@ -3,7 +3,7 @@ import { formatPosition } from '../../lib/protocol/position.ts';
 import { GUESSED_DEADLINE_ERROR_MS_MAX, provisionalPosition } from '../../lib/protocol/turn-document.ts';
 import { Guesses } from '../../lib/redis/store/guesses.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { problem } from './faulty-link.ts';
+import type { CannedAnswer } from './faulty-link.ts';
 import { GatewayRig, WRITES } from './gateway-rig.ts';
 
 describe('the guess after a write', () => {
@@ -35,21 +35,18 @@ describe('a guess with a provisional position', () => {
     await using rig = await GatewayRig.start(await cluster.start('node'), { hasNearCache: false });
     await rig.wire.call('set', 'k', 'seen');
     await rig.wire.call('watch', 'k');
-    // The link grants a turn as the primary does while the write of the row is still being synced.
-    const row = {
-      key: `${rig.prefix}0/k`,
-      value: 'seen',
-      position: formatPosition(provisionalPosition(0.5)),
-    };
-    const body = JSON.stringify({
-      code: 'precondition-failed',
-      detail: 'a key has changed',
-      turn: { id: 'granted', rows: [row] },
-    });
+    // The link acts as a primary that grants a turn while the row is being synced, and later confirms that row.
+    const position = formatPosition(provisionalPosition(0.5));
+    const turn = { id: 'granted', rows: [{ key: `${rig.prefix}0/k`, value: 'seen', position }] };
+    const refusal = { code: 'precondition-failed', detail: 'a key has changed', turn };
+    const confirmation = { position: null, ack: 'local', results: [{ outcome: 'absent' }] };
+    const headers = { 'content-type': 'application/json' };
+    const confirm = (request: string): CannedAnswer | undefined =>
+      request.includes(position) ? { status: 200, headers, body: JSON.stringify(confirmation) } : undefined;
     rig.link.answers = (request) => {
       if (!WRITES.test(request)) return undefined;
-      rig.link.answers = () => undefined;
-      return { ...problem(412, 'precondition-failed'), body };
+      rig.link.answers = confirm;
+      return { status: 412, headers, body: JSON.stringify(refusal) };
     };
 
     const replies = await rig.wire.pipeline([['multi'], ['append', 'k', '!'], ['exec']]);
