@@ -43,10 +43,23 @@ const COMPARISONS_WITH_PAGES: Readonly<Record<string, Comparison>> = {
 export function comparisonFor(call: Call, hasPages: boolean): Comparison {
   const name = nameOf(call);
   const compare = comparisonOfContent(call, hasPages);
-  if (!name.startsWith('eval')) return compare;
-  // What becomes of a Lua number that is too large for an integer depends on the processor.
-  const saturated = (reply: string): string => reply.replaceAll(`:${-(2n ** 63n)}`, `:${2n ** 63n - 1n}`);
-  return (own, valkeys) => compare(saturated(own), saturated(valkeys));
+  if (name.startsWith('eval')) return (own, valkeys) => compare(saturated(own), saturated(valkeys));
+  if (name.startsWith('z')) return (own, valkeys) => compare(withShortScores(own), withShortScores(valkeys));
+  return compare;
+}
+
+/** What becomes of a Lua number that is too large for an integer depends on the processor. */
+function saturated(reply: string): string {
+  return reply.replaceAll(`:${-(2n ** 63n)}`, `:${2n ** 63n - 1n}`);
+}
+
+/** Several texts of 17 digits stand for one double, and Valkey does not always choose the same one as JavaScript. */
+function withShortScores(reply: string): string {
+  return reply.replaceAll(/(,|\$\d+\r\n)(-?\d+\.\d+)\r\n/g, (item, header: string, score: string) => {
+    if (score.replaceAll(/^[-0.]+|\./g, '').length < 17) return item;
+    const shortest = String(Number(score));
+    return header === ',' ? `,${shortest}\r\n` : `$${shortest.length}\r\n${shortest}\r\n`;
+  });
 }
 
 function comparisonOfContent(call: Call, hasPages: boolean): Comparison {
