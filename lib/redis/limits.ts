@@ -25,8 +25,8 @@ export const GATEWAY_LIMITS = {
   leafBytes: 16 * KIB,
   /** This bounds the pages that one transaction reads. */
   readPageBytesMax: 128 * MIB,
-  /** A script that only removes may delete this many keys, in several batches. */
-  removedKeysMax: 250_000,
+  /** A script that only removes may delete this many keys, and a lone command may read them. Neither is atomic then. */
+  bulkKeysMax: 250_000,
   patternBytesMax: KIB,
   cursorsMax: 10_000,
   scriptBytesMax: MIB,

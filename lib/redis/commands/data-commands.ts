@@ -79,7 +79,7 @@ export function ping(args: Words): Reply {
 }
 
 function keysOfScript([, count, ...rest]: Words): Words {
-  return rest.slice(0, Number(count));
+  return Number(count) >= 0 && Number(count) <= rest.length ? rest.slice(0, Number(count)) : [];
 }
 
 function evaluateScript(view: View, [source, count, ...rest]: Arguments, name: string): Reply {

@@ -80,6 +80,11 @@ export class Connection implements ConnectionControl, MemoryHolder {
     socket.on('error', () => {});
   }
 
+  get addresses(): ConnectionControl['addresses'] {
+    const { remoteAddress, remotePort, localAddress, localPort } = this.#socket;
+    return { remote: addressOf(remoteAddress, remotePort), local: addressOf(localAddress, localPort) };
+  }
+
   /** Resolves when the socket is closed, and no command runs any more. */
   get ended(): Promise<void> {
     return this.#ended.promise;
@@ -330,4 +335,9 @@ export class Connection implements ConnectionControl, MemoryHolder {
     const linger = this.#parts.clock.setTimer(LINGER_MS, () => this.#socket.destroy());
     this.#socket.end().once('close', () => linger.cancel());
   }
+}
+
+/** A Unix socket has neither a host nor a port. */
+function addressOf(host = 'unix', port = 0): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }

@@ -6,7 +6,8 @@ import { formatDouble } from '../resp/format-double.ts';
 
 type Header =
   | readonly [kind: 'null']
-  | readonly [kind: 'error' | 'status' | 'double', text: Bytes]
+  | readonly [kind: 'error' | 'status' | 'double' | 'bigNumber', text: Bytes]
+  | readonly [kind: 'verbatim', text: Bytes, format: Bytes]
   | readonly [kind: 'array' | 'set' | 'map', length: number];
 
 /** Converts a command's reply for a script that has chosen this version with `redis.setresp`. */
@@ -18,7 +19,10 @@ export function toLua(reply: Reply, version: RespVersion): ReplyValue {
   if ('error' in reply) return { err: bufferOf(reply.error) };
   if ('status' in reply) return { ok: bufferOf(reply.status) };
   if ('isNullArray' in reply) return null;
-  assert(!('encoded' in reply), 'only the replies for a client are encoded');
+  assert(
+    !('encoded' in reply || 'verbatim' in reply || 'bigNumber' in reply),
+    'only a client gets such a reply',
+  );
   if ('double' in reply) return version === 3 ? reply : bufferOf(formatDouble(reply.double));
   if ('set' in reply) return version === 3 ? { set: reply.set.map(convert) } : reply.set.map(convert);
   if ('pairs' in reply) return convert(version === 3 ? reply.pairs : reply.pairs.flat());
@@ -31,7 +35,7 @@ export function fromLua(list: Iterator<ReplyValue, undefined>): Reply {
   const { value } = list.next();
   if (Buffer.isBuffer(value)) return bytesOf(value);
   if (!Array.isArray(value)) return value as number | bigint | boolean | null;
-  const [kind, content] = value.map((part) =>
+  const [kind, content, format] = value.map((part) =>
     Buffer.isBuffer(part) ? bytesOf(part) : part,
   ) as unknown as Header;
   switch (kind) {
@@ -43,6 +47,10 @@ export function fromLua(list: Iterator<ReplyValue, undefined>): Reply {
       return { status: beforeNul(content) };
     case 'double':
       return { double: parseDouble(content) };
+    case 'bigNumber':
+      return { bigNumber: content };
+    case 'verbatim':
+      return { verbatim: content, format: beforeNul(format).padEnd(3).slice(0, 3) };
     case 'array':
       return Array.from({ length: content }, () => fromLua(list));
     case 'set':

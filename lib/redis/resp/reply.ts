@@ -14,6 +14,9 @@ export type Reply =
   | { readonly status: Bytes }
   | { readonly error: Bytes }
   | { readonly double: number }
+  | { readonly bigNumber: Bytes }
+  /** RESP3 marks this text with a format of three letters, and RESP2 has a plain string. */
+  | { readonly verbatim: Bytes; readonly format: Bytes }
   | { readonly map: readonly (readonly [Reply, Reply])[] }
   | { readonly set: Reply[] }
   /** RESP3 has an array for each of these pairs, and RESP2 one flat array. */
@@ -32,6 +35,11 @@ export const OK: Reply = { status: 'OK' };
 /** Ends a command with an error reply. The message begins with a code, such as `ERR`. */
 export class ReplyError extends Error {}
 
+/** Returns a reply that is text for people. */
+export function plainText(text: Bytes): Reply {
+  return { verbatim: text, format: 'txt' };
+}
+
 export function bytesOfText(text: string): Bytes {
   return Buffer.from(text).toString('latin1');
 }
@@ -47,6 +55,8 @@ export function sizeOfReply(reply: Reply): number {
   if (Array.isArray(reply)) return reply.reduce<number>((bytes, item) => bytes + sizeOfReply(item), 0);
   if ('map' in reply) return sizeOfReply(flatten(reply.map));
   if ('pairs' in reply) return sizeOfReply(reply.pairs);
+  if ('verbatim' in reply) return reply.verbatim.length;
+  if ('bigNumber' in reply) return reply.bigNumber.length;
   return 'set' in reply ? sizeOfReply(reply.set) : 1;
 }
 
@@ -64,6 +74,14 @@ export function encodeReply(reply: Reply, version: RespVersion): Bytes {
   if ('double' in reply) {
     const text = formatDouble(reply.double);
     return isResp3 ? `,${text}\r\n` : encodeReply(text, version);
+  }
+  if ('bigNumber' in reply) {
+    const text = oneLine(reply.bigNumber);
+    return isResp3 ? `(${text}\r\n` : encodeReply(text, version);
+  }
+  if ('verbatim' in reply) {
+    const text = `${reply.format}:${reply.verbatim}`;
+    return isResp3 ? `=${text.length}\r\n${text}\r\n` : encodeReply(reply.verbatim, version);
   }
   if ('set' in reply) return `${isResp3 ? '~' : '*'}${reply.set.length}\r\n${encodeAll(reply.set, version)}`;
   if ('pairs' in reply) return encodeReply(isResp3 ? reply.pairs : flatten(reply.pairs), version);

@@ -5,7 +5,7 @@ import { onlyCompiled } from '../lua/script-cache.ts';
 import type { Words } from '../resp/command-parser.ts';
 import { OK, type Reply } from '../resp/reply.ts';
 import { flushAll, flushDatabase } from './bulk-commands.ts';
-import { type Command, type Commands, type Session, sessionCommand } from './session.ts';
+import { type Command, type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
 
 export const DATABASE_COMMANDS: Commands = {
   scan: { ...LISTING_COMMANDS.scan, serve: (session, args) => session.list(parseScan(args)).then(scanReply) },
@@ -16,7 +16,7 @@ export const DATABASE_COMMANDS: Commands = {
   dbsize: sessionCommand(1, count, 'readonly'),
   flushdb: flushing(flushDatabase),
   flushall: flushing(flushAll),
-  script: sessionCommand(-2, script),
+  script: keylessCommand(-2, script),
 };
 
 function count({ caller, database }: Session): Promise<Reply> {
@@ -39,6 +39,7 @@ function script(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
     case 'LOAD':
       return load(session, args);
     case 'EXISTS':
+      if ((args as Words).length === 0) throw wrongArity('script|exists');
       return args.map((sha) => Number(scripts.get(sha) !== undefined));
     case 'FLUSH':
       scripts.clear();

@@ -5,7 +5,7 @@ import { argumentsOf, fitsArity, keysOf, nameOf, wrongArity } from '../commands/
 import { dataCommandOf } from '../commands/data-commands.ts';
 import { isFeatureProbe, unknownCommand } from '../commands/unsupported.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../resp/command-parser.ts';
+import { type Words, sizeOfWords } from '../resp/command-parser.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import { evaluate } from '../transactions/evaluate.ts';
 import type { Rows, StoredItem } from '../transactions/view.ts';
@@ -74,7 +74,7 @@ function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
     if (command.flags.includes('no_multi')) {
       throw session.refusal(`ERR Command '${name}' not allowed inside a transaction`);
     }
-    return addToMulti(multi, context.scripts.resolve(words));
+    return addToMulti(multi, words, sizeOfWords(context.scripts.resolve(words)));
   }
   if (command.serve !== undefined) return command.serve(session, argumentsOf(words));
   if ('readsOneValue' in command) return readOneValue(session, words);

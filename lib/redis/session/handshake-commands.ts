@@ -2,23 +2,26 @@
 import { hash, timingSafeEqual } from 'node:crypto';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/command-parser.ts';
-import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
+import { type Bytes, OK, type Reply, ReplyError, plainText } from '../resp/reply.ts';
 import { type Arguments, parseInteger, syntaxError, wrongArity } from '../commands/command.ts';
 import { PING, ping } from '../commands/data-commands.ts';
 import { REDIS_VERSION } from './info.ts';
-import { type Commands, type Session, sessionCommand } from './session.ts';
+import { type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
 
 export const HANDSHAKE_COMMANDS: Commands = {
   hello: sessionCommand(-1, hello, 'no_auth'),
   auth: sessionCommand(-2, authenticate, 'no_auth'),
   select: sessionCommand(2, select),
-  client: sessionCommand(-2, client),
+  client: keylessCommand(-2, client),
   // These two choose between a replica and the primary, which the gateway does by itself.
   readonly: sessionCommand(1, () => OK),
   readwrite: sessionCommand(1, () => OK),
   ping: { ...PING, serve: ({ context }, args) => context.cluster.reads.check().then(() => ping(args)) },
   quit: sessionCommand(-1, quit, 'no_auth', 'ends_multi'),
 };
+
+const NO_TRACKING =
+  "ERR unknown subcommand 'TRACKING': turn off your Redis client's client-side cache, because the gateway's near cache does that job";
 
 /** HELLO [2 | 3 [AUTH user password] [SETNAME name]] */
 function hello(session: Session, [version = String(session.version), ...options]: Words): Reply {
@@ -84,7 +87,7 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply {
       session.name = args[0];
       return OK;
     case 'INFO':
-      return `id=${session.id} name=${session.name} db=${session.databaseIndex} resp=${session.version}\n`;
+      return plainText(describeClient(session));
     case 'SETINFO':
       session.hasIntroducedItself = true;
       return OK;
@@ -92,9 +95,21 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply {
     case 'NO-EVICT':
     case 'NO-TOUCH':
       return OK;
+    case 'TRACKING':
+      if (/^off$/i.test(args[0] ?? '')) return OK;
+      throw session.refusal(NO_TRACKING);
     default:
       throw session.unknownSubcommand('CLIENT', subcommand);
   }
+}
+
+/** Libraries parse this line, and expect the numbers that Redis has. Those of features that the gateway lacks are 0. */
+function describeClient({ id, connection, name, databaseIndex, watched, version }: Session): Bytes {
+  const { remote, local } = connection.addresses;
+  const identity = `id=${id} addr=${remote} laddr=${local} fd=-1 name=${name} age=0 idle=0 flags=N`;
+  const state = `db=${databaseIndex} sub=0 psub=0 ssub=0 multi=-1 watch=${watched.size}`;
+  const buffers = 'qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 obl=0 oll=0 omem=0 tot-mem=0';
+  return `${identity} ${state} ${buffers} events=r cmd=client|info user=default redir=-1 resp=${version}\n`;
 }
 
 function quit(session: Session): Reply {

@@ -3,7 +3,7 @@ import { MIB } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { GatewayFigures } from '../observe/gateway-stats.ts';
 import type { Words } from '../resp/command-parser.ts';
-import { type Reply, bytesOfText } from '../resp/reply.ts';
+import { type Reply, bytesOfText, plainText } from '../resp/reply.ts';
 import type { Session, GatewayContext } from './session.ts';
 
 /** Libraries choose their commands by this version. Valkey states the same one. */
@@ -75,7 +75,7 @@ export async function info({ context }: Session, args: Words): Promise<Reply> {
     const fields = Object.entries(await section(figures, context, args.length > 0));
     texts.push([`# ${name}`, ...fields.map(([field, value]) => `${field}:${value}`), ''].join('\r\n'));
   }
-  return texts.join('\r\n');
+  return plainText(texts.join('\r\n'));
 }
 
 function memory({ bufferedBytes }: GatewayFigures): Fields {

@@ -1,11 +1,19 @@
 /** The commands with which tools ask about the gateway and its cluster. */
-import { type Arguments, NO_KEYS, keyRangeOf } from '../commands/command.ts';
+import {
+  type Arguments,
+  NO_KEYS,
+  fitsArity,
+  keyRangeOf,
+  keysOf,
+  nameOf,
+  wrongArity,
+} from '../commands/command.ts';
 import { Glob } from '../commands/glob.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/command-parser.ts';
-import type { Reply } from '../resp/reply.ts';
+import { type Reply, ReplyError } from '../resp/reply.ts';
 import { info } from './info.ts';
-import { type Command, type Commands, type Session, sessionCommand } from './session.ts';
+import { type Command, type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
 import { waitForReplicas } from './wait.ts';
 
 const SETTINGS = {
@@ -18,8 +26,8 @@ const SETTINGS = {
 
 export const SERVER_COMMANDS: Commands = {
   info: sessionCommand(-1, info),
-  config: sessionCommand(-2, config),
-  command: sessionCommand(-1, describeCommands),
+  config: keylessCommand(-2, config),
+  command: keylessCommand(-1, describeCommands),
   wait: sessionCommand(3, waitForReplicas),
 };
 
@@ -31,22 +39,36 @@ function config(session: Session, [subcommand, ...patterns]: Arguments): Reply {
   return { map: Object.entries(SETTINGS).filter(([name]) => isWanted(name)) };
 }
 
-/** COMMAND [COUNT | LIST | INFO [name ...]] */
-function describeCommands({ context: { commands } }: Session, [subcommand = 'INFO', ...given]: Words): Reply {
+/** COMMAND [COUNT | LIST | INFO [name ...] | GETKEYS command [argument ...]] */
+function describeCommands(session: Session, [subcommand = 'INFO', ...given]: Words): Reply {
+  const { commands } = session.context;
   const names = given.length === 0 ? [...commands.keys()] : given.map((name) => name.toLowerCase());
   switch (subcommand.toUpperCase()) {
     case 'COUNT':
+      if (given.length > 0) throw wrongArity('command|count');
       return commands.size;
     case 'LIST':
       return [...commands.keys()];
     case 'INFO':
       return names.map((name) => describe(name, commands.get(name)));
+    case 'GETKEYS':
+      return keysNamedBy(given, commands);
     // After this error, valkey-cli falls back on its own docs.
     case 'DOCS':
       return { error: 'ERR the gateway has no docs of its commands' };
     default:
-      return [];
+      throw session.unknownSubcommand('COMMAND', subcommand);
   }
+}
+
+function keysNamedBy(words: Words, commands: ReadonlyMap<string, Command>): Reply {
+  if (words.length === 0) throw wrongArity('command|getkeys');
+  const command = commands.get(nameOf(words));
+  if (command === undefined) throw new ReplyError('ERR Invalid command specified');
+  if (command.keys === NO_KEYS) throw new ReplyError('ERR The command has no key arguments');
+  if (!fitsArity(command, words))
+    throw new ReplyError('ERR Invalid number of arguments specified for command');
+  return [...keysOf(command, words)];
 }
 
 function describe(name: string, command: Command | undefined): Reply {

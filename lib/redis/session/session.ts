@@ -59,12 +59,19 @@ export function sessionCommand(arity: number, serve: Serve, ...flags: readonly C
   return { arity, flags: ['noscript', 'no_multi', ...flags], keys: NO_KEYS, serve };
 }
 
+/** Defines a command that uses no key. In a transaction, it runs just before the commands that do. */
+export function keylessCommand(arity: number, serve: Serve): Command {
+  return { arity, flags: ['noscript'], keys: NO_KEYS, serve };
+}
+
 /** What a command may know of its connection, and ask of it. */
 export interface ConnectionControl {
   /** True if the connection ends after the commands that are running. */
   readonly isEnding: boolean;
   /** True if the client has sent more than the commands that are running. */
   readonly hasMoreInput: boolean;
+  /** The client's and the gateway's end of the connection, each as `host:port`. */
+  readonly addresses: { readonly remote: string; readonly local: string };
   quit(): void;
   /** Ends the connection if the client sends nothing for a while, and then logs the refusal that it may have missed. */
   endUnlessUsed(refusal: string): void;

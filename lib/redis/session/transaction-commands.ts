@@ -1,10 +1,12 @@
 import { messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { ALL_KEYS } from '../commands/command.ts';
-import { UNWATCH } from '../commands/data-commands.ts';
+import { ALL_KEYS, argumentsOf, nameOf } from '../commands/command.ts';
+import { DATA_COMMANDS, UNWATCH } from '../commands/data-commands.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Words, sizeOfWords } from '../resp/command-parser.ts';
 import { OK, type Reply, ReplyError } from '../resp/reply.ts';
+import type { TransactionResult } from '../transactions/evaluate.ts';
+import { errorReply } from './error-reply.ts';
 import { type Commands, type Multi, type Session, sessionCommand } from './session.ts';
 
 export const TRANSACTION_COMMANDS: Commands = {
@@ -20,8 +22,9 @@ function begin(session: Session): Reply {
   return OK;
 }
 
-export function addToMulti(multi: Multi, words: Words): Reply {
-  const bytes = multi.bytes + sizeOfWords(words);
+/** @param wordBytes the size of the command, with the source of its script. */
+export function addToMulti(multi: Multi, words: Words, wordBytes: number): Reply {
+  const bytes = multi.bytes + wordBytes;
   if (bytes > GATEWAY_LIMITS.commandBytesMax) {
     throw new ReplyError(`ERR the transaction has more than ${GATEWAY_LIMITS.commandBytesMax} bytes`);
   }
@@ -36,7 +39,7 @@ async function execute(session: Session): Promise<Reply> {
   reset(session);
   if (multi.isSpoiled) throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
   try {
-    return (await session.execute({ commands: multi.commands, watched })) ?? { isNullArray: true };
+    return (await runQueued(session, multi.commands, watched)) ?? { isNullArray: true };
   } catch (error) {
     // phpredis 5 waits for a reply to each queued command even after an error, unless it has sent a pipeline.
     // Only the end of its connection stops that wait. Other clients would not notice errors within an array.
@@ -44,6 +47,28 @@ async function execute(session: Session): Promise<Reply> {
     if (mayBePhpredis && multi.commands.length > 0) session.connection.endUnlessUsed(messageOf(error));
     throw error;
   }
+}
+
+/** Runs the keyless commands first, so that an EVALSHA finds the script that its transaction has loaded before it. */
+async function runQueued(
+  session: Session,
+  queued: readonly Words[],
+  watched: Session['watched'],
+): Promise<TransactionResult> {
+  const { commands: table, scripts } = session.context;
+  const commands: Words[] = [];
+  const keylessReplies = new Map<number, Reply>();
+  for (const [index, words] of queued.entries()) {
+    if (DATA_COMMANDS.has(nameOf(words))) commands.push(scripts.resolve(words));
+    else {
+      const serving = async (): Promise<Reply> =>
+        table.get(nameOf(words))!.serve!(session, argumentsOf(words));
+      keylessReplies.set(index, await serving().catch((error: unknown) => errorReply(session, error)));
+    }
+  }
+  const replies = await session.execute({ commands, watched });
+  for (const [index, reply] of keylessReplies) replies?.splice(index, 0, reply);
+  return replies;
 }
 
 function discard(session: Session): Reply {

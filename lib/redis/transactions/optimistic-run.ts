@@ -208,7 +208,8 @@ export class OptimisticRun {
       const evaluation = await this.#evaluate(jobs, { ...rows, nowUs });
       // A time after the read is best, because no row is newer. But a key that is made from it would never be found.
       if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
-      else if (readSet.growFor(evaluation)) return 'void';
+      else if (readSet.growFor(evaluation))
+        return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'void';
       else if (evaluation.hasWholeRead) return 'whole-read';
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
       else {
@@ -243,7 +244,9 @@ export class OptimisticRun {
     assert(!evaluation.isVoid, 'a void evaluation is never committed');
     if (!jobs.every(isAwaited)) return undefined;
     // A batch of checks confirms rows of several moments, and ends a turn that others wait for.
-    const needsBatch = writes.size > 0 || (reads.size > 0 && (!rows.isSnapshot || this.#turn !== undefined));
+    const needsBatch =
+      writes.size > 0 ||
+      (reads.size > 0 && !this.#readSet.isBulkRead && (!rows.isSnapshot || this.#turn !== undefined));
     if (rows.isGuess && !needsBatch) return 'doubtful';
     if (needsBatch) {
       sizeLimit.check(rows, evaluation);

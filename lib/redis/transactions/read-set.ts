@@ -72,6 +72,14 @@ export class ReadSet {
     );
   }
 
+  /** True if a lone command, such as SUNION, reads more keys than a batch could confirm. Its rows are of several moments. */
+  get isBulkRead(): boolean {
+    if (this.#keys.size <= LIMITS.batchOperationsMax || this.#jobs.length > 1) return false;
+    const { mayWrite, hasScript, transaction } = this.#jobs[0]!;
+    const isLone = transaction.commands.length === 1 && transaction.watched === undefined;
+    return isLone && !mayWrite && !hasScript && transaction.isDivisible !== true;
+  }
+
   /** Reads or guesses all rows anew, and reads each listing once. @throws SplitAndRetry. */
   async read(mayGuess: boolean): Promise<FetchedRows> {
     const { transaction, hasScript } = this.#jobs[0]!;
@@ -80,14 +88,14 @@ export class ReadSet {
     this.#hasFetched = false;
     const allowsParts = this.#jobs.length === 1 && transaction.isDivisible !== true;
     const keysMax = allowsParts ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
-    const removedKeysMax = allowsParts && hasScript ? GATEWAY_LIMITS.removedKeysMax : keysMax;
+    const removedKeysMax = allowsParts && hasScript ? GATEWAY_LIMITS.bulkKeysMax : keysMax;
     // The other keys come last, so that they have the least time to change.
     const removed =
       this.#removedKeys.size > 0 &&
       (await this.#read(this.#removedKeys, { needsValues: false, keysMax: removedKeysMax }));
     const kept = await this.#read(this.#keys, {
       needsValues: this.#needsValues,
-      keysMax,
+      keysMax: this.isBulkRead ? GATEWAY_LIMITS.bulkKeysMax : keysMax,
       mayGuess: mayGuess && !removed,
     });
     const rows = { ...kept, listings: this.#listings, lacksValues: !this.#needsValues };

@@ -45,9 +45,10 @@ local function scalarReplyOf(value)
   if fieldOf(value, 'err', 'string') then return {'error', value.err} end
   if fieldOf(value, 'ok', 'string') then return {'status', value.ok} end
   if fieldOf(value, 'double', 'number') then return {'double', format('%.17g', value.double)} end
-  if fieldOf(value, 'big_number', 'string') then return (value.big_number:gsub('[\r\n]', ' ')) end
+  if fieldOf(value, 'big_number', 'string') then return {'bigNumber', value.big_number} end
   local verbatim = fieldOf(value, 'verbatim_string', 'table')
-  return verbatim and fieldOf(verbatim, 'format', 'string') and fieldOf(verbatim, 'string', 'string')
+  local isVerbatim = verbatim and fieldOf(verbatim, 'format', 'string') and fieldOf(verbatim, 'string', 'string')
+  return isVerbatim and {'verbatim', verbatim.string, verbatim.format}
 end
 
 -- The reply is a flat list, because the library converts tables by other rules than Valkey.
