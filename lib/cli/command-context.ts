@@ -7,6 +7,11 @@ import type { StopSignals } from '../server/process/stop-signals.ts';
 import type { ExitReason } from './exit-codes.ts';
 import type { Terminal } from './terminal/terminal.ts';
 
+export interface GivenCredentials {
+  readonly hasToken: boolean;
+  readonly hasCa: boolean;
+}
+
 export interface CommandContext {
   readonly terminal: Terminal;
   readonly environment: Environment;
@@ -25,6 +30,8 @@ export interface CommandContext {
    * from the command line.
    */
   readonly useTls: (credentials: TlsCredentials) => void;
+  /** Says whether the user has named a token file and a CA file. It reads neither file. */
+  readonly givenCredentials: () => GivenCredentials;
   readonly stdin: Readable;
   readonly stderr: Writable;
   /** The environment variables of the process. */

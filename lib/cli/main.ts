@@ -15,6 +15,7 @@ import { createRealEnvironment } from '../env/real-environment.ts';
 import { TransportError } from '../env/network/transport.ts';
 import { ClientTls } from './connection/client-tls.ts';
 import { ClientToken } from './connection/client-token.ts';
+import { resolveNamedNodes } from './connection/named-nodes.ts';
 import type { CommandContext } from './command-context.ts';
 import { EXIT_CODES, type ExitReason, exitCodeOf } from './exit-codes.ts';
 import { userDataDirectory } from './local-cluster/local-data.ts';
@@ -81,6 +82,7 @@ async function run(): Promise<void> {
       },
       process.argv[2],
     );
+    program.hook('preAction', (_program, command) => resolveNamedNodes(context, command));
     await program.parseAsync(process.argv);
   } catch (error) {
     report(error);
@@ -114,6 +116,7 @@ function createContext(): CommandContext {
     accessToken: () => clientToken.read(),
     tls: () => clientTls.read(),
     useTls: (credentials) => clientTls.use(credentials),
+    givenCredentials: () => ({ hasToken: clientToken.isGiven, hasCa: clientTls.hasCa }),
     stdin: standardInput(),
     stderr: process.stderr,
     variables: process.env,

@@ -38,6 +38,7 @@ export function createTestContext(variables: Readonly<Record<string, string>> = 
     accessToken: () => undefined,
     tls: () => NO_TLS,
     useTls: () => {},
+    givenCredentials: () => ({ hasToken: false, hasCa: false }),
     stdin: new PassThrough(),
     stderr,
     variables,

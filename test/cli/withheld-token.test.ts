@@ -58,6 +58,7 @@ describe('an http:// member that an https:// node lists', () => {
     ['replica', 77, 'status'],
     ['primary', 2, 'promote', '--dry-run'],
     ['replica', 78, 'forget', 'other'],
+    ['replica', 78, 'rejoin', 'plain', '--yes'],
   ] as const) {
     it(`gets no token from ${command[0]}, which says so`, async () => {
       secureRole = role;
@@ -67,6 +68,12 @@ describe('an http:// member that an https:// node lists', () => {
       expect(code).to.equal(exitCode);
     });
   }
+
+  it('gets no token in plain text if the user gives its address without a scheme', async () => {
+    const { stderr } = await run('get', 'key', '--url', `127.0.0.1:${plain.port}`);
+    expect(received).to.deep.equal([]);
+    expect(stderr).to.include(`https://127.0.0.1:${plain.port}`);
+  });
 
   it('gets the token if the user names it', async () => {
     await run('status', secureUrl, plain.url);

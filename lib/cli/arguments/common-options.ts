@@ -25,7 +25,30 @@ export function withAccessOptions(command: Command): Command {
   return command.option(...TOKEN_OPTION).option(...CA_OPTION);
 }
 
-/** Parses a node's URL from the command line. A bare `host:port` means HTTP. */
+/**
+ * Validates a node on the command line: a URL, a `host:port`, a host or a name. A text without a scheme stays as
+ * it is, for `resolveNamedNodes` to complete.
+ */
+export function parseNode(text: string): string {
+  const url = parseUrl(text);
+  return hasScheme(text) ? url : text.trim();
+}
+
+/** Validates one or more nodes as `parseNode` does, and joins them with commas. */
+export function parseNodeList(text: string): string {
+  return [...new Set(urlsIn(text).map(parseNode))].join(',');
+}
+
+/** Returns true if the option or argument with this parser names nodes. */
+export function isNodeParser(parser: unknown): boolean {
+  return parser === parseNode || parser === parseNodeList || parser === addNodeList;
+}
+
+export function hasScheme(text: string): boolean {
+  return text.includes('://');
+}
+
+/** Parses a node's URL. A bare `host:port` means HTTP. */
 export function parseUrl(text: string): string {
   if (urlsIn(text).length > 1) throw new InvalidArgumentError('Expected the URL of one node, not a list.');
   // The URL parser would take a number for an IPv4 address: 4466 is 0.0.17.114.
@@ -33,7 +56,7 @@ export function parseUrl(text: string): string {
   if (port !== undefined) {
     throw new InvalidArgumentError(`Expected a host before the port, like 127.0.0.1:${port}.`);
   }
-  const url = parseNodeUrl(text.includes('://') ? text : `http://${text}`);
+  const url = parseNodeUrl(hasScheme(text) ? text : `http://${text}`);
   if (url === undefined) throw new InvalidArgumentError('Expected a URL like http://127.0.0.1:4455.');
   return url;
 }
@@ -63,8 +86,12 @@ export function urlsAfter(earlier: readonly string[], list: string): readonly st
     .split(/[\s,]+/)
     .map((url) => {
       isSecure ||= hasHttps(url);
-      return isSecure && !url.includes('://') ? `https://${url}` : url;
+      return isSecure && !hasScheme(url) ? `https://${url}` : url;
     });
+}
+
+function addNodeList(list: string, before: readonly string[] = []): readonly string[] {
+  return [...before, parseNodeList(urlsAfter(before, list).join(','))];
 }
 
 function hasHttps(list: string): boolean {
@@ -119,16 +146,13 @@ export function parseSyncedAck(text: string): SyncedAck {
 
 export const URLS_ARGUMENT = [
   '[urls...]',
-  'URLs of the nodes to query (default: the same as --url)',
-  (list: string, before: readonly string[] = []): readonly string[] => [
-    ...before,
-    parseUrlList(urlsAfter(before, list).join(',')),
-  ],
+  'URLs or names of the nodes to query (default: the same as --url)',
+  addNodeList,
 ] as const;
 export const URL_OPTION = [
   '--url <url>',
-  `URL of a node, or several URLs separated by commas (default: SHIPLOG_URL, else ${DEFAULT_URL})`,
-  parseUrlList,
+  `URL or name of a node, or several separated by commas (default: SHIPLOG_URL, else ${DEFAULT_URL})`,
+  parseNodeList,
 ] as const;
 const TOKEN_OPTION = [
   '--token-file <file>',

@@ -30,11 +30,12 @@ import {
   DEFAULT_URL,
   JSON_OPTION,
   integerIn,
-  parseUrl,
+  parseNode,
   urlsAfter,
   urlsIn,
   withAccessOptions,
 } from '../arguments/common-options.ts';
+import { resolveNode } from '../connection/named-nodes.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { LoadBar } from '../bench/load-bar.ts';
 
@@ -68,11 +69,7 @@ export function addBenchCommand(program: Command, context: CommandContext): void
       'Sends requests to a node, and measures throughput and latency. The command writes keys that ' +
         `begin with ${KEY_PREFIX} and changes no other keys.`,
     )
-    .argument(
-      '[url]',
-      `URL of the node; this command ignores SHIPLOG_URL (default: ${DEFAULT_URL})`,
-      parseUrl,
-    )
+    .argument('[url]', `URL or name of the node (default: ${DEFAULT_URL}, never SHIPLOG_URL)`, parseNode)
     .option('--connections <count>', 'number of connections to open', integerIn(1, LIMITS.connectionsMax), 50)
     .option(
       '--requests <count>',
@@ -109,7 +106,7 @@ export function addBenchCommand(program: Command, context: CommandContext): void
       'also measure the lag of this replica; may be repeated',
       (url: string, before: readonly string[]) => {
         // The URL stays as it was typed, because its default scheme depends on the node's URL.
-        parseUrl(url);
+        parseNode(url);
         return [...before, url];
       },
       [],
@@ -137,7 +134,8 @@ Exit code 4: the node was unreachable, or stopped responding.`,
     )
     .action(async (url: string | undefined, options: BenchOptions) => {
       const target = targetOf(context, url);
-      const replica = options.replica.flatMap((each) => urlsAfter([target], each)).map(parseUrl);
+      const named = options.replica.flatMap((each) => urlsAfter([target], each));
+      const replica = await Promise.all(named.map((node) => resolveNode(context, node)));
       return new BenchRun(context, target, { ...options, replica }).run();
     });
 }

@@ -21,7 +21,7 @@ import type {
 import { TransportError } from '../../env/network/transport.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
-import { parseUrl, urlsIn, withAccessOptions } from '../arguments/common-options.ts';
+import { parseNode, urlsIn, withAccessOptions } from '../arguments/common-options.ts';
 import { clientOf, defaultUrl } from '../connection/node-client.ts';
 import { reasonToWithholdToken } from '../connection/withheld-token.ts';
 import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
@@ -56,8 +56,8 @@ export function addPromoteCommand(program: Command, context: CommandContext): vo
     )
     .argument(
       '[url]',
-      "URL of the replica to promote (default: the cluster's replica, if there is only one)",
-      parseUrl,
+      "URL or name of the replica to promote (default: the cluster's replica, if there is only one)",
+      parseNode,
     )
     .option('--yes', 'do not ask for confirmation')
     .option('--dry-run', 'show the plan and change nothing')
@@ -81,6 +81,7 @@ no automatic failover is possible. A failover then needs --force if the arbiter 
 may lack acknowledged writes.
 
 Examples:
+  $ ${COMMANDS.promote} db2
   $ ${COMMANDS.promote} http://10.0.0.2:4455
   $ ${COMMANDS.promote} http://10.0.0.2:4455 --yes --json
   $ ${COMMANDS.promote} http://10.0.0.2:4455 --dry-run

@@ -8,7 +8,7 @@ import {
   DEFAULT_URL,
   integerIn,
   parseText,
-  parseUrlList,
+  parseNodeList,
   withAccessOptions,
 } from '../arguments/common-options.ts';
 import { COLLECTION_SIZE, parseSize } from '../arguments/size-argument.ts';
@@ -38,7 +38,7 @@ export function addRedisCommand(program: Command, context: CommandContext): void
         'TTLs, counters, hashes, sets, sorted sets, transactions and Lua scripts. After a failover, ' +
         'it finds the new primary automatically. Run one gateway next to each application.',
     )
-    .addOption(new Option('--url <urls>', urlHelp).env('SHIPLOG_URL').argParser(parseUrlList))
+    .addOption(new Option('--url <urls>', urlHelp).env('SHIPLOG_URL').argParser(parseNodeList))
     .option('--url-file <file>', 'file with the URLs of all nodes, instead of --url')
     .option('--host <address>', 'address to listen on', GATEWAY_DEFAULTS.host)
     .option('--port <port>', 'port to listen on', integerIn(0, 65_535), GATEWAY_DEFAULTS.port)

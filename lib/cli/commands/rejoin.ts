@@ -6,7 +6,7 @@ import { sleep } from '../../env/time/clock.ts';
 import { SALVAGE_DIRECTORY } from '../../cluster/salvage/salvage-file.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
-import { JSON_OPTION, parseUrl, withAccessOptions } from '../arguments/common-options.ts';
+import { JSON_OPTION, parseNode, withAccessOptions } from '../arguments/common-options.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 
@@ -29,7 +29,7 @@ export function addRejoinCommand(program: Command, context: CommandContext): voi
         'primary does this automatically. The command also repairs a replica whose table is damaged: ' +
         "the replica copies the primary's data, and keeps its old data on disk.",
     )
-    .argument('<url>', 'URL of the node that has diverged, or whose table is damaged', parseUrl)
+    .argument('<url>', 'URL or name of the node that has diverged, or whose table is damaged', parseNode)
     .option('--yes', 'do not ask for confirmation')
     .option(...JSON_OPTION)
     .addHelpText(

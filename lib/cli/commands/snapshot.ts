@@ -11,7 +11,7 @@ import { printable } from '../../env/observe/printable.ts';
 import { randomId } from '../../env/random.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import type { CommandContext } from '../command-context.ts';
-import { JSON_OPTION, parseUrl, withAccessOptions } from '../arguments/common-options.ts';
+import { JSON_OPTION, parseNode, withAccessOptions } from '../arguments/common-options.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, reportLag } from '../connection/lag-check.ts';
 import { clientOf, nodeTransport } from '../connection/node-client.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
@@ -36,7 +36,7 @@ function addSave(snapshot: Command, context: CommandContext, results: Writable):
       "Downloads a snapshot of a node's data into a file, and verifies the file. If the connection " +
         'breaks, the download resumes where it stopped.',
     )
-    .argument('<url>', 'URL of the primary or of any replica', parseUrl)
+    .argument('<url>', 'URL or name of the primary or of any replica', parseNode)
     .argument('<file>', 'a new file, or - for standard output')
     .option(...FAIL_IF_BEHIND_OPTION)
     .option(...JSON_OPTION)

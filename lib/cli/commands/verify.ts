@@ -38,7 +38,7 @@ Exit code 9: nothing wrong was found, but not everything could be checked.`,
         return verifyDataDirectory(context, targets[0]!, options.json === true);
       }
       if (isUrl.includes(false)) {
-        verify.error('error: expected one directory, or URLs that begin with http://');
+        verify.error('error: expected one directory, or URLs that begin with http:// or https://');
       }
       if (targets.length < 2) {
         verify.error('error: expected at least two URLs, a node is always equal to itself');

@@ -18,6 +18,10 @@ export class ClientTls {
     };
   }
 
+  get hasCa(): boolean {
+    return Boolean(this.#files.caFile);
+  }
+
   /** Sets the CA file from `--ca-file`, which overrides SHIPLOG_CA_FILE. */
   useCaFile(caFile: string | undefined): void {
     this.#files = { ...this.#files, caFile: caFile ?? this.#files.caFile };

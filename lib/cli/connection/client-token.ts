@@ -14,6 +14,10 @@ export class ClientToken {
     this.#file = variables['SHIPLOG_TOKEN_FILE'] ?? '';
   }
 
+  get isGiven(): boolean {
+    return this.#file !== '';
+  }
+
   /** Sets the token file from `--token-file`, which overrides SHIPLOG_TOKEN_FILE. */
   useFile(file: string | undefined): void {
     this.#file = file ?? this.#file;

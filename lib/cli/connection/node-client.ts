@@ -7,6 +7,7 @@ import { BearerTransport } from '../../env/network/bearer-transport.ts';
 import type { Transport } from '../../env/network/transport.ts';
 import type { CommandContext } from '../command-context.ts';
 import { DEFAULT_URL, parseUrlList, urlsIn } from '../arguments/common-options.ts';
+import { addressDefaultsOf } from './node-address.ts';
 import { NodeListTransport } from './node-list-transport.ts';
 import { NodeSearch } from './node-search.ts';
 
@@ -60,7 +61,7 @@ export function defaultUrl(context: CommandContext): string {
     return DEFAULT_URL;
   }
   try {
-    return parseUrlList(named);
+    parseUrlList(named);
   } catch (error) {
     throw new ShiplogError(
       'bad-config',
@@ -68,4 +69,5 @@ export function defaultUrl(context: CommandContext): string {
       { cause: error },
     );
   }
+  return [...new Set(addressDefaultsOf(context).urls)].join(',');
 }
