@@ -22,6 +22,7 @@ import { userDataDirectory } from './local-cluster/local-data.ts';
 import { takeNodeSignals } from '../server/process/node-signals.ts';
 import { createProgram } from './program.ts';
 import { takeStopSignals } from '../server/process/stop-signals.ts';
+import { openStandardOutput } from './terminal/standard-output.ts';
 import { Terminal } from './terminal/terminal.ts';
 
 const PROJECT_DIRECTORY = resolve(import.meta.dirname, '../..');
@@ -29,6 +30,7 @@ const PROJECT_DIRECTORY = resolve(import.meta.dirname, '../..');
 const clientToken = new ClientToken(process.env);
 const clientTls = new ClientTls(process.env);
 let isNodeNamed = true;
+const stdout = openStandardOutput();
 const context = createContext();
 // This timer does nothing but keep the process alive while a command runs. The timers of `Clock` don't do
 // that, because they are `unref`ed. Without this one, Node.js could exit while a command sleeps.
@@ -78,7 +80,7 @@ async function run(): Promise<void> {
           workingDirectory: process.cwd(),
         },
         systemdDirectory: resolve(PROJECT_DIRECTORY, 'config/systemd'),
-        results: process.stdout,
+        results: stdout,
       },
       process.argv[2],
     );
@@ -96,12 +98,12 @@ async function run(): Promise<void> {
 function createContext(): CommandContext {
   const environment = createRealEnvironment({ tls: () => clientTls.read() });
   const terminal = new Terminal({
-    stdout: process.stdout,
+    stdout,
     stderr: process.stderr,
     environment: process.env,
     clock: environment.clock,
   });
-  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+  stdout.on('error', (error: NodeJS.ErrnoException) => {
     // A reader that closes the pipe early, as in `shiplog status | head -1`, is not an error.
     if (error.code === 'EPIPE') return;
     terminal.fail(`can't write to standard output: ${messageOf(error)}`);
@@ -141,7 +143,7 @@ function createContext(): CommandContext {
  */
 function endSoon(): void {
   const timer = setTimeout(() => {
-    if (process.stdout.writableLength + process.stderr.writableLength > 0) endSoon();
+    if (stdout.writableLength + process.stderr.writableLength > 0) endSoon();
     else endNow(Number(process.exitCode ?? 0));
   }, 100);
   timer.unref();
