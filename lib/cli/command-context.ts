@@ -47,8 +47,8 @@ export interface CommandContext {
   readonly exitWith: (reason: ExitReason | number) => void;
   /** Ends the process at once. Use this only for work that can't be cancelled. */
   readonly exitNow: (reason: ExitReason | number) => never;
-  /** Installs handlers for SIGINT and SIGTERM, after which these signals no longer end the process. */
-  readonly takeSignals: () => StopSignals;
+  /** Installs handlers for SIGINT, SIGTERM and `others`, after which these signals no longer end the process. */
+  readonly takeSignals: (others?: readonly NodeJS.Signals[]) => StopSignals;
   /**
    * Installs the signal handlers that a running node needs (see node-signals.ts).
    * @param onReload Called on SIGHUP, which tells the node to reload its configuration.

@@ -131,7 +131,7 @@ function createContext(): CommandContext {
       process.exitCode = codeOf(reason);
     },
     exitNow: (reason) => endNow(codeOf(reason)),
-    takeSignals: () => takeStopSignals(process, environment.clock),
+    takeSignals: (others) => takeStopSignals(process, environment.clock, others),
     takeNodeSignals: (onReload) =>
       takeNodeSignals(process, { clock: environment.clock, onReload, isTerminal: isatty }),
   };

@@ -26,8 +26,8 @@ export function parseArchive(text: string): string {
 }
 
 /**
- * Opens an archive, runs `work` and closes the archive. SIGINT and SIGTERM abort the signal that `work` gets,
- * so that it can remove its files. A second one exits at once.
+ * Opens an archive, runs `work` and closes the archive. SIGINT, SIGTERM and SIGHUP abort the signal that `work`
+ * gets, so that it can remove its files. A second one exits at once.
  */
 export async function withArchive(
   context: CommandContext,
@@ -36,7 +36,7 @@ export async function withArchive(
 ): Promise<void> {
   const archive = await openArchiveStore(url, context);
   const interruption = new AbortController();
-  const { stop, stopNow } = context.takeSignals();
+  const { stop, stopNow } = context.takeSignals(['SIGHUP']);
   void stop.then(() => interruption.abort(new Error('interrupted')));
   void stopNow.then((signal) => context.exitNow(exitCodeAfter(signal)));
   try {

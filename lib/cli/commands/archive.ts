@@ -23,6 +23,7 @@ import {
 } from '../archive/catalog-summary.ts';
 import { JSON_OPTION } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
+import { ABANDONED_AFTER_MS, hasEnded, removeLeftovers } from '../files/leftovers.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
 interface ListFlags {
@@ -135,7 +136,7 @@ Exit code 5: an object is missing or damaged, the archive has a gap, or it can r
 }
 
 async function verify(
-  { terminal, environment }: CommandContext,
+  context: CommandContext,
   options: {
     readonly store: ObjectStore;
     readonly catalog: Catalog;
@@ -143,12 +144,10 @@ async function verify(
     readonly scratchDir: string;
   },
 ): Promise<ArchiveVerification> {
+  const { terminal, environment } = context;
   // This import is lazy because it loads SQLite, which `archive list` doesn't need.
   const { verifyArchive } = await import('../../archive/restore/verify-archive.ts');
-  const scratchPath = await mkdtemp(join(options.scratchDir, 'shiplog-verify-')).catch((cause: unknown) => {
-    const message = `can not make a temporary directory (${messageOf(cause)}): name another with --scratch-dir`;
-    throw new Error(message, { cause });
-  });
+  const scratchPath = await createScratchFolder(context, options.scratchDir);
   const bar = terminal.progress('verify');
   try {
     return await verifyArchive({
@@ -161,6 +160,16 @@ async function verify(
     bar.stop();
     await rm(scratchPath, { recursive: true, force: true });
   }
+}
+
+/** Also removes the folders of killed runs, each of which holds a copy of the data. */
+async function createScratchFolder({ environment, pid }: CommandContext, parent: string): Promise<string> {
+  const isLeftover = (name: string): boolean => hasEnded(/^shiplog-verify-(\d+)-\w{6}$/.exec(name)?.[1], pid);
+  await removeLeftovers(parent, isLeftover, environment.clock.wallMs() - ABANDONED_AFTER_MS);
+  return mkdtemp(join(parent, `shiplog-verify-${pid}-`)).catch((cause: unknown) => {
+    const message = `can not make a temporary directory (${messageOf(cause)}): name another with --scratch-dir`;
+    throw new Error(message, { cause });
+  });
 }
 
 function showVerification(terminal: Terminal, result: CatalogSummary & ArchiveVerification): void {

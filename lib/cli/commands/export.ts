@@ -61,7 +61,7 @@ export function addExportCommand(program: Command, context: CommandContext, resu
 The first line is a header with the log position, and the last line is a footer with the number of keys.
 Between them is one line for each key, in key order: {"key":"…","value":"…"}. A value that is not UTF-8 is
 in "base64" instead of "value". \`shiplog import\` reads this format. Until the export is complete, the file
-is named FILE.PID.part.
+is named FILE.shiplog-PID.part.
 
 An export to Redis keeps types and TTLs, removes the --prefix from each key, and overwrites existing keys.
 The gateway stores its database N under the prefix redis/N/. rediss:// uses TLS. Other users of this machine

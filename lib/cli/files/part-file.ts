@@ -1,70 +1,48 @@
-import { stat } from 'node:fs/promises';
 import { constants } from 'node:os';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname } from 'node:path';
 import type { CommandContext } from '../command-context.ts';
+import { ABANDONED_AFTER_MS, hasEnded, removeLeftovers } from './leftovers.ts';
+
+/** The word `shiplog` tells these files from the partial files of other programs in the same directory. */
+const PART_OF_ANY_FILE = /\.shiplog-(\d+)\.part$/;
+/** Releases up to 0.32 wrote `FILE.PID.part`. */
+const PART_SUFFIX = /^\.(?:shiplog-)?(\d+)\.part$/;
+/** A part of the same file counts as abandoned after this shorter time, because the new run replaces it. */
+const REPLACED_AFTER_MS = 60_000;
 
 /**
- * A temporary `FILE.PID.part` file counts as abandoned if both of these hold:
- * - No process has that pid.
- * - The file has not been written for this long.
- *
- * The pid check alone is not enough, because the writer may run on another machine or in another container.
- */
-const UNTOUCHED_MS = 60_000;
-
-/**
- * Returns the temporary path `FILE.PID.part`, where a command writes its output until `file` is complete.
+ * Returns the temporary path `FILE.shiplog-PID.part`, where a command writes its output until `file` is complete.
  *
  * It also takes care of cleanup:
- * - It arranges for SIGINT and SIGTERM to remove the temporary file.
- * - It removes older temporary files that killed processes left behind.
+ * - It arranges for SIGINT, SIGTERM and SIGHUP to remove the temporary file.
+ * - It removes the temporary files that killed commands left in the directory. That includes the parts of
+ *   other files, because a backup often has the date in its name.
  */
 export async function beginPartFile(context: CommandContext, file: string): Promise<string> {
-  const { disk } = context.environment;
-  // Remove the temporary files that killed processes left behind. Ignore errors, because the user may lack
-  // the permission to list the directory or to remove other users' files.
-  for (const path of await abandonedPartsOf(context, file).catch(() => [])) {
-    await disk.remove(path).catch(() => {});
-  }
-  const path = `${file}.${context.pid}.part`;
+  await removeAbandonedParts(context, file);
+  const path = `${file}.shiplog-${context.pid}.part`;
   removeOnSignal(context, path);
   return path;
 }
 
-async function abandonedPartsOf(
-  { environment: { disk, clock } }: CommandContext,
-  file: string,
-): Promise<readonly string[]> {
-  const abandoned: string[] = [];
-  for (const name of await disk.list(dirname(file))) {
-    const [, pid] =
-      (name.startsWith(`${basename(file)}.`) && /^\.(\d+)\.part$/.exec(name.slice(basename(file).length))) ||
-      [];
-    if (pid === undefined || isAlive(Number(pid))) continue;
-    const path = join(dirname(file), name);
-    if ((await stat(path)).mtimeMs < clock.wallMs() - UNTOUCHED_MS) abandoned.push(path);
-  }
-  return abandoned;
+async function removeAbandonedParts({ environment, pid }: CommandContext, file: string): Promise<void> {
+  const nowMs = environment.clock.wallMs();
+  const fileName = basename(file);
+  const isOfThisFile = (name: string): boolean =>
+    name.startsWith(fileName) && hasEnded(PART_SUFFIX.exec(name.slice(fileName.length))?.[1], pid);
+  const isOfAnyFile = (name: string): boolean => hasEnded(PART_OF_ANY_FILE.exec(name)?.[1], pid);
+  await removeLeftovers(dirname(file), isOfThisFile, nowMs - REPLACED_AFTER_MS);
+  await removeLeftovers(dirname(file), isOfAnyFile, nowMs - ABANDONED_AFTER_MS);
 }
 
-function isAlive(pid: number): boolean {
-  try {
-    return process.kill(pid, 0);
-  } catch (error) {
-    // Only ESRCH means that there is no such process. EPERM means that it exists, but belongs to another
-    // user.
-    return (error as NodeJS.ErrnoException).code !== 'ESRCH';
-  }
-}
-
-/** Makes SIGINT and SIGTERM remove the partial file at `path`, and then exit with the signal's usual code. */
+/** Makes a signal to stop remove the partial file at `path`, and then exit with the signal's usual code. */
 function removeOnSignal({ environment, exitNow, takeSignals }: CommandContext, path: string): void {
-  const { stop, stopNow } = takeSignals();
+  const { stop, stopNow } = takeSignals(['SIGHUP']);
   const end = (signal: NodeJS.Signals): never => exitNow(128 + constants.signals[signal]);
   void stop.then(async (signal) => {
     await environment.disk.remove(path).catch(() => {});
     end(signal);
   });
-  // Removing the file can hang on a bad disk, so a second SIGINT or SIGTERM exits at once.
+  // Removing the file can hang on a bad disk, so a second signal exits at once.
   void stopNow.then(end);
 }

@@ -3,8 +3,9 @@
  * is synced with its folder, because the CA's key and the tokens can't be made again after a power cut.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { mkdir, mkdtemp, open, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { ABANDONED_AFTER_MS, removeLeftovers } from '../files/leftovers.ts';
 
 /** Maps the names of files to their content. */
 export type Files = Readonly<Record<string, string | Uint8Array>>;
@@ -45,13 +46,18 @@ export async function removePath(path: string): Promise<void> {
   await syncFolder(dirname(path));
 }
 
-/** Runs `work` with a temporary folder beside `path`, and removes that folder afterwards. */
+/**
+ * Runs `work` with a temporary folder beside `path`, and removes that folder afterwards. It also removes the
+ * folders of killed runs, which may hold keys.
+ */
 export async function withScratchFolder<Result>(
   path: string,
   work: (directory: string) => Promise<Result>,
 ): Promise<Result> {
   const scratch = await mkdtemp(`${path}.part-`);
   try {
+    const isScratch = (name: string): boolean => /^(.*)\.part-\w{6}$/.exec(name)?.[1] === basename(path);
+    await removeLeftovers(dirname(path), isScratch, (await stat(scratch)).mtimeMs - ABANDONED_AFTER_MS);
     return await work(scratch);
   } finally {
     await rm(scratch, { recursive: true, force: true });

@@ -17,10 +17,14 @@ export interface StopSignals {
 
 const ECHO_MS = 1_000;
 
-export function takeStopSignals(process: Pick<EventEmitter, 'on'>, clock: Clock): StopSignals {
+/** @param others are further signals that request a stop. */
+export function takeStopSignals(
+  process: Pick<EventEmitter, 'on'>,
+  clock: Clock,
+  others: readonly NodeJS.Signals[] = [],
+): StopSignals {
   const requests = new StopRequests(clock);
-  process.on('SIGINT', () => requests.take('SIGINT'));
-  process.on('SIGTERM', () => requests.take('SIGTERM'));
+  for (const name of ['SIGINT', 'SIGTERM', ...others] as const) process.on(name, () => requests.take(name));
   return requests;
 }
 

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { cp, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readdir, rename, rm, utimes, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
@@ -149,6 +149,14 @@ describe('the commands that go back, with a real node and its archive', () => {
       const { code, stderr } = await shiplog(['archive', 'verify', archive, '--scratch-dir', scratch]);
       expect(code).to.equal(0);
       expect(stderr).to.include('is sound').and.include(lastPosition);
+      expect(await readdir(scratch)).to.deep.equal([]);
+    });
+
+    it('removes the folder of a killed run', async () => {
+      const scratch = await mkdtemp(join(cluster.directory, 'scratch-'));
+      const leftover = await mkdtemp(join(scratch, `shiplog-verify-${2 ** 30}-`));
+      await utimes(leftover, 0, 0);
+      await shiplog(['archive', 'verify', archive, '--scratch-dir', scratch]);
       expect(await readdir(scratch)).to.deep.equal([]);
     });
 

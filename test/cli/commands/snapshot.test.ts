@@ -103,20 +103,25 @@ describe('shiplog snapshot save', () => {
     );
   });
 
-  it('leaves nothing where it is interrupted (slow)', async () => {
-    let isAsked = false;
-    const url = await start((response) => {
-      response.writeHead(200, HEADERS).write(CONTENT.subarray(0, 100_000));
-      isAsked = true;
+  for (const [signal, exitCode] of [
+    ['SIGINT', 130],
+    ['SIGHUP', 129],
+  ] as const) {
+    it(`leaves nothing where ${signal} interrupts it (slow)`, async () => {
+      let isAsked = false;
+      const url = await start((response) => {
+        response.writeHead(200, HEADERS).write(CONTENT.subarray(0, 100_000));
+        isAsked = true;
+      });
+      const child = spawnShiplog(['snapshot', 'save', url, file]);
+      const exited = once(child, 'close');
+      await until(() => isAsked);
+      await eventually(async () => (await readdir(directory)).length === 1);
+      child.kill(signal);
+      expect((await exited)[0]).to.equal(exitCode);
+      expect(await readdir(directory)).to.deep.equal([]);
     });
-    const child = spawnShiplog(['snapshot', 'save', url, file]);
-    const exited = once(child, 'close');
-    await until(() => isAsked);
-    await eventually(async () => (await readdir(directory)).length === 1);
-    child.kill('SIGINT');
-    expect((await exited)[0]).to.equal(130);
-    expect(await readdir(directory)).to.deep.equal([]);
-  });
+  }
 
   it('removes part files of killed processes, but none that may be in use (slow)', async () => {
     const { pid: gone } = spawnSync('true');
@@ -130,8 +135,12 @@ describe('shiplog snapshot save', () => {
       `other.sqlite.${gone}.part`,
       `backup.sqlite.old.${gone}.part`,
       'backup.sqlite.part',
+      `running.sqlite.shiplog-${process.pid}.part`,
     ];
     for (const name of [`backup.sqlite.${gone}.part`, ...kept]) await part(name, 3_600_000);
+    await part(`monday.sqlite.shiplog-${gone}.part`, 86_400_000);
+    await part(`backup.sqlite.shiplog-${gone}.part`, 120_000);
+    await part(`waiting.sqlite.shiplog-${gone}.part`, 120_000);
     // Who is not alive here may be on another machine, with the same disk.
     await part(`backup.sqlite.${2 ** 30}.part`, 0);
     const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
@@ -140,6 +149,7 @@ describe('shiplog snapshot save', () => {
     expect(await readdir(directory)).to.have.members([
       'backup.sqlite',
       `backup.sqlite.${2 ** 30}.part`,
+      `waiting.sqlite.shiplog-${gone}.part`,
       ...kept,
     ]);
   });
