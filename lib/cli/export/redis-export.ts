@@ -15,6 +15,7 @@ import type { RowDocument } from '../../protocol/row.ts';
 import { bytesOfText } from '../../redis/resp/reply.ts';
 import { isDatabasePrefix } from '../../redis/store/key-layout.ts';
 import type { RedisTlsFlags } from '../arguments/redis-options.ts';
+import { doubtAboutStripping } from '../arguments/renaming-doubts.ts';
 import type { CommandContext } from '../command-context.ts';
 import { type LagFlags, checkLag } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
@@ -123,8 +124,12 @@ function strippedPartOf(
   { stripPrefix }: RedisExportOptions,
 ): string {
   if (stripPrefix !== undefined) {
-    if (prefix.startsWith(stripPrefix)) return stripPrefix;
-    throw new ShiplogError('bad-flag', '--prefix has to begin with --strip-prefix');
+    if (!prefix.startsWith(stripPrefix)) {
+      throw new ShiplogError('bad-flag', '--prefix has to begin with --strip-prefix');
+    }
+    const doubt = doubtAboutStripping(prefix, stripPrefix);
+    if (doubt !== undefined) terminal.warn(doubt);
+    return stripPrefix;
   }
   const [container = ''] = CONTAINER.exec(prefix) ?? [];
   const name = prefix.slice(container.length);

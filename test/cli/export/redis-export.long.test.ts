@@ -134,6 +134,15 @@ describe('shiplog export redis://…', () => {
     expect((await exportSessions('--strip-prefix', 'redis/1/')).code).to.equal(2);
   });
 
+  it('warns of --add-prefix and --strip-prefix without their last slash', async () => {
+    const slip = PREFIX.slice(0, -1);
+    expect((await run('import', redis.url, '--add-prefix', slip)).stderr).to.include(
+      `--add-prefix ${PREFIX}`,
+    );
+    const { stderr } = await run('export', redis.url, '--prefix', PREFIX, '--strip-prefix', slip);
+    expect(stderr).to.include(`pass --strip-prefix ${PREFIX}`);
+  });
+
   it('leaves a key in Redis alone if a page is altered or missing, or the value is damaged', async () => {
     await redis.client.sadd('large', names(500));
     await runImport();

@@ -10,6 +10,7 @@ import { ShiplogClient } from '../../../client/admin/shiplog-client.ts';
 import type { TlsCredentials } from '../../../env/network/tls-credentials.ts';
 import { parseTls } from '../../../server/config/tls-files.ts';
 import type { RedisTlsFlags } from '../../arguments/redis-options.ts';
+import { doubtAboutAdding } from '../../arguments/renaming-doubts.ts';
 import type { CommandContext } from '../../command-context.ts';
 import { readCredentialFile } from '../../connection/credential-file.ts';
 import { connectionOf } from '../../connection/node-client.ts';
@@ -47,12 +48,15 @@ export async function importRedis(
   const { clock } = context.environment;
   const address = parseRedisUrl(url, context.variables['REDISCLI_AUTH']);
   const pattern = patternOf(options);
+  const addedPrefix = options.addPrefix ?? '';
+  const doubt = doubtAboutAdding(addedPrefix);
+  if (doubt !== undefined) terminal.warn(doubt);
   const notices = new ImportNotices();
   const source = new RedisSource({
     address,
     tls: readTls(address, options),
     pattern,
-    addedPrefix: options.addPrefix ?? '',
+    addedPrefix,
     collections: await collectionRulesOf(context, options),
     notices,
     clock,
