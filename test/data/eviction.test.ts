@@ -114,7 +114,7 @@ describe('eviction', () => {
   for (const [text, expected] of [
     ['redis/1=1MiB', /redis\/10\/.*other databases.*only redis\/1\/$/],
     ['cache=1MiB', /cache-old\//],
-    ['cache/=2GiB;page/=1GiB', /whole text "cache\/=2GiB;page\/"/],
+    ['cache/=2GiB:page/=1GiB', /whole text "cache\/=2GiB:page\/"/],
     ['session:=1MiB', /^$/],
   ] as const) {
     it(`says in the log and in status what ${text} covers, if that may surprise`, async () => {

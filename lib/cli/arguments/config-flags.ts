@@ -1,5 +1,6 @@
 /** Derives the command-line flags of a node from the table of configuration options. */
 import { type Command, Option } from 'commander';
+import { appendBounds } from '../../server/config/eviction-option.ts';
 import { formatDuration, formatSize } from '../../server/config/option-types.ts';
 import {
   type Config,
@@ -67,7 +68,7 @@ export function addConfigFlags(command: Command): Command {
         : ` (default: ${shownValue(name, fallback)})`;
     const flags = isSwitch ? flagOf(name) : `${flagOf(name)} <${placeholderOf(name)}>`;
     const option = new Option(flags, description + ending).helpGroup(HEADINGS[group]);
-    command.addOption(name === 'evict' ? option.argParser(addToList) : option);
+    command.addOption(name === 'evict' ? option.argParser(appendBounds) : option);
   }
   return command;
 }
@@ -92,10 +93,6 @@ export function shownValue(name: OptionName, value: Config[OptionName]): string 
   if (typeof value === 'number' && placeholderOf(name) === 'size') return formatSize(value);
   if (typeof value === 'number' && placeholderOf(name) === 'duration') return formatDuration(value);
   return String(value);
-}
-
-function addToList(text: string, earlier: string | undefined): string {
-  return earlier === undefined ? text : `${earlier},${text}`;
 }
 
 function placeholderOf(name: OptionName): string {

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { evictionBounds } from '../../server/config/eviction-option.ts';
+import { appendBounds, evictionBounds } from '../../server/config/eviction-option.ts';
 import { Refusal } from '../../server/config/option-types.ts';
 import { OPTIONS } from '../../server/config/schema.ts';
 
@@ -9,7 +9,7 @@ export function evictOption(): Option {
 }
 
 function addBounds(text: string, earlier: readonly string[] = []): readonly string[] {
-  const texts = evictionBounds()([...earlier, text].join(','));
+  const texts = evictionBounds()(appendBounds(text, earlier));
   if (texts instanceof Refusal) throw new InvalidArgumentError(`Expected ${texts.expected}.`);
   return texts;
 }

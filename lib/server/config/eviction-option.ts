@@ -6,8 +6,13 @@ import { type OptionType, Refusal, duration, listOf, size } from './option-types
 import { PREFIX_EXPECTED, decodePrefix } from './token-terms.ts';
 
 const FORM = /^(?<prefix>[^,]*)=(?<size>[^=,]*)(?<suffixes>(?:,all|,async|,spare=[^,]*)*)$/s;
-/** Commas separate the bounds in a flag or a variable, except those of a suffix. `spare=1GiB` is a bound. */
-const SEPARATOR = /,(?!(?:all|async|spare=[^,B]*)(?:,|$))/;
+/**
+ * Commas separate the bounds in a flag or a variable, except those of a suffix. A misused suffix such as
+ * `,spare=1GiB` stays with its bound, so that it is refused and does not become a bound on the prefix `spare`.
+ */
+const SEPARATOR = /,(?!(?:all|async|spare)(?:[,=]|$))/i;
+/** Matches a size that another character than a comma separates from a suffix or from the next bound. */
+const WRONG_SEPARATOR = /=[\d.]+ ?(?:[KMG]i)?B(?:,\w+(?:=\w+)?)*([;|+])/;
 const SPARED_TTL_MS_MAX = 365 * 86_400_000;
 /** These characters seldom mean what their author wants, so a prefix has to have them percent-encoded. */
 const SUSPECT = /[\s\p{C},*"']/u;
@@ -15,7 +20,7 @@ const SUSPECT = /[\s\p{C},*"']/u;
 /** Accepts a JSON array or a comma-separated string, and returns the text of each bound. */
 export function evictionBounds(): OptionType<readonly string[]> {
   return (raw) => {
-    const items = typeof raw === 'string' ? raw.split(SEPARATOR).filter((part) => part !== '') : raw;
+    const items = typeof raw === 'string' ? splitBounds(raw) : raw;
     const bounds = listOf(parseBound)(items);
     if (bounds instanceof Refusal) return bounds;
     const texts = items as readonly string[];
@@ -32,12 +37,29 @@ export function evictionBounds(): OptionType<readonly string[]> {
   };
 }
 
+/**
+ * Adds the value of a repeated flag, without validating it. A value that begins with `PREFIX=SIZE` starts a new
+ * bound even if its prefix is `spare`. Any other value may be a suffix of the previous bound.
+ */
+export function appendBounds(text: string, earlier: readonly string[] = []): readonly string[] {
+  if (/^[^,]*=[^,]*B(?:,|$)/.test(text)) return [...earlier, ...splitBounds(text)];
+  return [...earlier.slice(0, -1), ...splitBounds([...earlier.slice(-1), text].join(','))];
+}
+
 /** The texts must have passed `evictionBounds`. */
 export function boundsIn(texts: readonly string[]): readonly EvictionBound[] {
   return texts.map((text) => parseBound(text) as EvictionBound);
 }
 
+function splitBounds(list: string): readonly string[] {
+  return list.split(SEPARATOR).filter((part) => part !== '');
+}
+
 function parseBound(raw: unknown): EvictionBound | Refusal {
+  const separator = typeof raw === 'string' ? WRONG_SEPARATOR.exec(raw)?.[1] : undefined;
+  if (separator !== undefined) {
+    return new Refusal(`a comma before each suffix and between bounds, not "${separator}"`, raw);
+  }
   const parts = typeof raw === 'string' ? FORM.exec(raw)?.groups : undefined;
   if (parts === undefined) {
     return new Refusal(
@@ -67,6 +89,9 @@ function parseBound(raw: unknown): EvictionBound | Refusal {
   };
   const [spare, ...repeats] = suffixes.filter((suffix) => suffix.startsWith('spare='));
   if (spare === undefined) return bound;
+  if (spare.endsWith('B')) {
+    return new Refusal('a time after spare=, not a size: spare=30s keeps keys that expire within 30 s', raw);
+  }
   // A number without a unit would count milliseconds, and let locks be evicted.
   const sparedTtlMs = duration(0, SPARED_TTL_MS_MAX)(spare.slice('spare='.length));
   if (sparedTtlMs instanceof Refusal || /\d$/.test(spare) || repeats.length > 0) {

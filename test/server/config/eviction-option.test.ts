@@ -5,7 +5,7 @@ import { planCluster, serveFlags } from '../../../lib/cli/local-cluster/cluster-
 import { boundsIn } from '../../../lib/server/config/eviction-option.ts';
 import { composeConfig } from '../../../lib/server/config/load.ts';
 
-const TEXTS = ['a=b%2C/=1KiB,all', 'all/=1.5MiB,async', 'spare=1KiB,spare=30s,all'];
+const TEXTS = ['spare=1KiB,spare=30s,all', 'a=b%2C/=1KiB,all', 'all/=1.5MiB,async'];
 
 describe('the option evict', () => {
   it('comes from repeated flags, a variable or a file', () => {
@@ -19,11 +19,18 @@ describe('the option evict', () => {
       composeConfig(configInput({}, {}), JSON.stringify({ evict: TEXTS })),
     ]) {
       expect(boundsIn(values.evict)).to.deep.equal([
+        { prefix: 'spare', boundBytes: 1_024, evictsAll: true, sparedTtlMs: 30_000 },
         { prefix: 'a=b,/', boundBytes: 1_024, evictsAll: true },
         { prefix: 'all/', boundBytes: 1_572_864, evictsAll: false, isAsync: true },
-        { prefix: 'spare', boundBytes: 1_024, evictsAll: true, sparedTtlMs: 30_000 },
       ]);
     }
+  });
+
+  it('takes a later flag as a bound if it has a size, and else as a suffix', () => {
+    const words = ['a/=1GiB', 'async', 'spare=1KiB'].flatMap((text) => ['--evict', text]);
+    const flags = addConfigFlags(new Command()).parse(words, { from: 'user' }).opts();
+    const { values } = composeConfig(configInput(flags, {}), undefined);
+    expect(values.evict).to.deep.equal(['a/=1GiB,async', 'spare=1KiB']);
   });
 
   for (const [evict, expected] of Object.entries({
@@ -36,6 +43,12 @@ describe('the option evict', () => {
     'a/=0B': 'at least 1KiB',
     'a/=1GiB,spare=30': 'with its unit',
     'a/=1GiB,spare=1s,spare=2s': 'one spared time',
+    'a/=1GiB,spare=200MiB,async': 'a time after spare=, not a size',
+    'a/=1GiB,async=200MiB': 'any of ,all ,async and ,spare=TIME',
+    'a/=1GiB,All=200MiB': 'any of ,all ,async and ,spare=TIME',
+    'a/=1GiB;b/=1GiB': 'between bounds, not ";"',
+    'a/=1GiB;async': 'between bounds, not ";"',
+    'a/=1GiB|b/=1GiB': 'between bounds, not "|"',
     'a/=1GiB,any': 'any of ,all ,async and ,spare=TIME',
   })) {
     it(`refuses ${evict}`, () => {
