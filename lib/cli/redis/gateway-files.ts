@@ -37,6 +37,7 @@ export interface SettingsListener {
 const NO_PASSWORD_PARTS = [
   [/^requirepass\s/i, 'the word requirepass'],
   [/^["'‘“„].*["'’”“]$/, 'its quotation marks'],
+  [/\s(?:#|;|\/\/)/, 'what looks like a comment'],
 ] as const;
 
 export class GatewayFiles {

@@ -46,14 +46,16 @@ describe("a gateway's password file", () => {
     const warnings: string[] = [];
     files.watch(createRealEnvironment(), { onChange() {}, warn: (message) => warnings.push(message) });
     expect(files.settings.password).to.equal('"secret"');
-    for (const text of ['requirepass secret', 'sec"ret']) {
+    for (const text of ['requirepass secret', 'sec"ret', 'sec#ret', 'secret # shop']) {
       writeFileSync(passwordFile, text);
       await files.reload();
     }
     await files.close();
+    expect(files.settings.password).to.equal('secret # shop');
     expect(warnings).to.deep.equal([
       `the whole line in ${passwordFile} is the password, including its quotation marks`,
       `the whole line in ${passwordFile} is the password, including the word requirepass`,
+      `the whole line in ${passwordFile} is the password, including what looks like a comment`,
     ]);
   });
 });
