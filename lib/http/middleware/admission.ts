@@ -9,6 +9,8 @@ import { type KeysInUrl, prefixRuleOf } from '../access/prefix-rules.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 
+const HEALTH_ROUTES: ReadonlySet<string> = new Set(['/livez', '/healthz', '/readyz', '/primary', '/replica']);
+
 export function admission({ access, certificates }: RouteOptions, writes: WriteGuard): HttpMiddleware {
   return (ctx, next) => {
     const { req } = ctx;
@@ -28,6 +30,8 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
     }
     // Show Koa only the route (such as `/get/`) as the URL, so that Koa cannot decode or normalize the key.
     ctx.url = target.route;
+    // HAProxy's health checks use OPTIONS unless they are configured otherwise.
+    if (ctx.method === 'OPTIONS' && HEALTH_ROUTES.has(target.route)) ctx.method = 'GET';
     // An unknown route needs no permission (scope), because it is answered with 404 or 405.
     const needed = scopeOf(ctx.method, target.route) ?? 'open';
     certificates?.check(req.socket, needed);

@@ -4,6 +4,7 @@ import { spy, stub } from 'sinon';
 import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
 import { failoverStatus } from '../../support/failover-status.ts';
 import { WITHOUT_DATA } from '../memory-node.ts';
+import { RawClient } from '../raw-client.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
 describe('the routes for people, monitors and load balancers', () => {
@@ -45,6 +46,31 @@ describe('the routes for people, monitors and load balancers', () => {
     const response = await server.fetch('/metrics');
     expect(response.headers.get('content-type')).to.equal(metrics.contentType);
     expect(await response.text()).to.equal(metrics.text);
+  });
+
+  /** HAProxy's default check has no Host header. */
+  async function statusOfDefaultCheck(target: string): Promise<number | undefined> {
+    const client = await RawClient.open(server.port);
+    await client.send(`OPTIONS ${target} HTTP/1.0\r\n\r\n`);
+    const answer = await client.answer();
+    client.close();
+    return answer?.status;
+  }
+
+  it('answer a health check by OPTIONS as one by HEAD', async () => {
+    const health = stub(server.node.report, 'health');
+    for (const ok of [true, false]) {
+      health.returns({ ok, reason: 'as the test says' });
+      for (const target of ['/livez', '/healthz', '/readyz?max_lag=5s', '/primary', '/replica']) {
+        const { status } = await server.fetch(target, { method: 'HEAD' });
+        expect(await statusOfDefaultCheck(target), target).to.equal(status);
+      }
+    }
+  });
+
+  it('refuse OPTIONS where it is no health check', async () => {
+    expect(await statusOfDefaultCheck('/status')).to.equal(403);
+    expect((await server.fetch('/status', { method: 'OPTIONS' })).status).to.equal(405);
   });
 
   it('answer health checks with 200 or 503 and one line', async () => {
