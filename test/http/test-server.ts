@@ -33,6 +33,7 @@ export interface TestServerOptions {
   readonly tokens?: readonly AccessToken[];
   /** With an identity it speaks HTTPS. */
   readonly tls?: TlsCredentials;
+  readonly onWarning?: (message: string) => void;
 }
 
 /** A real listener with the real application around a real node on a memory disk. */
@@ -72,6 +73,7 @@ export class TestServer {
     node: nodeOptions,
     tokens,
     tls = NO_TLS,
+    onWarning = () => {},
   }: TestServerOptions = {}): Promise<TestServer> {
     const memory = await MemoryNode.start(nodeOptions);
     const { node } = memory;
@@ -80,7 +82,7 @@ export class TestServer {
     const logger: Logger = {
       debug: () => {},
       info: () => {},
-      warn: () => {},
+      warn: onWarning,
       error: (message, fields) => void errors.push({ message, fields }),
     };
     const requestBodies = app.requestBodies ?? new BodyBudget(LIMITS.requestBodiesBytesMax);

@@ -1,10 +1,8 @@
-/**
- * Runs the server's side of the TLS handshake on accepted sockets. It looks at the first byte before OpenSSL
- * does, so that a client without TLS can get an explanation in its own protocol.
- */
+/** Runs the server's side of the TLS handshake on accepted sockets, and tells a client without TLS so. */
 import type { Socket } from 'node:net';
 import { type Server, createServer } from 'node:tls';
 import type { Clock } from '../time/clock.ts';
+import { detectPlainClient } from './detect-plain-client.ts';
 import type { TlsIdentity } from './tls-credentials.ts';
 
 export interface TlsAcceptorOptions {
@@ -42,21 +40,15 @@ export class TlsAcceptor {
 
   accept(socket: Socket): void {
     const { clock, plainReply, onPlain } = this.#options;
-    const timer = clock.setTimer(TIMEOUT_MS, () => socket.destroy());
-    socket.once('close', () => timer.cancel());
-    socket.on('error', () => socket.destroy());
-    socket.once('readable', () => {
-      const bytes = socket.read() as Buffer | null;
-      if (bytes === null) {
-        socket.destroy();
-      } else if (bytes[0] === HANDSHAKE_RECORD) {
-        timer.cancel();
-        socket.unshift(bytes);
-        this.#server.emit('connection', socket);
-      } else {
+    detectPlainClient(socket, {
+      clock,
+      timeoutMs: TIMEOUT_MS,
+      isPlain: (firstBytes) => firstBytes[0] !== HANDSHAKE_RECORD,
+      onPlain: () => {
         onPlain();
-        socket.end(plainReply).resume();
-      }
+        return plainReply;
+      },
+      onTls: () => this.#server.emit('connection', socket),
     });
   }
 }

@@ -12,6 +12,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
+import { type PlainClientOptions, detectPlainClient } from '../../env/network/detect-plain-client.ts';
 import { listenError } from '../../env/network/listen-error.ts';
 import { http } from '../../env/network/node-http.ts';
 import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
@@ -28,6 +29,7 @@ import { InFlightRequests } from './in-flight-requests.ts';
 import { DEFAULT_LIMITS, type ListenerLimits } from './listener-limits.ts';
 import { allowHalfOpen } from './node-insides.ts';
 import type { OpenStreams } from './open-streams.ts';
+import { PlainRequests, beginsPlainRequest } from './plain-requests.ts';
 import { PacedClock } from '../../env/time/paced-clock.ts';
 import { problemOf } from '../answer/problem.ts';
 import { problemAsEvent } from '../answer/watch-lines.ts';
@@ -122,6 +124,7 @@ export class HttpListener {
     this.#secureServer =
       options.tls?.identity === undefined ? undefined : createSecureServer(serverOptions, options.tls);
     this.#server = this.#secureServer ?? http.createServer(serverOptions);
+    if (this.#secureServer !== undefined) this.#refusePlainRequests();
     this.#secureServer?.on('connection', (socket: Socket) => {
       this.#rawSockets.add(socket);
       socket.once('close', () => this.#rawSockets.delete(socket));
@@ -241,6 +244,25 @@ export class HttpListener {
     this.#fast?.destroyAll();
     this.#server.closeAllConnections();
     for (const socket of this.#rawSockets) socket.destroy();
+  }
+
+  /** Lets the HTTPS server begin its handshake only if the client has not sent plain HTTP. */
+  #refusePlainRequests(): void {
+    const [beginHandshake] = this.#server.listeners('connection') as ((
+      this: Server,
+      socket: Socket,
+    ) => void)[];
+    const requests = new PlainRequests(this.#options);
+    const options: PlainClientOptions = {
+      clock: this.#pacedClock,
+      timeoutMs: this.#limits.headersTimeoutMs,
+      isPlain: beginsPlainRequest,
+      onPlain: (firstBytes, socket) => requests.refuse(firstBytes, socket),
+      onTls: (socket) => beginHandshake!.call(this.#server, socket),
+    };
+    this.#server
+      .removeAllListeners('connection')
+      .on('connection', (socket: Socket) => detectPlainClient(socket, options));
   }
 
   /**

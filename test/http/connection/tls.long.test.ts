@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import { NO_TLS, type TlsCredentials } from '../../../lib/env/network/tls-credentials.ts';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
+import { connect as connectClient } from '../../../lib/client/index.ts';
 import { ROUTE_SCOPES } from '../../../lib/http/access/route-scopes.ts';
 import { SCOPES, covers } from '../../../lib/protocol/access-token.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -90,7 +91,7 @@ describe('a node that speaks HTTPS', () => {
     expect((await half.answer())!.body).to.equal('value');
   });
 
-  it('drops clients that speak plain HTTP or take too long for the handshake', async () => {
+  it('drops clients that speak plain HTTP without a User-Agent, or take too long for the handshake', async () => {
     server = await TestServer.start({ tls, limits: { headersTimeoutMs: 200 } });
     const plain = await RawClient.open(server.port);
     await plain.send(GET);
@@ -98,6 +99,40 @@ describe('a node that speaks HTTPS', () => {
     const silent = connect(server.port, '127.0.0.1').on('error', () => {});
     await new Promise((resolve) => silent.once('close', resolve).resume());
     expect((await ask(GET))!.status).to.equal(404);
+  });
+
+  it('tells a plain client to use https://, also during an upload, and logs that once', async () => {
+    const warnings: string[] = [];
+    server = await TestServer.start({ tls, onWarning: (message) => void warnings.push(message) });
+    const head = `HTTP/1.1\r\n${HOST}User-Agent: curl/8.0\r\n`;
+    const upload = `PUT /set/k ${head}Content-Length: 500000\r\n\r\n${'v'.repeat(500_000)}`;
+    for (const request of [`DELETE /del/k ${head}\r\n`, upload]) {
+      const plain = await RawClient.open(server.port);
+      await plain.send(request);
+      const answer = await plain.answer();
+      rawProblemOf(answer, 400, 'bad-request');
+      expect(answer!.body).to.include('https://');
+      await plain.ended();
+      plain.close();
+    }
+    expect(warnings.filter((message) => message.includes('plain HTTP'))).to.have.length(1);
+    expect((await ask(GET))!.status).to.equal(404);
+  });
+
+  it('does not refuse a forwarded write with a 400, which the replica would pass on to its client', async () => {
+    server = await TestServer.start({ tls });
+    const plain = await RawClient.open(server.port);
+    await plain.send(`DELETE /del/k HTTP/1.1\r\n${HOST}user-agent: curl/8.0\r\nshiplog-forwarded: b\r\n\r\n`);
+    expect(await plain.ended()).to.equal('');
+  });
+
+  it("leaves it to Shiplog's client to find out that its URL lacks https, with or without fetch", async () => {
+    server = await TestServer.start({ tls });
+    for (const options of [{}, { fetch }]) {
+      const client = connectClient(`http://127.0.0.1:${server.port}`, options);
+      const error = await client.set('k', 'v').catch((failure: unknown) => failure);
+      expect(error).to.include({ code: 'bad-config' });
+    }
   });
 
   it('stops without waiting for a handshake that does not come', async () => {
