@@ -7,8 +7,8 @@ import { UNIT_PATH } from './unit-file.ts';
 const SPECIFIERS = ['%i', '%n', '%S'];
 const DIRECTIVES = `
   After AmbientCapabilities CapabilityBoundingSet Description Documentation DynamicUser Environment
-  EnvironmentFile ExecReload ExecStart ExecStartPre Group IPAddressAllow IPAddressDeny KillMode LimitCORE
-  LimitNOFILE ListenStream LoadCredential LockPersonality NoNewPrivileges NotifyAccess PrivateDevices
+  EnvironmentFile ExecReload ExecStart ExecStartPre FreeBind Group IPAddressAllow IPAddressDeny KillMode
+  LimitCORE LimitNOFILE ListenStream LoadCredential LockPersonality NoNewPrivileges NotifyAccess PrivateDevices
   PrivateIPC PrivateMounts PrivateTmp PrivateUsers ProcSubset ProtectClock ProtectControlGroups
   ProtectHome ProtectHostname ProtectKernelLogs ProtectKernelModules ProtectKernelTunables ProtectProc
   ProtectSystem ReadWritePaths RemoveIPC Restart RestartPreventExitStatus RestartSec

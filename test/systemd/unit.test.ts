@@ -213,3 +213,11 @@ function analyze(...args: readonly string[]): { status: number | null; stdout: s
     env: { ...process.env, LC_ALL: 'C.UTF-8', SYSTEMD_COLORS: '0' },
   });
 }
+
+describe('config/systemd/shiplog-redis.socket', () => {
+  it('holds both addresses of localhost, and starts although IPv6 is turned off', () => {
+    const path = join(PROJECT, 'config/systemd/shiplog-redis.socket');
+    expect(settingsNamed('ListenStream', path)).to.deep.equal(['127.0.0.1:6379', '[::1]:6379']);
+    expect(settingsNamed('FreeBind', path)).to.deep.equal(['yes']);
+  });
+});

@@ -248,11 +248,11 @@ class LocalCluster {
   }
 
   async #startGateway(port: number): Promise<void> {
-    const { host, prefix, timeoutMs, hasNearCache } = GATEWAY_DEFAULTS;
+    const { prefix, timeoutMs, hasNearCache } = GATEWAY_DEFAULTS;
     const urls = this.#plans.map(({ url }) => url);
     this.#redis = await GatewayServer.start(this.#context, {
       settings: { urls },
-      addresses: [{ host, port }],
+      addresses: [{ localhostPort: port }],
       prefix,
       timeoutMs,
       hasNearCache,

@@ -40,7 +40,7 @@ export function addRedisCommand(program: Command, context: CommandContext): void
     )
     .addOption(new Option('--url <urls>', urlHelp).env('SHIPLOG_URL').argParser(parseNodeList))
     .option('--url-file <file>', 'file with the URLs of all nodes, instead of --url')
-    .option('--host <address>', 'address to listen on', GATEWAY_DEFAULTS.host)
+    .option('--host <address>', 'address to listen on; without this flag, also ::1', GATEWAY_DEFAULTS.host)
     .option('--port <port>', 'port to listen on', integerIn(0, 65_535), GATEWAY_DEFAULTS.port)
     .option('--reuse-port', 'share the port with other gateways that also use --reuse-port')
     .addOption(
@@ -106,7 +106,7 @@ Examples:
     )
     .action((flags: GatewayFlags, command: Command) => {
       checkCombination(context, command);
-      return runGateway(context, flags);
+      return runGateway(context, { ...flags, isHostGiven: command.getOptionValueSource('host') === 'cli' });
     });
 }
 

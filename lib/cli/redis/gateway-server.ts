@@ -1,5 +1,5 @@
 /** A Redis gateway with its listeners, for `shiplog redis` and `shiplog cluster --redis`. */
-import { type Server, type Socket, createServer } from 'node:net';
+import { type AddressInfo, type Server, type Socket, createServer } from 'node:net';
 import { hostname } from 'node:os';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { connectionFailureOf } from '../../client/request/connection-failure.ts';
@@ -12,7 +12,14 @@ import { isMisconfiguration } from '../../redis/store/misconfiguration.ts';
 import type { CommandContext } from '../command-context.ts';
 import type { LoadedSettings } from './gateway-files.ts';
 import { gatewayMetrics } from './gateway-metrics.ts';
-import { type ListenAddress, type TcpAddress, isLoopback, listenAt } from './listen-address.ts';
+import {
+  type ListenAddress,
+  type LocalhostAddress,
+  type TcpAddress,
+  isLoopback,
+  lacksIpv6,
+  listenAt,
+} from './listen-address.ts';
 
 export const GATEWAY_DEFAULTS = {
   host: '127.0.0.1',
@@ -27,7 +34,7 @@ export interface GatewayServerOptions extends Pick<
   'prefix' | 'hasNearCache' | 'timeoutMs' | 'memoryBytesMax' | 'collectionBytesMax' | 'leafBytes'
 > {
   readonly settings: LoadedSettings;
-  readonly addresses: readonly ListenAddress[];
+  readonly addresses: readonly (ListenAddress | LocalhostAddress)[];
   readonly metricsAddress?: TcpAddress | undefined;
 }
 
@@ -50,7 +57,10 @@ export class GatewayServer {
     const server = new GatewayServer(context, gatewayOptions);
     try {
       await server.#tryCluster();
-      for (const address of addresses) await server.#serveRedis(address, options.settings);
+      for (const address of addresses) {
+        if ('localhostPort' in address) await server.#serveLocalhost(address, options.settings);
+        else await server.#serveRedis(address, options.settings);
+      }
       // Probes use this port, so it opens last.
       if (metricsAddress !== undefined) await server.#serveMetrics(metricsAddress);
       return server;
@@ -120,13 +130,28 @@ export class GatewayServer {
     }
   }
 
-  async #serveRedis(address: ListenAddress, { password }: LoadedSettings): Promise<void> {
-    const server = createServer(SOCKET_OPTIONS, (socket) => (this.#tls ?? this.#gateway).accept(socket));
+  /** Some clients try only one address of `localhost`. The gateway's URL names 127.0.0.1, which always works. */
+  async #serveLocalhost(
+    { localhostPort, reusePort }: LocalhostAddress,
+    settings: LoadedSettings,
+  ): Promise<void> {
+    const first = await this.#serveRedis({ host: '127.0.0.1', port: localhostPort, reusePort }, settings);
+    const { port } = first.address() as AddressInfo;
+    try {
+      await this.#listen(this.#createRedisServer(), { host: '::1', port, reusePort });
+    } catch (error) {
+      if (lacksIpv6(error)) return;
+      this.#gateway.warn(`clients have to name 127.0.0.1, not localhost, because on ::1 ${messageOf(error)}`);
+    }
+  }
+
+  async #serveRedis(address: ListenAddress, { password }: LoadedSettings): Promise<Server> {
+    const server = this.#createRedisServer();
     await this.#listen(server, address);
     const bound = server.address();
     if (bound === null || typeof bound === 'string') {
       this.#urls.push(bound === null ? "systemd's Unix socket" : `unix://${bound}`);
-      return;
+      return server;
     }
     // The address of an inherited socket is known only now. No connection is accepted within this turn.
     if ('fd' in address && password === undefined && !isLoopback(bound.address)) {
@@ -137,6 +162,11 @@ export class GatewayServer {
     }
     const host = bound.family === 'IPv6' ? `[${bound.address}]` : bound.address;
     this.#urls.push(`${this.#tls === undefined ? 'redis' : 'rediss'}://${host}:${bound.port}`);
+    return server;
+  }
+
+  #createRedisServer(): Server {
+    return createServer(SOCKET_OPTIONS, (socket) => (this.#tls ?? this.#gateway).accept(socket));
   }
 
   #serveMetrics(address: TcpAddress): Promise<void> {

@@ -19,6 +19,12 @@ interface UnixAddress {
   readonly group: string | undefined;
 }
 
+/** The port on both addresses that `localhost` can mean. A machine without IPv6 has only the first. */
+export interface LocalhostAddress {
+  readonly localhostPort: number;
+  readonly reusePort?: boolean | undefined;
+}
+
 export type ListenAddress = TcpAddress | UnixAddress | { readonly fd: number };
 
 const FIRST_INHERITED_DESCRIPTOR = 3;
@@ -39,6 +45,12 @@ export function inheritedSockets({ variables, pid }: CommandContext): readonly L
 
 export function isLoopback(host: string): boolean {
   return /^(localhost|::1|127(\.\d+){3})$/.test(host);
+}
+
+/** Returns true if `listenAt` has failed because this machine has no IPv6, or has it turned off. */
+export function lacksIpv6(error: unknown): boolean {
+  const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
+  return code === 'EAFNOSUPPORT' || code === 'EADDRNOTAVAIL';
 }
 
 /** @throws ShiplogError `port-in-use`, `bad-config`. */

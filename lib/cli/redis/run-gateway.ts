@@ -6,8 +6,8 @@ import { ReloadResult } from '../../server/process/reload-result.ts';
 import { DEFAULT_URL, urlsIn } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { type GatewayFileNames, GatewayFiles } from './gateway-files.ts';
-import { GatewayServer } from './gateway-server.ts';
-import { type ListenAddress, inheritedSockets, isLoopback } from './listen-address.ts';
+import { GatewayServer, type GatewayServerOptions } from './gateway-server.ts';
+import { inheritedSockets, isLoopback } from './listen-address.ts';
 
 export interface GatewayFlags {
   readonly url?: string;
@@ -15,6 +15,8 @@ export interface GatewayFlags {
   readonly tokenFile?: string;
   readonly caFile?: string;
   readonly host: string;
+  /** Without `--host`, the gateway listens on both addresses of `localhost`. */
+  readonly isHostGiven: boolean;
   readonly port: number;
   readonly reusePort?: boolean;
   readonly socket?: string;
@@ -79,11 +81,12 @@ export async function runGateway(context: CommandContext, flags: GatewayFlags): 
   if (cause instanceof Error) throw cause;
 }
 
-function addressesOf(context: CommandContext, flags: GatewayFlags): readonly ListenAddress[] {
+function addressesOf(context: CommandContext, flags: GatewayFlags): GatewayServerOptions['addresses'] {
   const { host, port, reusePort, socket, socketMode, socketGroup, passwordFile } = flags;
   const inherited = inheritedSockets(context);
   if (inherited.length > 0) return inherited;
   if (socket !== undefined) return [{ path: socket, mode: socketMode, group: socketGroup }];
+  if (!flags.isHostGiven || host === 'localhost') return [{ localhostPort: port, reusePort }];
   if (passwordFile !== undefined || isLoopback(host)) return [{ host, port, reusePort }];
   throw new ShiplogError(
     'bad-flag',

@@ -1,5 +1,7 @@
 import { once } from 'node:events';
 import { mkdirSync, renameSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { connect as connectTcp, createServer } from 'node:net';
+import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { connect } from 'node:tls';
@@ -8,7 +10,7 @@ import { SHIPLOG, outputOf, spawnGateway } from '../../redis/gateway-process.ts'
 import { Wire } from '../../redis/wire.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { freePort } from '../../support/free-port.ts';
-import { requires } from '../../support/requires.ts';
+import { requires, skipNaming } from '../../support/requires.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 import { TestCa } from '../../support/test-ca.ts';
 import { until } from '../../support/until.ts';
@@ -37,6 +39,54 @@ describe('the process of shiplog redis', () => {
     servers.push(server);
     return server;
   }
+
+  describe('on a machine with IPv6', () => {
+    before(function () {
+      const hasIpv6 = Object.values(networkInterfaces())
+        .flat()
+        .some((each) => each?.address === '::1');
+      if (!hasIpv6) skipNaming(this, 'needs the address ::1');
+    });
+
+    async function pingAt(host: string, port: number): Promise<string> {
+      return text(connectTcp({ host, port }).end('PING\r\n')).catch(String);
+    }
+
+    it('listens on both addresses of localhost, unless --host names one', async () => {
+      for (const flags of [[], ['--host=localhost']]) {
+        await using gateway = await spawnGateway([node], ...flags);
+        for (const host of ['127.0.0.1', '::1']) expect(await pingAt(host, gateway.port)).to.include('PONG');
+      }
+      await using gateway = await spawnGateway([node], '--host=127.0.0.1');
+      expect(await pingAt('::1', gateway.port)).to.include('ECONNREFUSED');
+    });
+
+    it('warns, and starts anyway, if another program has the port on ::1', async () => {
+      const port = await freePort();
+      await using other = createServer();
+      await once(other.listen(port, '::1'), 'listening');
+      const server = await start(SHIPLOG, 'redis', `--url=${node.url}`, `--port=${port}`);
+      await until(() => server.output.includes('not localhost'));
+      expect(await pingAt('127.0.0.1', port)).to.include('PONG');
+    });
+  });
+
+  it('starts without a warning about ::1 where that address is missing', async function () {
+    requires(this, 'root', 'ip');
+    const withoutIpv6 = 'ip link set lo up && ip -6 address flush dev lo && exec "$@"';
+    const server = await start(
+      'unshare',
+      '--net',
+      'sh',
+      '-c',
+      withoutIpv6,
+      'sh',
+      SHIPLOG,
+      'redis',
+      '--timeout=100ms',
+    );
+    expect(server.output).to.include('listens at redis://127.0.0.1:6379').and.not.to.include('::1');
+  });
 
   it('takes a password whose link is swapped, keeps it if the file breaks, and closes no connection', async () => {
     const publish = (password: string): void => {
