@@ -15,8 +15,8 @@ x-container: &container
 x-server: &server
   <<: *container
   restart: unless-stopped
-  # A primary takes at most 4 s to hand over, and at most 10 s to stop.
-  stop_grace_period: 15s
+  # A primary waits up to 8 s for a replica that is catching up. It then takes at most 4 s to hand over, and 10 s to stop.
+  stop_grace_period: 25s
 
 x-member: &member
   <<: *server

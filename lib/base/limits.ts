@@ -210,6 +210,15 @@ export const LIMITS = {
   slowCallMs: 250,
   /** If a client reads nothing of a response for this long, the node closes the connection. */
   answerIdleMs: 30_000,
+  /**
+   * A primary that is told to stop waits this long for a replica that is catching up. The wait ends before
+   * Docker's default stop timeout of 10 s.
+   */
+  successorWaitMs: 8_000,
+  /** The same wait under systemd, which extends its stop timeout when the node asks for that. */
+  successorWaitUnderSystemdMs: 120_000,
+  /** A stopping primary waits this long for its successor to take over. */
+  resignationMs: 4_000,
   cleanStopMs: 10_000,
   /** The default size of the row cache. */
   cacheBytes: 64 * MIB,

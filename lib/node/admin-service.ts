@@ -140,6 +140,10 @@ export class AdminService implements AdminApi {
     await executeBatch(writes, [NO_CHANGE], {}, { request, awaitsSync: true });
   }
 
+  async untilSuccessor(waitMsMax: number): Promise<void> {
+    await this.#parts.arbitration?.untilSuccessor(waitMsMax);
+  }
+
   async resign(): Promise<void> {
     await this.#parts.arbitration?.resignation.beforeStop();
   }

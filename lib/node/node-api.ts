@@ -85,6 +85,11 @@ export interface AdminApi {
    */
   finishUpgrade(): Promise<void>;
   /**
+   * Waits at most `waitMsMax` for a replica that is catching up, unless another one can take over already.
+   * Call it before `resign`. The node keeps taking writes meanwhile. It never rejects.
+   */
+  untilSuccessor(waitMsMax: number): Promise<void>;
+  /**
    * Asks the best replica to become the primary by a switchover. Call it before a primary begins to stop.
    * It resolves within a few seconds, also if no replica has taken over, and never rejects. It does nothing
    * on a replica, on a node without an arbiter, or while automatic failover is paused.

@@ -58,12 +58,6 @@ export interface ServeOptions {
   readonly parentPipe?: Readable;
 }
 
-/**
- * A stopping node waits at most this long for a replica to take over. Together with `LIMITS.cleanStopMs`,
- * this stays below the 15 s after which the systemd unit kills the node.
- */
-const RESIGNATION_MS_MAX = 4_000;
-
 export async function serveNode(context: ServeContext, options: ServeOptions): Promise<void> {
   const { environment, terminal } = context;
   const { config, ignoredVariables, tokens, tls } = await readSettings(environment, options.input);
@@ -140,7 +134,11 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
       logger.info('stopping', { because: end });
       // A primary resigns only at SIGTERM. Ctrl-C and the end of the parent process stop all nodes of a local
       // cluster at once, so no replica would be left to take over.
-      if (end === 'SIGTERM') await resign(context, node);
+      if (end === 'SIGTERM') {
+        const failure = await Promise.race([untilSuccessor(node, systemd), signals.killed, node.failed]);
+        if (failure !== undefined) throw failure;
+        await resign(context, node);
+      }
     }
   } catch (error) {
     for (const line of messageOf(error).split('\n')) logger.error(line);
@@ -175,8 +173,19 @@ async function readSettings({ disk }: Environment, input: ConfigInput): Promise<
   return { config, ignoredVariables, tokens, tls: await readTls(disk, config) };
 }
 
+/** Only systemd can be asked for more time. Under other supervisors, the wait has to fit their stop timeout. */
+async function untilSuccessor(node: ServedNode, systemd: SystemdNotify): Promise<void> {
+  const waitMsMax = systemd.isConnected ? LIMITS.successorWaitUnderSystemdMs : LIMITS.successorWaitMs;
+  using _extension = systemd.extendStopTimeout();
+  await node.untilSuccessor(waitMsMax);
+}
+
 async function resign({ environment: { clock } }: ServeContext, node: ServedNode): Promise<void> {
-  const deadline = deadlineAfter(clock, RESIGNATION_MS_MAX, () => new Error('the hand-over takes too long'));
+  const deadline = deadlineAfter(
+    clock,
+    LIMITS.resignationMs,
+    () => new Error('the hand-over takes too long'),
+  );
   await unlessAborted(node.resign(), deadline.signal);
   deadline.cancel();
 }

@@ -17,6 +17,8 @@ export interface ServedNode {
   applyTokens(tokens: readonly AccessToken[]): void;
   /** Replaces the certificates for new incoming connections. */
   applyTls(credentials: TlsCredentials): void;
+  /** Waits for a replica that is catching up, if this node is a primary that needs it as its successor. */
+  untilSuccessor(waitMsMax: number): Promise<void>;
   /**
    * Lets a replica become the primary, if this node is a primary with an arbiter. The node keeps running.
    * Never rejects.

@@ -175,6 +175,7 @@ export async function startServedNode({
       return node.role;
     },
     failed: node.failed,
+    untilSuccessor: (waitMsMax) => node.admin.untilSuccessor(waitMsMax),
     resign: () => node.admin.resign(),
     proveAlive: () => node.proveAlive(),
     applyConfig: (changed) => {

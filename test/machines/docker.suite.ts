@@ -99,7 +99,7 @@ describe('Docker', () => {
         const port = addresses[index]!.split(':')[1];
         await host.receive(`shiplog-cluster/${name}`);
         await host.run(`chown -R 10001:10001 ${name}`);
-        await host.run(`docker run -d --name ${name} --restart unless-stopped --stop-timeout 15 \
+        await host.run(`docker run -d --name ${name} --restart unless-stopped --stop-timeout 25 \
           -p 10.0.0.1:${port}:${port} -e SHIPLOG_PORT=${port} -v ${name}:/var/lib/shiplog -v "$PWD/${name}":/etc/shiplog:ro \
           shiplog serve --config /etc/shiplog/${name}.json`);
       }

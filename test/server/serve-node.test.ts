@@ -38,6 +38,7 @@ describe('serveNode', () => {
       applyConfig: (config) => applied.push(config),
       applyTokens: (tokens) => appliedTokens.push(tokens),
       applyTls: (credentials) => appliedTls.push(credentials),
+      untilSuccessor: async (waitMsMax) => void calls.push(`wait ${waitMsMax}`),
       resign: async () => void calls.push('resign'),
       stop: async () => void calls.push('stop'),
       failed: failed.promise,
@@ -71,7 +72,7 @@ describe('serveNode', () => {
     expect(context.said.stdout).to.equal('n1 listens at http://127.0.0.1:4455\n');
     context.signal();
     await serving;
-    expect(calls).to.deep.equal(['start', 'resign', 'stop']);
+    expect(calls).to.deep.equal(['start', 'wait 8000', 'resign', 'stop']);
     expect(context.exitCode).to.equal(undefined);
   });
 
@@ -84,7 +85,21 @@ describe('serveNode', () => {
     clock.setTimer = (delayMs, callback) => setTimer(delayMs < 5_000 ? 1 : delayMs, callback);
     context.signal();
     await serving;
+    expect(calls).to.deep.equal(['start', 'wait 8000', 'stop']);
+  });
+
+  it('stops with the error of a node that fails while it waits for its successor', async () => {
+    const untilSuccessor = (): Promise<void> => {
+      failed.resolve(new Error('the disk is gone'));
+      return new Promise(() => {});
+    };
+    const serving = serve({}, { start: async (given) => ({ ...(await start(given)), untilSuccessor }) });
+    await until(isReady);
+    context.signal();
+    await serving;
     expect(calls).to.deep.equal(['start', 'stop']);
+    expect(context.said.stderr).to.include('the disk is gone');
+    expect(context.exitCode).not.to.equal(undefined);
   });
 
   it('names a node without a name after host and port', async () => {

@@ -57,6 +57,7 @@ import { PrimaryRestart } from './proof/primary-restart.ts';
 import { Proof, type ProofParts } from './proof/proof.ts';
 import { RecordKeeper } from './record-keeper.ts';
 import { surveyReplicas } from './replica-survey.ts';
+import { untilSuccessor } from './successor-wait.ts';
 import { Takeover } from './takeover.ts';
 import { WitnessCheck } from './witness-check.ts';
 import { WriteStall } from './write-stall.ts';
@@ -183,6 +184,15 @@ export class Arbitration {
   /** Call this once the data is open, before the node takes up its role. */
   resumeTerm(): void {
     this.#keeper.resumeTerm();
+  }
+
+  /** On a primary that is about to stop, waits at most `waitMsMax` for a replica that is catching up. */
+  untilSuccessor(waitMsMax: number): Promise<void> {
+    const { node, arbiter } = this.#parts;
+    const { environment, logger } = node;
+    const successorId = (): string | undefined => this.resignation.successorId;
+    const parts = { ...this.#parts, clock: environment.clock, logger, arbiterUrl: arbiter.url, successorId };
+    return untilSuccessor(parts, waitMsMax);
   }
 
   /** Aborts the calls of the arbiter that are under way. */

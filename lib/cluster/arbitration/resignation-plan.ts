@@ -1,6 +1,8 @@
 /** Chooses the successor of a primary that resigns. This module is pure. */
+import type { PeerState } from '../failover/peer-state.ts';
 import { isSuccessor } from '../record/failover-report.ts';
 import { isClearlyFit } from '../record/fitness.ts';
+import { isResuming } from '../role-machine.ts';
 import type { ReplicaFacts } from './holder-plan.ts';
 
 export interface ResignationFacts {
@@ -29,4 +31,14 @@ export function planResignation({
   return candidates.toSorted(
     (one, other) => other.report!.priority - one.report!.priority || other.confirmedLsn - one.confirmedLsn,
   )[0];
+}
+
+/** Returns true if the peer could take over once it has caught up, without an operator's help. */
+export function mayBecomeSuccessor(
+  { state, failover: report }: Pick<PeerState, 'state' | 'failover'>,
+  arbiterUrl: string,
+): boolean {
+  if (report?.arbiter !== arbiterUrl || report.priority === 0) return false;
+  // A node reports that it can't take over while it recovers or fetches a snapshot, but those states pass.
+  return report.mayTakeOver || isResuming(state) || state === 'bootstrapping';
 }

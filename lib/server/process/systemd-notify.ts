@@ -10,6 +10,7 @@
  */
 import { write } from 'node:fs';
 import { messageOf } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 
 export interface SystemdNotifyOptions {
@@ -21,6 +22,9 @@ export interface SystemdNotifyOptions {
 }
 
 const STATUS_INTERVAL_MS = 1_000;
+const EXTENSION_INTERVAL_MS = 1_000;
+/** Each extension leaves a node the time for its handover and a clean stop, with some to spare. */
+const EXTENSION_MS = LIMITS.resignationMs + LIMITS.cleanStopMs + 3 * EXTENSION_INTERVAL_MS;
 
 export class SystemdNotify {
   readonly #options: SystemdNotifyOptions;
@@ -49,6 +53,11 @@ export class SystemdNotify {
     this.#watchdogIntervalMs = isForUs && intervalMs > 0 ? intervalMs : undefined;
   }
 
+  /** True if systemd expects messages, and this process can send them. */
+  get isConnected(): boolean {
+    return this.#isAsked && this.#descriptor !== undefined;
+  }
+
   /**
    * Tells systemd that the service is up, and starts the watchdog pings. A later call replaces the status
    * and the check.
@@ -63,6 +72,22 @@ export class SystemdNotify {
       this.#timer?.cancel();
       this.#feed(this.#watchdogIntervalMs, prove);
     }
+  }
+
+  /**
+   * Keeps putting off the unit's TimeoutStopSec=, until the result is disposed of. A process that hangs sends no
+   * further extension, so systemd still kills it soon.
+   */
+  extendStopTimeout(): Disposable {
+    let timer: Timer | undefined;
+    const extendLater = (): void => {
+      timer = this.#options.clock.setTimer(EXTENSION_INTERVAL_MS, () => {
+        void this.#send(`EXTEND_TIMEOUT_USEC=${EXTENSION_MS * 1_000}`);
+        extendLater();
+      });
+    };
+    if (this.isConnected) extendLater();
+    return { [Symbol.dispose]: () => timer?.cancel() };
   }
 
   async stopping(): Promise<void> {

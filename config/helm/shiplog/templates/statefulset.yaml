@@ -42,7 +42,7 @@ spec:
       {{- if .Values.maintenance }}
       terminationGracePeriodSeconds: 1
       {{- else }}
-      # After the delay, a node takes at most 4 s to hand over and 10 s to stop.
+      # After the delay, a node takes at most 8 s to wait for a replica, 4 s to hand over and 10 s to stop.
       terminationGracePeriodSeconds: {{ add .Values.shutdownDelaySeconds 25 }}
       {{- end }}
       securityContext:
