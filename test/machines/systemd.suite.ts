@@ -9,6 +9,9 @@ import type { Pair } from './rig/pair.ts';
 import { patiently } from './rig/patiently.ts';
 import { whileCounting } from './rig/while-counting.ts';
 
+const BACKLOG_BYTES = 10_000_000;
+const CATCH_UP_SECONDS = 40;
+
 describe('a pair under systemd', () => {
   let lab: Lab;
   let machines: readonly [Machine, Machine];
@@ -83,6 +86,25 @@ describe('a pair under systemd', () => {
 
   it('goes on alone when the replica reboots', () =>
     pair.underWrites(({ replica }) => replica.guest.reboot()));
+
+  it('reboots both machines in turn, and waits only for systemd', () =>
+    pair.underWrites(async ({ primary, replica }, writer) => {
+      const journal = await primary.followJournal();
+      await replica.systemctl('stop');
+      // The backlog takes the replica longer than the unit's TimeoutStopSec, so the primary has to extend that.
+      await pair.writeBallast(BACKLOG_BYTES);
+      await replica.guest.whileLinkIsSlow(BACKLOG_BYTES / CATCH_UP_SECONDS, async () => {
+        await replica.reboot();
+        await primary.reboot();
+      });
+      await writer.untilMoreWrites();
+
+      expect(await journal())
+        .to.include('waiting for a replica to catch up')
+        .and.to.include('handing over before the stop')
+        .and.not.to.include('SIGKILL');
+      expect((await pair.statusOf(replica)).role).to.equal('primary');
+    }));
 
   it("fails over when the primary's disk hangs, and lets the watchdog restart that node", () =>
     pair.underWrites(async ({ primary }, writer) => {

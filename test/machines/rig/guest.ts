@@ -89,6 +89,13 @@ export class Guest {
     await action().finally(() => limitTo(unlimited));
   }
 
+  /** During `action`, the machine receives at most `bytesPerSecond`. */
+  async whileLinkIsSlow(bytesPerSecond: number, action: () => Promise<void>): Promise<void> {
+    const queue = `dev ${this.address} root`;
+    await this.#lan.type(`tc qdisc add ${queue} tbf rate ${bytesPerSecond}bps burst 32k latency 100ms`);
+    await action().finally(() => this.#lan.type(`tc qdisc delete ${queue}`));
+  }
+
   /** Runs a shell command as root, and returns its trimmed output. Rejects if the command fails. */
   run(command: string): Promise<string> {
     return this.#outputOf(['ssh', '-n', ...this.#sshFlags, `root@${this.address}`, command], command);

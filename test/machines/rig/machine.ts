@@ -1,6 +1,7 @@
 import type { Guest } from './guest.ts';
 import { BUCKET_FLAGS, type Lab } from './lab.ts';
 import { Pair } from './pair.ts';
+import { patiently } from './patiently.ts';
 
 export const PRINT_JOURNAL =
   "journalctl --unit 'shiplog*' --no-hostname | grep -v 'a call was slow' | tail -n 40";
@@ -30,6 +31,12 @@ export class Machine {
     await this.guest.run(`mkdir -p ${directory} && echo '${dropIn}' >${directory}/timeout.conf`);
     await this.guest.receive('shiplog-cluster/client');
     return this.guest.run('sh client/install-gateway.sh');
+  }
+
+  /** Resolves as soon as systemd calls the node started. */
+  async reboot(): Promise<void> {
+    await this.guest.reboot();
+    await patiently(async () => (await this.property('ActiveState')) === 'active');
   }
 
   systemctl(verb: string): Promise<string> {

@@ -1,4 +1,4 @@
-import { randomUUID } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import http, { type IncomingMessage } from 'node:http';
@@ -13,6 +13,7 @@ import { Writer } from './writer.ts';
 /** A replica that has just started is slow under emulation, and may fall out of step once more. */
 const READY_FOR_MS = 4_000;
 const TIMEOUT_MS = 60_000;
+const BALLAST_VALUE_BYTES = 100_000;
 
 export interface Access {
   readonly urls: readonly string[];
@@ -89,6 +90,15 @@ export class Pair<Node> {
     const body = await text(response);
     if (response.statusCode !== 200) throw new Error(`${response.statusCode} ${body}`);
     return JSON.parse(body) as NodeStatus;
+  }
+
+  /** Adds about `bytes` to the log, by overwriting one key. */
+  async writeBallast(bytes: number): Promise<void> {
+    const { urls, ...credentials } = this.#access;
+    const client = connect(urls, { ...credentials, timeout: `${TIMEOUT_MS}ms` });
+    for (let written = 0; written < bytes; written += BALLAST_VALUE_BYTES) {
+      await client.set('ballast', randomBytes(BALLAST_VALUE_BYTES / 2).toString('hex'));
+    }
   }
 
   async expectAllWrites(): Promise<void> {
