@@ -6,6 +6,7 @@
  *   RecordKeeper      on the primary: keeps the record's holders true, and decides for whom writes wait
  *   Takeover          on a replica: replaces a silent primary
  *   Resignation       on the primary: gives the role to a holder, before a stop or when it is sick
+ *   untilSuccessor    on the primary: delays a stop while the only possible successor catches up
  *   proof/            keeps a process from leading whose disk is a clone or was rolled back
  *   EpochClaims       on any node: puts an epoch into the record before the node opens it
  *   ArbiterCheck      tries whether the arbiter takes this node's writes
