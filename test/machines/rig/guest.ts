@@ -93,7 +93,11 @@ export class Guest {
   async whileLinkIsSlow(bytesPerSecond: number, action: () => Promise<void>): Promise<void> {
     const queue = `dev ${this.address} root`;
     await this.#lan.type(`tc qdisc add ${queue} tbf rate ${bytesPerSecond}bps burst 32k latency 100ms`);
-    await action().finally(() => this.#lan.type(`tc qdisc delete ${queue}`));
+    try {
+      await action();
+    } finally {
+      await this.#lan.type(`tc qdisc delete ${queue}`);
+    }
   }
 
   /** Runs a shell command as root, and returns its trimmed output. Rejects if the command fails. */
