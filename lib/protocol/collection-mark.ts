@@ -1,4 +1,4 @@
-/** The mark of a hash, set or sorted set of the Redis gateway. lib/redis/collections/FORMAT.md describes the value. */
+/** The mark of a hash, set or sorted set of the Redis gateway. lib/evaluator/stored/FORMAT.md describes the value. */
 
 export const COLLECTION_TYPES = ['hash', 'set', 'zset'] as const;
 export type CollectionType = (typeof COLLECTION_TYPES)[number];

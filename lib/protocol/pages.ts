@@ -1,6 +1,6 @@
 /**
  * Defines all that a node knows of pages. A large value can be split into a *head*, which is an ordinary key, and
- * immutable *pages*, which belong to that head. lib/redis/collections/FORMAT.md has the whole format.
+ * immutable *pages*, which belong to that head. lib/evaluator/stored/FORMAT.md has the whole format.
  *
  *     key of a page   <key of the head> \x01 ~shiplog-c7f3e19a-page- <id>
  *     index           {"~shiplog-c7f3e19a/pages":[["<id>",…],…],"height":<n>}

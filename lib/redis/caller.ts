@@ -2,7 +2,7 @@
 import { messageOf } from '../base/errors.ts';
 import type { CallOptions } from '../client/index.ts';
 import type { Clock, Timer } from '../env/time/clock.ts';
-import { ReplyError, bytesOfText } from './resp/reply.ts';
+import { ReplyError, bytesOfText } from '../evaluator/resp/reply.ts';
 
 /** A call of the cluster gets this long after the deadline to fail with its own error, which names the cause. */
 const GRACE_MS = 100;

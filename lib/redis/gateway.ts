@@ -8,25 +8,26 @@ import type { ConnectOptions } from '../client/index.ts';
 import type { Environment } from '../env/environment.ts';
 import { randomId } from '../env/random.ts';
 import { nextTurn } from '../env/time/clock.ts';
-import { DecodeCache } from './collections/decode-cache.ts';
-import { SizeLimit } from './collections/size-limit.ts';
-import { COMMANDS } from './command-table.ts';
+import { DecodeCache } from '../evaluator/stored/decode-cache.ts';
+import { SizeWatch } from './transactions/size-watch.ts';
+import { COMMANDS } from './session/command-table.ts';
 import { Connection, type ConnectionParts } from './connection/connection.ts';
 import { MemoryBudget } from './connection/memory-budget.ts';
 import { GATEWAY_LIMITS } from './limits.ts';
-import { ScriptCache } from './lua/script-cache.ts';
-import { ScriptThread } from './lua/script-thread.ts';
+import { COMMAND_LIMITS } from '../evaluator/limits.ts';
+import { ScriptCache } from '../evaluator/lua/script-cache.ts';
+import { ScriptThread } from '../evaluator/run/script-thread.ts';
 import { NearCache } from './near-cache/near-cache.ts';
 import { type GatewayLog, throttledWarnings } from './observe/gateway-log.ts';
 import { type GatewayFigures, GatewayStats, NO_NEAR_CACHE } from './observe/gateway-stats.ts';
-import { KeyspaceCensus } from './observe/keyspace-census.ts';
-import { bytesOfText } from './resp/reply.ts';
+import { KeyspaceCensus } from './store/keyspace-census.ts';
+import { bytesOfText } from '../evaluator/resp/reply.ts';
 import { Cluster } from './store/cluster.ts';
 import { Databases } from './store/databases.ts';
 import { KeyScans } from './store/key-scans.ts';
 import { PageCache } from './store/page-cache.ts';
 import { ScanCursors } from './store/scan-cursors.ts';
-import { CommandClock } from './transactions/command-clock.ts';
+import { CommandClock } from '../evaluator/run/command-clock.ts';
 import type { GroupParts } from './transactions/optimistic-run.ts';
 import { TransactionQueue } from './transactions/transaction-queue.ts';
 import { WholeReads } from './transactions/whole-reads.ts';
@@ -169,7 +170,7 @@ export class Gateway {
     timeoutMs,
     memoryBytesMax,
     collectionBytesMax,
-    leafBytes = GATEWAY_LIMITS.leafBytes,
+    leafBytes = COMMAND_LIMITS.leafBytes,
     log,
   }: GatewayOptions): ConnectionParts & GroupParts {
     const { clock, random } = environment;
@@ -196,7 +197,7 @@ export class Gateway {
       scans: new KeyScans(cursors),
       pageCache: new PageCache(cacheBytesMax),
       // These warnings name keys, so they have their own allowance, and can't crowd out the others.
-      sizeLimit: new SizeLimit(collectionBytesMax, stats, throttledWarnings(clock, log)),
+      sizeWatch: new SizeWatch(collectionBytesMax, stats, throttledWarnings(clock, log)),
       scriptThread: new ScriptThread(clock, GATEWAY_LIMITS.script),
       longScriptThread: new ScriptThread(clock, GATEWAY_LIMITS.longScript),
       wholeReads: new WholeReads(

@@ -1,4 +1,5 @@
 import { KIB, MIB } from '../base/limits.ts';
+import { COMMAND_LIMITS } from '../evaluator/limits.ts';
 
 /** The limits of the gateway. docs/redis-commands.md states them. */
 export const GATEWAY_LIMITS = {
@@ -9,28 +10,18 @@ export const GATEWAY_LIMITS = {
   commandBytesMax: 64 * MIB,
   commandBytesBeforeAuthMax: 16 * KIB,
   /** A connection is closed if more replies than this wait for its client. */
-  outputBytesMax: 64 * MIB,
+  outputBytesMax: COMMAND_LIMITS.replyBytesMax,
   /** While a command runs, a connection reads this far ahead. It can't see a hang-up behind more than that. */
   readAheadBytes: 8 * MIB,
   /** This bounds the values that one transaction reads. */
   readBytesMax: 64 * MIB,
   /** The default limit for the commands and replies of all connections together. */
   memoryBytes: 256 * MIB,
-  /** The default limit for the stored form of a hash, set or sorted set. */
-  collectionBytes: 64 * MIB,
-  /** The same for a collection that can't have pages, of which each change logs the whole value. */
-  unpagedCollectionBytes: MIB,
-  collectionMembersMax: 1_000_000,
-  /** The size that a page of members may reach. A collection of up to twice this size stays one value. */
-  leafBytes: 16 * KIB,
   /** This bounds the pages that one transaction reads. */
   readPageBytesMax: 128 * MIB,
   /** A script that only removes may delete this many keys, and a lone command may read them. Neither is atomic then. */
   bulkKeysMax: 250_000,
-  patternBytesMax: KIB,
   cursorsMax: 10_000,
-  scriptBytesMax: MIB,
-  cachedScriptBytesMax: 16 * MIB,
   script: { stepsMax: 10_000_000, msMax: 1_000 },
   /** These limits apply to a script that reads much. It runs in a second thread. */
   longScript: { stepsMax: 200_000_000, msMax: 10_000 },
@@ -39,8 +30,3 @@ export const GATEWAY_LIMITS = {
   /** A transaction is tried at most this often while others change its keys. */
   attemptsMax: 200,
 } as const;
-
-export interface ScriptLimits {
-  readonly stepsMax: number;
-  readonly msMax: number;
-}

@@ -19,6 +19,19 @@ const FILES = readdirSync(LIB, { recursive: true, encoding: 'utf8' })
 const IMPORTS: readonly Import[] = FILES.flatMap((file) => importsOf(file));
 const LAZY_PACKAGES: readonly Import[] = FILES.flatMap((file) => lazyPackagesOf(file));
 
+/** Each stack lists folders from the lowest to the highest. */
+const STACKS: Readonly<Record<string, readonly string[]>> = {
+  'the folders that decide who the primary is': ['record', 'failover', 'arbitration', 'control'].map(
+    (name) => `cluster/${name}`,
+  ),
+  "the evaluator's folders": ['resp', 'stored', 'view', 'commands', 'lua', 'run'].map(
+    (name) => `evaluator/${name}`,
+  ),
+  "the gateway's folders": ['near-cache', 'observe', 'store', 'transactions', 'session', 'connection'].map(
+    (name) => `redis/${name}`,
+  ),
+};
+
 /** Homes of libraries and of node: modules that reach the outside world. */
 const HOMES: Readonly<Record<string, readonly string[]>> = {
   koa: ['http'],
@@ -46,8 +59,8 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'node:https': ['env', 'http'],
   'node:tls': ['env', 'http', 'server/config'],
   'node:net': ['env', 'http', 'cli/init', 'cli/redis', 'redis', 'testing'],
-  'node:worker_threads': ['storage/sqlite', 'redis/lua'],
-  'lua-redis-wasm': ['redis/lua'],
+  'node:worker_threads': ['storage/sqlite', 'evaluator/run'],
+  'lua-redis-wasm': ['evaluator/lua'],
   'node:child_process': ['env', 'cli', 'testing'],
   'node:perf_hooks': ['env', 'cli/bench'],
 };
@@ -110,14 +123,21 @@ describe('the architecture', () => {
     expect(findCircle().map((file) => relative(PROJECT, file))).to.deep.equal([]);
   });
 
-  it('stacks the folders that decide who the primary is, so that none imports a higher one', () => {
-    const layers = ['cluster/record', 'cluster/failover', 'cluster/arbitration', 'cluster/control'];
-    const layerOf = (file: string): number => layers.findIndex((layer) => isIn(file, [layer]));
-    const wrong = IMPORTS.filter(
-      ({ file, specifier }) =>
-        layerOf(file) >= 0 && layerOf(resolve(dirname(file), specifier)) > layerOf(file),
-    );
-    expect(wrong.map(shown)).to.deep.equal([]);
+  for (const [name, layers] of Object.entries(STACKS)) {
+    it(`stacks ${name}, so that none imports a higher one`, () => {
+      const layerOf = (file: string): number => layers.findIndex((layer) => isIn(file, [layer]));
+      const wrong = IMPORTS.filter(
+        ({ file, specifier }) =>
+          layerOf(file) >= 0 && layerOf(resolve(dirname(file), specifier)) > layerOf(file),
+      );
+      expect(wrong.map(shown)).to.deep.equal([]);
+    });
+  }
+
+  it('has a place in the stacks for each folder of the evaluator and of the gateway', () => {
+    const layers = Object.values(STACKS).flat();
+    const nested = FILES.filter((file) => /^(evaluator|redis)\/.+\//.test(relative(LIB, file)));
+    expect(nested.filter((file) => !isIn(file, layers))).to.deep.equal([]);
   });
 
   it('opens epochs in one place, which claims them first', () => {

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import { CommandParser, type Words } from '../../lib/redis/resp/command-parser.ts';
-import { ReplyError } from '../../lib/redis/resp/reply.ts';
+import { CommandParser } from '../../lib/redis/connection/command-parser.ts';
+import type { Words } from '../../lib/evaluator/resp/words.ts';
+import { ReplyError } from '../../lib/evaluator/resp/reply.ts';
 import { encodeCommand } from './wire.ts';
 import { effort } from '../support/effort.ts';
 

@@ -24,7 +24,7 @@ const ENTRIES = {
 /** With this flag of the launcher, V8 rejects the cached code of Node's own modules, in each process and thread. */
 const HEAP_FLAG = / --heap-growing-percent=\d+/;
 /** The gateway's Lua thread runs from its source, because it loads files that lie beside its modules. */
-const SCRIPT_WORKER = join(ROOT, 'lib/redis/lua/script-worker.ts');
+const SCRIPT_WORKER = join(ROOT, 'lib/evaluator/run/script-worker.ts');
 /** A script has none of its own. */
 const IMPORT_META = {
   'import.meta.filename': '__filename',

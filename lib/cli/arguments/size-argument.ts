@@ -1,10 +1,10 @@
 /** Parses flags that take a size, such as `4MiB`. */
 import { InvalidArgumentError } from 'commander';
 import { KIB } from '../../base/limits.ts';
-import { GATEWAY_LIMITS } from '../../redis/limits.ts';
+import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import { size } from '../../server/config/option-types.ts';
 
-export const COLLECTION_SIZE = size(KIB, GATEWAY_LIMITS.collectionBytes);
+export const COLLECTION_SIZE = size(KIB, COMMAND_LIMITS.collectionBytes);
 
 export function parseSize(parse: ReturnType<typeof size>, text: string): number {
   const bytes = parse(text);

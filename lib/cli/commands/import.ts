@@ -4,7 +4,7 @@ import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import type { ImportAccount } from '../../client/admin/import-upload.ts';
 import { shownUrl } from '../../client/request/secrets.ts';
 import type { Disk } from '../../env/disk/disk.ts';
-import { GATEWAY_LIMITS } from '../../redis/limits.ts';
+import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import { formatSize } from '../../server/config/option-types.ts';
 import type { CommandContext } from '../command-context.ts';
 import { parseLifetime, parseSyncedAck, parseText, withNodeOptions } from '../arguments/common-options.ts';
@@ -104,7 +104,7 @@ export function addImportCommand(program: Command, context: CommandContext): voi
     .option(
       '--collection-size <size>',
       'skip hashes, sets and sorted sets above this size (default: ' +
-        `${formatSize(GATEWAY_LIMITS.collectionBytes)})`,
+        `${formatSize(COMMAND_LIMITS.collectionBytes)})`,
       (text) => parseSize(COLLECTION_SIZE, text),
     )
     .option(...REDIS_CA_OPTION)

@@ -3,6 +3,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../../redis/limits.ts';
+import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import { formatDuration, formatSize, size } from '../../server/config/option-types.ts';
 import {
   DEFAULT_URL,
@@ -80,12 +81,12 @@ export function addRedisCommand(program: Command, context: CommandContext): void
       new Option(
         '--collection-size <size>',
         'maximum size of a hash, set or sorted set (default: ' +
-          `${formatSize(GATEWAY_LIMITS.collectionBytes)})`,
+          `${formatSize(COMMAND_LIMITS.collectionBytes)})`,
       ).argParser((text) => parseSize(COLLECTION_SIZE, text)),
     )
     .addOption(
       new Option('--page-size <bytes>', 'size of the pages of large collections, for tests')
-        .argParser(integerIn(1, GATEWAY_LIMITS.leafBytes))
+        .argParser(integerIn(1, COMMAND_LIMITS.leafBytes))
         .hideHelp(),
     )
     .option(

@@ -8,11 +8,11 @@ import { ShiplogError } from '../../base/errors.ts';
 import type { CollectionType } from '../../protocol/collection-mark.ts';
 import { isAmongPages, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { RowDocument } from '../../protocol/row.ts';
-import { isHead, pageIdOf } from '../../redis/collections/page-refs.ts';
-import { PageTree } from '../../redis/collections/page-tree.ts';
-import { type Members, decodeString, typeOf } from '../../redis/collections/stored-value.ts';
-import { type Bytes, ReplyError, bytesOfText } from '../../redis/resp/reply.ts';
-import { KeyLayout, latin1Of } from '../../redis/store/key-layout.ts';
+import { isHead, pageIdOf } from '../../evaluator/stored/page-refs.ts';
+import { PageTree } from '../../evaluator/stored/page-tree.ts';
+import { type Members, decodeString, typeOf } from '../../evaluator/stored/stored-value.ts';
+import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
+import { KeyLayout, latin1Of } from '../../evaluator/stored/key-layout.ts';
 
 export type GatewayEntry = { readonly key: Bytes; readonly expiresAtMs: number | undefined } & (
   | { readonly type: 'string'; readonly value: Bytes }

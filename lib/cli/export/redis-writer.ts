@@ -6,8 +6,8 @@
  */
 import { KIB } from '../../base/limits.ts';
 import type { CollectionType } from '../../protocol/collection-mark.ts';
-import { type Members, quotedKey, scoreInJson } from '../../redis/collections/stored-value.ts';
-import type { Bytes } from '../../redis/resp/reply.ts';
+import { type Members, quotedKey, scoreInJson } from '../../evaluator/stored/stored-value.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { type RedisConnection, RedisError, type RedisWrite } from '../import/redis/redis-connection.ts';
 import type { GatewayEntry } from './gateway-entries.ts';
 

@@ -1,6 +1,7 @@
 /** Holds what a client has sent until it runs, and remembers when each command arrived. */
-import { CommandParser, type Words, sizeOfWords } from '../resp/command-parser.ts';
-import { type Bytes, ReplyError } from '../resp/reply.ts';
+import { CommandParser } from './command-parser.ts';
+import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
+import { type Bytes, ReplyError } from '../../evaluator/resp/reply.ts';
 
 export interface ArrivedCommand {
   readonly words: Words;

@@ -2,10 +2,10 @@
  * Judges a client that has closed its side of the connection. TCP does not tell whether it still reads, as `nc` does,
  * or has given up and is about to send newer values on another connection. These functions are pure.
  */
-import { COMMANDS } from '../command-table.ts';
-import { keysOf, mayWriteAnyKey, nameOf } from '../commands/command.ts';
+import { COMMANDS } from '../session/command-table.ts';
+import { keysOf, mayWriteAnyKey, nameOf } from '../../evaluator/commands/command.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../resp/command-parser.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
 import type { Databases } from '../store/databases.ts';
 import type { KeyClaim } from '../transactions/key-queues.ts';
 

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import { sizeOfWords } from '../resp/command-parser.ts';
-import type { Bytes } from '../resp/reply.ts';
+import { sizeOfWords } from '../../evaluator/resp/words.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
 
 /** Holds the replies that wait for a full socket. The socket would keep a costly record for each small write. */
 export class ReplyOutbox {

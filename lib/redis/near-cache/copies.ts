@@ -7,7 +7,7 @@ import {
   POLL_KEYS_MAX,
   loanBytesOf,
 } from '../../protocol/loan-document.ts';
-import type { StoredItem } from '../transactions/view.ts';
+import type { StoredItem } from '../../evaluator/view/view.ts';
 
 /** What a read has found. */
 export interface Row {

@@ -3,9 +3,9 @@ import { LIMITS } from '../../base/limits.ts';
 import { isShiplogError } from '../../client/index.ts';
 import { brokenOff } from '../caller.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../resp/command-parser.ts';
-import { type Reply, ReplyError, sizeOfReply } from '../resp/reply.ts';
-import { SplitAndRetry } from '../transactions/evaluate.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import { type Reply, ReplyError, sizeOfReply } from '../../evaluator/resp/reply.ts';
+import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import type { Command, Session } from './session.ts';
 
 interface Selection {

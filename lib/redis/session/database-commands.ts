@@ -1,9 +1,9 @@
 /** The commands on whole databases, and on the gateway's scripts. */
-import { type Arguments, syntaxError, wrongArity } from '../commands/command.ts';
-import { LISTING_COMMANDS, parseScan, scanReply } from '../commands/listings.ts';
-import { onlyCompiled } from '../lua/script-cache.ts';
-import type { Words } from '../resp/command-parser.ts';
-import { OK, type Reply } from '../resp/reply.ts';
+import { type Arguments, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
+import { LISTING_COMMANDS, parseScan, scanReply } from '../../evaluator/commands/listings.ts';
+import { onlyCompiled } from '../../evaluator/lua/script-cache.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import { OK, type Reply } from '../../evaluator/resp/reply.ts';
 import { flushAll, flushDatabase } from './bulk-commands.ts';
 import { type Command, type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
 

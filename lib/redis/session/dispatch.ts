@@ -1,14 +1,14 @@
 /** Decides how a command runs: on the session, as a transaction, with its neighbours, or later with EXEC. */
-import { checkDecodable } from '../collections/size-limit.ts';
-import { decodeString, typeOf } from '../collections/stored-value.ts';
-import { argumentsOf, fitsArity, keysOf, nameOf, wrongArity } from '../commands/command.ts';
-import { dataCommandOf } from '../commands/data-commands.ts';
-import { isFeatureProbe, unknownCommand } from '../commands/unsupported.ts';
+import { checkDecodable } from '../../evaluator/view/size-limit.ts';
+import { decodeString, typeOf } from '../../evaluator/stored/stored-value.ts';
+import { argumentsOf, fitsArity, keysOf, nameOf, wrongArity } from '../../evaluator/commands/command.ts';
+import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
+import { isFeatureProbe, unknownCommand } from '../../evaluator/commands/unsupported.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { type Words, sizeOfWords } from '../resp/command-parser.ts';
-import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
-import { evaluate } from '../transactions/evaluate.ts';
-import type { Rows, StoredItem } from '../transactions/view.ts';
+import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
+import { type Bytes, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
+import { evaluate } from '../../evaluator/run/evaluate.ts';
+import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
 import { executeInParts } from './bulk-commands.ts';
 import { errorReply, isUnknownOutcome } from './error-reply.ts';
 import type { Session } from './session.ts';

@@ -1,13 +1,13 @@
 import { OutcomeUnknown, isShiplogError } from '../../client/index.ts';
 import { UnknownOutcome } from '../caller.ts';
-import { CollectionTooLarge } from '../collections/size-limit.ts';
-import { type Reply, ReplyError, bytesOfText } from '../resp/reply.ts';
+import { CollectionTooLarge } from '../../evaluator/view/size-limit.ts';
+import { type Reply, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
 import type { Session } from './session.ts';
 
 /** Turns a command's error into its reply, and counts it. @throws a programming error. */
 export function errorReply({ context }: Session, error: unknown): Reply {
   if (isUnknownOutcome(error)) context.stats.counts.unknownOutcomes += 1;
-  if (error instanceof CollectionTooLarge) context.sizeLimit.noteRefused(error);
+  if (error instanceof CollectionTooLarge) context.sizeWatch.noteRefused(error);
   if (error instanceof ReplyError) return { error: error.message };
   if (!isShiplogError(error)) throw error;
   context.warn(`a command has failed with the error ${error.code}`);

@@ -1,10 +1,10 @@
 /** The commands with which clients set up a connection, test it and end it. */
 import { hash, timingSafeEqual } from 'node:crypto';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../resp/command-parser.ts';
-import { type Bytes, OK, type Reply, ReplyError, plainText } from '../resp/reply.ts';
-import { type Arguments, parseInteger, syntaxError, wrongArity } from '../commands/command.ts';
-import { PING, ping } from '../commands/data-commands.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import { type Bytes, OK, type Reply, ReplyError, plainText } from '../../evaluator/resp/reply.ts';
+import { type Arguments, parseInteger, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
+import { PING, ping } from '../../evaluator/commands/data-commands.ts';
 import { REDIS_VERSION } from './info.ts';
 import { type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
 

@@ -2,8 +2,8 @@
 import { MIB } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { GatewayFigures } from '../observe/gateway-stats.ts';
-import type { Words } from '../resp/command-parser.ts';
-import { type Reply, bytesOfText, plainText } from '../resp/reply.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import { type Reply, bytesOfText, plainText } from '../../evaluator/resp/reply.ts';
 import type { Session, GatewayContext } from './session.ts';
 
 /** Libraries choose their commands by this version. Valkey states the same one. */

@@ -7,11 +7,11 @@ import {
   keysOf,
   nameOf,
   wrongArity,
-} from '../commands/command.ts';
-import { Glob } from '../commands/glob.ts';
+} from '../../evaluator/commands/command.ts';
+import { Glob } from '../../evaluator/commands/glob.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../resp/command-parser.ts';
-import { type Reply, ReplyError } from '../resp/reply.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import { info } from './info.ts';
 import { type Command, type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
 import { waitForReplicas } from './wait.ts';

@@ -1,24 +1,29 @@
 import type { Clock } from '../../env/time/clock.ts';
 import type { Caller } from '../caller.ts';
-import type { DecodeCache } from '../collections/decode-cache.ts';
-import type { SizeLimit } from '../collections/size-limit.ts';
-import { type Arguments, type CommandFlag, type CommandSpec, NO_KEYS } from '../commands/command.ts';
-import { isFeatureProbe } from '../commands/unsupported.ts';
-import type { ScriptCache } from '../lua/script-cache.ts';
-import type { ScriptThread } from '../lua/script-thread.ts';
+import type { DecodeCache } from '../../evaluator/stored/decode-cache.ts';
+import type { SizeWatch } from '../transactions/size-watch.ts';
+import {
+  type Arguments,
+  type CommandFlag,
+  type CommandSpec,
+  NO_KEYS,
+} from '../../evaluator/commands/command.ts';
+import { isFeatureProbe } from '../../evaluator/commands/unsupported.ts';
+import type { ScriptCache } from '../../evaluator/lua/script-cache.ts';
+import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
 import type { GatewayFigures, GatewayStats } from '../observe/gateway-stats.ts';
-import type { KeyspaceCensus } from '../observe/keyspace-census.ts';
-import type { Words } from '../resp/command-parser.ts';
-import { type Bytes, type Reply, ReplyError, type RespVersion } from '../resp/reply.ts';
+import type { KeyspaceCensus } from '../store/keyspace-census.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import { type Bytes, type Reply, ReplyError, type RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Cluster } from '../store/cluster.ts';
 import type { Database } from '../store/database.ts';
 import type { Databases } from '../store/databases.ts';
 import type { KeyScans } from '../store/key-scans.ts';
 import type { PageCache } from '../store/page-cache.ts';
 import type { ScanCursors } from '../store/scan-cursors.ts';
-import type { Transaction, TransactionResult } from '../transactions/evaluate.ts';
+import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
-import type { Listing, ListingRequest } from '../transactions/view.ts';
+import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 
 /** What all sessions of a gateway share. */
 export interface GatewayContext {
@@ -34,7 +39,7 @@ export interface GatewayContext {
   readonly cursors: ScanCursors;
   readonly scripts: ScriptCache;
   readonly scriptThread: ScriptThread;
-  readonly sizeLimit: SizeLimit;
+  readonly sizeWatch: SizeWatch;
   readonly stats: GatewayStats;
   readonly census: KeyspaceCensus;
   readonly figures: () => GatewayFigures;

@@ -1,11 +1,11 @@
 import { messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { ALL_KEYS, argumentsOf, nameOf } from '../commands/command.ts';
-import { DATA_COMMANDS, UNWATCH } from '../commands/data-commands.ts';
+import { ALL_KEYS, argumentsOf, nameOf } from '../../evaluator/commands/command.ts';
+import { DATA_COMMANDS, UNWATCH } from '../../evaluator/commands/data-commands.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { type Words, sizeOfWords } from '../resp/command-parser.ts';
-import { OK, type Reply, ReplyError } from '../resp/reply.ts';
-import type { TransactionResult } from '../transactions/evaluate.ts';
+import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
+import { OK, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
+import type { TransactionResult } from '../../evaluator/run/evaluate.ts';
 import { errorReply } from './error-reply.ts';
 import { type Commands, type Multi, type Session, sessionCommand } from './session.ts';
 

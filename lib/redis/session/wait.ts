@@ -1,6 +1,6 @@
 import { sleep } from '../../env/time/clock.ts';
-import { type Arguments, parseInteger } from '../commands/command.ts';
-import { type Reply, ReplyError } from '../resp/reply.ts';
+import { type Arguments, parseInteger } from '../../evaluator/commands/command.ts';
+import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Session } from './session.ts';
 
 const POLL_MS = 50;

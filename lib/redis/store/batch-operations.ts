@@ -1,10 +1,11 @@
 /** Translates the gateway's writes into the operations of a batch. These functions are pure. */
-import type { BlindWrite } from '../commands/blind-writes.ts';
-import type { Bytes } from '../resp/reply.ts';
-import type { Evaluation } from '../transactions/evaluate.ts';
-import type { Dependency, Item, Rows, StoredItem, WrittenItem } from '../transactions/view.ts';
+import type { BatchWritten } from '../../client/index.ts';
+import type { BlindWrite } from '../../evaluator/commands/blind-writes.ts';
+import { type Bytes, OK, type Reply } from '../../evaluator/resp/reply.ts';
+import type { Evaluation } from '../../evaluator/run/evaluate.ts';
+import type { Dependency, Item, Rows, StoredItem, WrittenItem } from '../../evaluator/view/view.ts';
 import type { Operation } from './cluster.ts';
-import type { KeyLayout } from './key-layout.ts';
+import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 
 export function blindOperation(layout: KeyLayout, write: BlindWrite): Operation {
   const storedKey = layout.storedKey(write.key);
@@ -18,6 +19,14 @@ export function blindOperation(layout: KeyLayout, write: BlindWrite): Operation 
     case 'incr':
       return { incr: storedKey, by: write.by };
   }
+}
+
+/** Returns the reply of the command that these writes stand for. */
+export function blindReply(writes: readonly BlindWrite[], results: BatchWritten['results']): Reply {
+  const { kind } = writes[0]!;
+  if (kind === 'set') return OK;
+  const written = results.filter((result) => result.outcome === 'written');
+  return kind === 'incr' ? BigInt(written[0]!.value!) : written.length;
 }
 
 /** Returns an operation for each key. Together they make the writes if all that they depend on is still as in `rows`. */

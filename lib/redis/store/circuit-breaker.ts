@@ -13,7 +13,7 @@ import { isShiplogError } from '../../client/index.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { GatewayLog } from '../observe/gateway-log.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
-import { ReplyError, bytesOfText } from '../resp/reply.ts';
+import { ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
 import { isMisconfiguration } from './misconfiguration.ts';
 
 export interface BreakerParts {

@@ -14,7 +14,7 @@ import type { NearCache } from '../near-cache/near-cache.ts';
 import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
 import { Guesses } from './guesses.ts';
 import { KeyClaims } from './key-claims.ts';
-import { KeyLayout } from './key-layout.ts';
+import { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import { checkKeyCount, rethrowForSplit } from './request-limits.ts';
 
 export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;

@@ -1,12 +1,12 @@
 /** Arranges the writes of an evaluation in batches. Almost always, that is one guarded batch. This module is pure. */
 import { LIMITS, MIB } from '../../base/limits.ts';
-import { hasNotGrown } from '../collections/size-limit.ts';
-import type { Bytes } from '../resp/reply.ts';
-import type { Evaluation } from '../transactions/evaluate.ts';
-import type { Rows } from '../transactions/view.ts';
+import { hasNotGrown } from '../../evaluator/view/size-limit.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import type { Evaluation } from '../../evaluator/run/evaluate.ts';
+import type { Rows } from '../../evaluator/view/view.ts';
 import { conditionalOperations } from './batch-operations.ts';
 import type { Operation } from './cluster.ts';
-import { type KeyLayout, sendable } from './key-layout.ts';
+import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
 
 type Batches = readonly (readonly Operation[])[];
 

@@ -2,14 +2,14 @@
 import { LIMITS } from '../../base/limits.ts';
 import type { GrantedTurn } from '../../client/borrowing-client.ts';
 import type { CallOptions, KeysDocument, KeysOptions, ReadValue } from '../../client/index.ts';
-import { pageIdOf } from '../collections/page-refs.ts';
-import type { BlindWrite } from '../commands/blind-writes.ts';
+import { pageIdOf } from '../../evaluator/stored/page-refs.ts';
+import type { BlindWrite } from '../../evaluator/commands/blind-writes.ts';
 import type { Row } from '../near-cache/copies.ts';
-import type { Words } from '../resp/command-parser.ts';
-import type { Bytes } from '../resp/reply.ts';
-import type { Rows, StoredItem } from '../transactions/view.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
 import type { Cluster } from './cluster.ts';
-import { KeyLayout, latin1Of } from './key-layout.ts';
+import { KeyLayout, latin1Of } from '../../evaluator/stored/key-layout.ts';
 import { checkKeyCount, checkReadBytes, isTooLarge, rethrowForSplit } from './request-limits.ts';
 
 export interface ReadRequest {

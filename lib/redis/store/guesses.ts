@@ -4,7 +4,7 @@
  */
 import { MIB } from '../../base/limits.ts';
 import { GUESSED_DEADLINE_ERROR_MS_MAX } from '../../protocol/turn-document.ts';
-import type { Item, StoredItem } from '../transactions/view.ts';
+import type { Item, StoredItem } from '../../evaluator/view/view.ts';
 
 /** A missing key has no item. */
 interface Guess {

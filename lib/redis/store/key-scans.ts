@@ -1,11 +1,11 @@
 /** Lists keys for SCAN and KEYS: first the ordinary keys in their order, and then the hashed ones. */
 import type { CallOptions } from '../../client/index.ts';
-import { typeOf } from '../collections/stored-value.ts';
-import { Glob } from '../commands/glob.ts';
+import { typeOf } from '../../evaluator/stored/stored-value.ts';
+import { Glob } from '../../evaluator/commands/glob.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { sizeOfWords } from '../resp/command-parser.ts';
-import { type Bytes, ReplyError, bytesOfText } from '../resp/reply.ts';
-import type { Listing, ListingRequest } from '../transactions/view.ts';
+import { sizeOfWords } from '../../evaluator/resp/words.ts';
+import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
+import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 import type { Database } from './database.ts';
 import { type Place, START, type ScanCursors } from './scan-cursors.ts';
 

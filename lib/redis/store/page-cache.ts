@@ -1,4 +1,4 @@
-import type { Bytes } from '../resp/reply.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
 
 /** An entry costs about this much memory on top of its page. */
 const ENTRY_BYTES = 128;

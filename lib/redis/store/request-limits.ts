@@ -1,8 +1,8 @@
 /** Refuses work that is too large for one request, with the error that makes its caller split it. */
 import { isShiplogError } from '../../client/index.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { bytesOfText } from '../resp/reply.ts';
-import { SplitAndRetry } from '../transactions/evaluate.ts';
+import { bytesOfText } from '../../evaluator/resp/reply.ts';
+import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 
 export function checkKeyCount(count: number, countMax: number): void {
   if (count <= countMax) return;

@@ -8,7 +8,7 @@ import { hash } from 'node:crypto';
 import { type CallOptions, isShiplogError } from '../../client/index.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { ReplyError } from '../resp/reply.ts';
+import { ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Cluster } from './cluster.ts';
 
 export interface Place {

@@ -2,12 +2,12 @@
 import { LIMITS } from '../../base/limits.ts';
 import { type CallOptions, isShiplogError } from '../../client/index.ts';
 import { brokenOff, optionsUntil } from '../caller.ts';
-import { blindReply } from '../commands/blind-writes.ts';
+import { blindReply } from '../store/batch-operations.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { OK } from '../resp/reply.ts';
+import { OK } from '../../evaluator/resp/reply.ts';
 import { blindOperation } from '../store/batch-operations.ts';
 import type { Operation } from '../store/cluster.ts';
-import { SplitAndRetry } from './evaluate.ts';
+import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
 import { type GroupParts, OptimisticRun } from './optimistic-run.ts';
 

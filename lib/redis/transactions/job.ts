@@ -1,14 +1,14 @@
 import { assert } from '../../base/errors.ts';
 import { OutcomeUnknown } from '../../client/index.ts';
 import type { Caller } from '../caller.ts';
-import type { BlindWrite } from '../commands/blind-writes.ts';
-import { argumentsOf, keysOf, mayWriteAnyKey, nameOf } from '../commands/command.ts';
-import { COLLECTION_COMMANDS, dataCommandOf } from '../commands/data-commands.ts';
-import { mayBePartOfFill } from '../commands/fill-commands.ts';
-import type { Words } from '../resp/command-parser.ts';
+import type { BlindWrite } from '../../evaluator/commands/blind-writes.ts';
+import { argumentsOf, keysOf, mayWriteAnyKey, nameOf } from '../../evaluator/commands/command.ts';
+import { COLLECTION_COMMANDS, dataCommandOf } from '../../evaluator/commands/data-commands.ts';
+import { mayBePartOfFill } from '../../evaluator/commands/fill-commands.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
 import type { Database } from '../store/database.ts';
-import type { KeyLayout } from '../store/key-layout.ts';
-import type { Transaction, TransactionResult } from './evaluate.ts';
+import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
+import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import type { QueuedJob } from './key-queues.ts';
 
 /** A transaction on its way through the queue. */

@@ -8,21 +8,23 @@ import { type BatchWritten, type CallOptions, PreconditionFailed } from '../../c
 import type { Environment } from '../../env/environment.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { isProvisional, turnLengthFor } from '../../protocol/turn-document.ts';
-import { isHead } from '../collections/page-refs.ts';
-import { type SizeLimit, checkDecodable } from '../collections/size-limit.ts';
-import type { ScriptThread } from '../lua/script-thread.ts';
+import { isHead } from '../../evaluator/stored/page-refs.ts';
+import type { SizeWatch } from './size-watch.ts';
+import { checkDecodable, checkSizes } from '../../evaluator/view/size-limit.ts';
+import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
-import { type Bytes, ReplyError } from '../resp/reply.ts';
+import { type Bytes, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Cluster, Operation } from '../store/cluster.ts';
 import { planCommit } from '../store/commit-plan.ts';
 import type { Database, FetchedRows } from '../store/database.ts';
 import type { Claim } from '../store/key-claims.ts';
-import type { CommandClock } from './command-clock.ts';
-import { type Evaluation, SplitAndRetry, evaluate } from './evaluate.ts';
+import type { CommandClock } from '../../evaluator/run/command-clock.ts';
+import { type Evaluation, evaluate } from '../../evaluator/run/evaluate.ts';
+import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
 import { PageReplaced } from './read-pages.ts';
 import { ReadSet, type ReadSources } from './read-set.ts';
-import type { Rows } from './view.ts';
+import type { Rows } from '../../evaluator/view/view.ts';
 import type { WholeReads } from './whole-reads.ts';
 
 export interface GroupParts extends Pick<Environment, 'clock' | 'random'>, ReadSources {
@@ -32,7 +34,7 @@ export interface GroupParts extends Pick<Environment, 'clock' | 'random'>, ReadS
   readonly longScriptThread: ScriptThread;
   readonly wholeReads: WholeReads;
   readonly commandClock: CommandClock;
-  readonly sizeLimit: SizeLimit;
+  readonly sizeWatch: SizeWatch;
   readonly leafBytes: number;
   readonly stats: GatewayStats;
   readonly warn: (message: string) => void;
@@ -239,7 +241,7 @@ export class OptimisticRun {
     rows: FetchedRows,
     evaluation: Evaluation,
   ): Promise<Outcome | undefined> {
-    const { cluster, sizeLimit } = this.#parts;
+    const { cluster, sizeWatch } = this.#parts;
     const { reads, writes } = evaluation;
     assert(!evaluation.isVoid, 'a void evaluation is never committed');
     if (!jobs.every(isAwaited)) return undefined;
@@ -248,8 +250,8 @@ export class OptimisticRun {
       writes.size > 0 ||
       (reads.size > 0 && !this.#readSet.isBulkRead && (!rows.isSnapshot || this.#turn !== undefined));
     if (rows.isGuess && !needsBatch) return 'doubtful';
+    const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);
     if (needsBatch) {
-      sizeLimit.check(rows, evaluation);
       const isLoneScript = jobs.length === 1 && jobs[0]!.hasScript;
       const { pagesAhead, removalsBefore, guarded, removalsAfter } = planCommit(
         this.#database.layout,
@@ -278,6 +280,7 @@ export class OptimisticRun {
       }
       await this.#removeInParts(jobs[0]!, removalsAfter);
     }
+    sizeWatch.noteWritten(sizeWarnings);
     this.#finish(jobs, rows, evaluation);
     return 'done';
   }
@@ -327,7 +330,7 @@ export class OptimisticRun {
 
   #finish(jobs: readonly Job[], rows: Rows, evaluation: Evaluation): void {
     const { results, writes, warnings, counts } = evaluation;
-    const { cluster, stats, warn, sizeLimit, pageCache } = this.#parts;
+    const { cluster, stats, warn, pageCache } = this.#parts;
     for (const [key, item] of writes) {
       cluster.nearCache?.noteWrite(this.#database.layout.storedKey(key));
       item?.pages?.forEach((value, id) => pageCache.add(id, value));
@@ -337,7 +340,6 @@ export class OptimisticRun {
     if (writes.size === 0 && jobs[0]!.hasScript) {
       for (const key of rows.items.keys()) cluster.guesses.forget(this.#database.layout.storedKey(key));
     }
-    sizeLimit.noteWritten(rows, evaluation);
     stats.counts.hits += counts.hits;
     stats.counts.misses += counts.misses;
     for (const warning of warnings) warn(warning);

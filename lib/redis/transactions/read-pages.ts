@@ -1,13 +1,13 @@
 /** The pages that a group of jobs has read. They stay at hand through all its attempts, whatever the cache drops. */
 import { LIMITS } from '../../base/limits.ts';
 import type { CallOptions } from '../../client/index.ts';
-import { damageMessage, typeOf } from '../collections/stored-value.ts';
+import { damageMessage, typeOf } from '../../evaluator/stored/stored-value.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Bytes } from '../resp/reply.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Database } from '../store/database.ts';
 import type { PageCache } from '../store/page-cache.ts';
-import { SplitAndRetry } from './evaluate.ts';
-import type { StoredItem } from './view.ts';
+import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
+import type { StoredItem } from '../../evaluator/view/view.ts';
 
 /** Says that another writer has replaced a page since its head was read, which is a conflict like any other. */
 export class PageReplaced extends Error {}

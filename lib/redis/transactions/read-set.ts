@@ -2,18 +2,18 @@
 import { LIMITS, MIB } from '../../base/limits.ts';
 import type { CallOptions } from '../../client/index.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Fetch } from '../lua/script-messages.ts';
-import { sizeOfWords } from '../resp/command-parser.ts';
-import { type Bytes, ReplyError } from '../resp/reply.ts';
+import type { Fetch } from '../../evaluator/run/script-messages.ts';
+import { sizeOfWords } from '../../evaluator/resp/words.ts';
+import { type Bytes, ReplyError } from '../../evaluator/resp/reply.ts';
 import { isOnlyRemoved } from '../store/commit-plan.ts';
 import type { Database, FetchedRows, ReadRequest } from '../store/database.ts';
 import type { KeyScans } from '../store/key-scans.ts';
 import type { PageCache } from '../store/page-cache.ts';
 import { checkKeyCount, checkReadBytes } from '../store/request-limits.ts';
-import type { Evaluation } from './evaluate.ts';
+import type { Evaluation } from '../../evaluator/run/evaluate.ts';
 import type { Job } from './job.ts';
 import { ReadPages } from './read-pages.ts';
-import type { ListingRequest, ListingResult, Rows, StoredItem } from './view.ts';
+import type { ListingRequest, ListingResult, Rows, StoredItem } from '../../evaluator/view/view.ts';
 
 /** A script with at most this many keys probably looks at their values. One with more may only delete them. */
 const FEW_KEYS = 8;

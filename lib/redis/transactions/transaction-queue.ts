@@ -8,14 +8,14 @@
 import { assert } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import type { Caller } from '../caller.ts';
-import { sizeOfWords } from '../resp/command-parser.ts';
+import { sizeOfWords } from '../../evaluator/resp/words.ts';
 import type { Database } from '../store/database.ts';
-import type { Transaction, TransactionResult } from './evaluate.ts';
+import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import { JobGroup } from './job-group.ts';
 import { Job } from './job.ts';
 import { type KeyClaim, KeyQueues } from './key-queues.ts';
 import type { GroupParts } from './optimistic-run.ts';
-import { SEED_COUNT } from './view.ts';
+import { SEED_COUNT } from '../../evaluator/view/view.ts';
 
 /** A batch of blind writes takes no further jobs beyond this size. */
 const SHARED_BATCH_BYTES = MIB / 4;

@@ -4,7 +4,7 @@
  */
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
-import type { ScriptThread } from '../lua/script-thread.ts';
+import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
 import { type Job, isAwaited } from './job.ts';
 
 /** A group waits this long for clients to take their replies. After that, the memory budget may have to close one. */

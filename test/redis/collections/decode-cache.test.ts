@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { DecodeCache } from '../../../lib/redis/collections/decode-cache.ts';
-import { encodeCollection } from '../../../lib/redis/collections/stored-value.ts';
+import { DecodeCache } from '../../../lib/evaluator/stored/decode-cache.ts';
+import { encodeCollection } from '../../../lib/evaluator/stored/stored-value.ts';
 
 function hashOf(value: string): string {
   return encodeCollection({ type: 'hash', members: new Map([['field', value]]) });

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import type { Words } from '../../../lib/redis/resp/command-parser.ts';
-import type { Reply } from '../../../lib/redis/resp/reply.ts';
+import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Reply } from '../../../lib/evaluator/resp/reply.ts';
 import { PagedStore } from './paged-store.ts';
 
 const LEAF_BYTES = 16 * 1024;

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { pageIndexIn } from '../../../lib/protocol/pages.ts';
-import type { Words } from '../../../lib/redis/resp/command-parser.ts';
-import type { Reply } from '../../../lib/redis/resp/reply.ts';
-import { evaluate } from '../../../lib/redis/transactions/evaluate.ts';
-import type { WrittenItem } from '../../../lib/redis/transactions/view.ts';
+import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Reply } from '../../../lib/evaluator/resp/reply.ts';
+import { evaluate } from '../../../lib/evaluator/run/evaluate.ts';
+import type { WrittenItem } from '../../../lib/evaluator/view/view.ts';
 
 /** Runs commands on the one key `k`, which it keeps in memory. As for a gateway, no page is at hand at first. */
 export class PagedStore {

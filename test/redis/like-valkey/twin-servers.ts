@@ -1,4 +1,4 @@
-import { isHead } from '../../../lib/redis/collections/page-refs.ts';
+import { isHead } from '../../../lib/evaluator/stored/page-refs.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { spawnGateway } from '../gateway-process.ts';
 import { Wire } from '../wire.ts';

@@ -1,17 +1,18 @@
 import { expect } from 'chai';
-import { loadEngine } from '../../../lib/redis/lua/engine.ts';
-import { bytesOf, toLua } from '../../../lib/redis/lua/values.ts';
-import { loadInterpreter } from '../../../lib/redis/lua/interpreter.ts';
-import { type Reply, type RespVersion, encodeReply } from '../../../lib/redis/resp/reply.ts';
-import { type Interpreter, View } from '../../../lib/redis/transactions/view.ts';
-import { onlyCompiled } from '../../../lib/redis/lua/script-cache.ts';
+import { loadEngine } from '../../../lib/evaluator/lua/engine.ts';
+import { bytesOf, toLua } from '../../../lib/evaluator/lua/values.ts';
+import { loadInterpreter } from '../../../lib/evaluator/lua/interpreter.ts';
+import { GATEWAY_LIMITS } from '../../../lib/redis/limits.ts';
+import { type Reply, type RespVersion, encodeReply } from '../../../lib/evaluator/resp/reply.ts';
+import { type Interpreter, View } from '../../../lib/evaluator/view/view.ts';
+import { onlyCompiled } from '../../../lib/evaluator/lua/script-cache.ts';
 import { RECORDED_SCRIPTS } from './recorded-scripts.ts';
 
 describe('the Lua interpreter', () => {
   let interpreter: Interpreter;
 
   before(async () => {
-    interpreter = await loadInterpreter();
+    interpreter = await loadInterpreter(GATEWAY_LIMITS.script.stepsMax);
   });
 
   function run(source: string, seed = 1): string {

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { expect } from 'chai';
 
-const ENGINE = new URL('../../../lib/redis/lua/engine.ts', import.meta.url).href;
+const ENGINE = new URL('../../../lib/evaluator/lua/engine.ts', import.meta.url).href;
 /** Scripts run in a thread, as in the gateway: V8's own stack is larger there than in the main thread. */
 const THREAD = `
   const { parentPort, workerData } = require('node:worker_threads');

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { setScriptDeadline } from '../../../lib/redis/lua/script-deadline.ts';
+import { setScriptDeadline } from '../../../lib/evaluator/run/script-deadline.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('the time limit of a script', () => {

@@ -1,5 +1,7 @@
 import { expect } from 'chai';
-import { COMMANDS } from '../../../lib/redis/command-table.ts';
+import { DATA_COMMANDS } from '../../../lib/evaluator/commands/data-commands.ts';
+import { SESSION_COMMAND_NAMES } from '../../../lib/evaluator/commands/unsupported.ts';
+import { COMMANDS } from '../../../lib/redis/session/command-table.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { type LocalGateway, startLocalGateway } from '../local-gateway.ts';
 import { caseFileNames, commandNameOf, readCases } from './case-file.ts';
@@ -23,6 +25,10 @@ describe('the gateway in recorded cases', () => {
   it('has a case for each of its commands', () => {
     const covered = new Set(cases.flatMap(({ steps }) => steps.map(commandNameOf)));
     expect([...COMMANDS.keys()].filter((name) => !covered.has(name))).to.deep.equal([]);
+  });
+
+  it('has told the evaluator the names of the commands that it serves itself', () => {
+    expect([...COMMANDS.keys()]).to.have.members([...DATA_COMMANDS.keys(), ...SESSION_COMMAND_NAMES]);
   });
 
   for (const each of cases) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { COMMANDS } from '../../../lib/redis/command-table.ts';
+import { COMMANDS } from '../../../lib/redis/session/command-table.ts';
 import { GATEWAY_LIMITS } from '../../../lib/redis/limits.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { RedisServer } from '../../support/redis-server.ts';

@@ -1,21 +1,22 @@
 /** The part of a gateway that runs commands, in a simulated world. It has no connections, scripts or near cache. */
 import type { BorrowingClient } from '../../../lib/client/borrowing-client.ts';
 import { Caller } from '../../../lib/redis/caller.ts';
-import { SizeLimit } from '../../../lib/redis/collections/size-limit.ts';
+import { SizeWatch } from '../../../lib/redis/transactions/size-watch.ts';
 import { GATEWAY_LIMITS } from '../../../lib/redis/limits.ts';
-import { ScriptThread } from '../../../lib/redis/lua/script-thread.ts';
+import { COMMAND_LIMITS } from '../../../lib/evaluator/limits.ts';
+import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
 import { GatewayStats } from '../../../lib/redis/observe/gateway-stats.ts';
-import { ReplyError } from '../../../lib/redis/resp/reply.ts';
+import { ReplyError } from '../../../lib/evaluator/resp/reply.ts';
 import { Cluster } from '../../../lib/redis/store/cluster.ts';
 import { Database } from '../../../lib/redis/store/database.ts';
 import { KeyScans } from '../../../lib/redis/store/key-scans.ts';
 import { PageCache } from '../../../lib/redis/store/page-cache.ts';
 import { ScanCursors } from '../../../lib/redis/store/scan-cursors.ts';
-import { CommandClock } from '../../../lib/redis/transactions/command-clock.ts';
+import { CommandClock } from '../../../lib/evaluator/run/command-clock.ts';
 import { TransactionQueue } from '../../../lib/redis/transactions/transaction-queue.ts';
 import { WholeReads } from '../../../lib/redis/transactions/whole-reads.ts';
-import type { Words } from '../../../lib/redis/resp/command-parser.ts';
-import type { TransactionResult } from '../../../lib/redis/transactions/evaluate.ts';
+import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { TransactionResult } from '../../../lib/evaluator/run/evaluate.ts';
 import { isProgramError } from '../simulated-machine.ts';
 import type { World } from '../world.ts';
 import { GatewayLink } from './gateway-link.ts';
@@ -48,10 +49,10 @@ export class CommandRunner implements Disposable {
       stats,
       warn,
       cluster,
-      leafBytes: GATEWAY_LIMITS.leafBytes,
+      leafBytes: COMMAND_LIMITS.leafBytes,
       scans: new KeyScans(new ScanCursors(prefix, { cluster, clock, warn })),
       pageCache: new PageCache(() => 0),
-      sizeLimit: new SizeLimit(undefined, stats, warn),
+      sizeWatch: new SizeWatch(undefined, stats, warn),
       scriptThread: thread,
       longScriptThread: thread,
       wholeReads: new WholeReads(clock, thread, () => true),

@@ -1,12 +1,12 @@
 /** Measures the hashes, sets and sorted sets of a Redis server, and converts them to the gateway's stored form. */
 import { KIB, LIMITS, MIB } from '../../../base/limits.ts';
 import type { CollectionType } from '../../../protocol/collection-mark.ts';
-import { measure } from '../../../redis/collections/page-refs.ts';
-import { PageTree } from '../../../redis/collections/page-tree.ts';
-import type { Members } from '../../../redis/collections/stored-value.ts';
-import { type WrittenCollection, writeTree } from '../../../redis/collections/tree-writer.ts';
-import { GATEWAY_LIMITS } from '../../../redis/limits.ts';
-import { KeyLayout, latin1Of } from '../../../redis/store/key-layout.ts';
+import { measure } from '../../../evaluator/stored/page-refs.ts';
+import { PageTree } from '../../../evaluator/stored/page-tree.ts';
+import type { Members } from '../../../evaluator/stored/stored-value.ts';
+import { type WrittenCollection, writeTree } from '../../../evaluator/stored/tree-writer.ts';
+import { COMMAND_LIMITS } from '../../../evaluator/limits.ts';
+import { KeyLayout, latin1Of } from '../../../evaluator/stored/key-layout.ts';
 import { type RedisCommand, type RedisConnection, RedisRefusal } from './redis-connection.ts';
 
 export interface CollectionRules {
@@ -42,7 +42,7 @@ export function limitOf(
   addedPrefix: string,
   { bytesMax, allowsPages }: CollectionRules,
 ): CollectionLimit {
-  const { collectionBytes, unpagedCollectionBytes } = GATEWAY_LIMITS;
+  const { collectionBytes, unpagedCollectionBytes } = COMMAND_LIMITS;
   if (allowsPages && new KeyLayout(addedPrefix).hasRoomForPages(latin1Of(key))) {
     return { bytesMax: bytesMax ?? collectionBytes, mayHavePages: true };
   }
@@ -117,9 +117,9 @@ export function storedCollection(
   members: Members,
   { bytesMax, mayHavePages }: CollectionLimit,
 ): WrittenCollection | undefined {
-  if (members.size > GATEWAY_LIMITS.collectionMembersMax) return undefined;
+  if (members.size > COMMAND_LIMITS.collectionMembersMax) return undefined;
   const tree = new PageTree('', type, members, () => undefined);
-  const written = writeTree(tree, GATEWAY_LIMITS.leafBytes, mayHavePages);
+  const written = writeTree(tree, COMMAND_LIMITS.leafBytes, mayHavePages);
   // A single member can be too large for a page.
   const fitsRows = [written.value, ...written.pages.values()].every(
     (row) => row.length <= LIMITS.valueBytesMax,
@@ -141,7 +141,7 @@ export function membersOf(type: CollectionType, reply: readonly Buffer[]): Membe
 
 /** @param usage is the reply of MEMORY USAGE, if there is one. */
 function cannotFit({ memberCount, limit: { bytesMax } }: CountedCollection, usage: unknown): boolean {
-  if (memberCount > Math.min(bytesMax / MEMBER_BYTES_MIN, GATEWAY_LIMITS.collectionMembersMax)) return true;
+  if (memberCount > Math.min(bytesMax / MEMBER_BYTES_MIN, COMMAND_LIMITS.collectionMembersMax)) return true;
   const { factor, memberBytes, keyBytes } = MEMORY_OVERHEAD;
   return typeof usage === 'number' && usage > factor * bytesMax + memberBytes * memberCount + keyBytes;
 }

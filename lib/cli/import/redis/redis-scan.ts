@@ -13,10 +13,10 @@ import { LIMITS, MIB } from '../../../base/limits.ts';
 import { readableBytes } from '../../../base/readable-units.ts';
 import type { Clock } from '../../../env/time/clock.ts';
 import { COLLECTION_MARK, COLLECTION_TYPES, type CollectionType } from '../../../protocol/collection-mark.ts';
-import { type Members, encodeString } from '../../../redis/collections/stored-value.ts';
-import { GATEWAY_LIMITS } from '../../../redis/limits.ts';
-import type { Bytes } from '../../../redis/resp/reply.ts';
-import { KeyLayout, isDatabasePrefix, latin1Of } from '../../../redis/store/key-layout.ts';
+import { type Members, encodeString } from '../../../evaluator/stored/stored-value.ts';
+import { COMMAND_LIMITS } from '../../../evaluator/limits.ts';
+import type { Bytes } from '../../../evaluator/resp/reply.ts';
+import { KeyLayout, isDatabasePrefix, latin1Of } from '../../../evaluator/stored/key-layout.ts';
 import type { ImportNotices } from '../import-choices.ts';
 import {
   type CollectionLimit,
@@ -324,7 +324,7 @@ export class RedisScan {
 
   #leaveOutTooLarge(key: Buffer, type: CollectionType, memberCount: number): void {
     const { notices, collections } = this.#options;
-    const { collectionBytes, collectionMembersMax } = GATEWAY_LIMITS;
+    const { collectionBytes, collectionMembersMax } = COMMAND_LIMITS;
     if (memberCount > collectionMembersMax) {
       return this.#leaveOut(key, `${type} with more than ${collectionMembersMax} members`);
     }

@@ -1,0 +1,123 @@
+/** What defines a command, and the parsers of common arguments. */
+import type { Words } from '../resp/words.ts';
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import type { View } from '../view/view.ts';
+import type { BlindWrite } from './blind-writes.ts';
+
+export type CommandFlag =
+  | 'readonly'
+  | 'write'
+  /** The command runs Lua, which may use keys that the command does not name. */
+  | 'script_runner'
+  /** Outside a transaction, the command may run in parts, each on some of its keys. */
+  | 'divisible'
+  | 'noscript'
+  | 'no_multi'
+  /** After MULTI, the command runs at once. */
+  | 'ends_multi'
+  /** The command needs no AUTH before it. */
+  | 'no_auth';
+
+/** The places of the keys among a command's words. A negative place counts from the end. */
+export interface KeyRange {
+  readonly first: number;
+  readonly last: number;
+  readonly step: number;
+}
+
+export interface CommandSpec {
+  /** The number of words, with the name. A negative number is a minimum, as in Redis' `COMMAND`. */
+  readonly arity: number;
+  readonly flags: readonly CommandFlag[];
+  /** By default the first argument is the only key. */
+  readonly keys?: KeyRange | ((args: Words) => Words);
+}
+
+/** The arguments of a command. Its arity says how many of them are really there. */
+export type Arguments = readonly [Bytes, Bytes, Bytes, ...Bytes[]];
+
+export interface DataCommand extends CommandSpec {
+  /** @throws ReplyError before it has changed the view. */
+  readonly run: (view: View, args: Arguments, name: string) => Reply;
+  /** True if the reply depends only on the value of the first key: not on its deadline, the time or chance. */
+  readonly readsOneValue?: true;
+  /** Returns writes that do the same as `run` without a read, if these arguments allow that. */
+  readonly blind?: (args: Arguments) => readonly BlindWrite[] | undefined;
+}
+
+export type DataCommands = Readonly<Record<string, DataCommand>>;
+
+/** The four ways to give a deadline: in seconds or milliseconds, from now or since 1970. */
+export type TimeUnit = 'EX' | 'PX' | 'EXAT' | 'PXAT';
+
+/** The longest lifetime that a node stores. */
+const TTL_MS_MAX = 36_500 * 86_400_000;
+
+export const READ: readonly CommandFlag[] = ['readonly'];
+export const WRITE: readonly CommandFlag[] = ['write'];
+
+const ONE_KEY: KeyRange = { first: 1, last: 1, step: 1 };
+export const NO_KEYS: KeyRange = { first: 0, last: 0, step: 0 };
+export const TWO_KEYS: KeyRange = { first: 1, last: 2, step: 1 };
+export const ALL_KEYS: KeyRange = { first: 1, last: -1, step: 1 };
+export const KEYS_OF_PAIRS: KeyRange = { first: 1, last: -1, step: 2 };
+
+/** Returns undefined if the places depend on the arguments. */
+export function keyRangeOf({ keys = ONE_KEY }: CommandSpec): KeyRange | undefined {
+  return typeof keys === 'function' ? undefined : keys;
+}
+
+export function keysOf({ keys = ONE_KEY }: CommandSpec, words: Words): Words {
+  if (typeof keys === 'function') return keys(argumentsOf(words));
+  const { first, last, step } = keys;
+  if (step === 0) return [];
+  const range = words.slice(first, last < 0 ? words.length + last + 1 : last + 1);
+  return step === 1 ? range : range.filter((_, index) => index % step === 0);
+}
+
+/** Returns true for a write that names no keys: a flush, or a script that declares none. */
+export function mayWriteAnyKey(command: CommandSpec, words: Words): boolean {
+  const namesKeys = command.keys !== NO_KEYS && typeof command.keys !== 'function';
+  return !namesKeys && command.flags.includes('write') && keysOf(command, words).length === 0;
+}
+
+export function nameOf(words: Words): string {
+  return words[0]!.toLowerCase();
+}
+
+export function argumentsOf(words: Words): Arguments {
+  return words.slice(1) as unknown as Arguments;
+}
+
+export function fitsArity({ arity }: CommandSpec, words: Words): boolean {
+  return arity < 0 ? words.length >= -arity : words.length === arity;
+}
+
+export function wrongArity(name: string): ReplyError {
+  return new ReplyError(`ERR wrong number of arguments for '${name}' command`);
+}
+
+export function syntaxError(): ReplyError {
+  return new ReplyError('ERR syntax error');
+}
+
+export function isInt64(value: bigint): boolean {
+  return BigInt.asIntN(64, value) === value;
+}
+
+export function parseInteger(text: Bytes, message = 'ERR value is not an integer or out of range'): bigint {
+  if (/^(?:0|-?[1-9]\d{0,18})$/.test(text) && isInt64(BigInt(text))) return BigInt(text);
+  throw new ReplyError(message);
+}
+
+export function invalidExpireTime(name: string): ReplyError {
+  return new ReplyError(`ERR invalid expire time in '${name}' command`);
+}
+
+/** Returns the deadline in ms since 1970. `name` is that of the command. */
+export function deadlineOf({ nowMs }: View, amount: bigint, unit: TimeUnit, name: string): number {
+  const amountMs = unit.startsWith('E') ? 1_000n * amount : amount;
+  const deadlineMs = unit.endsWith('AT') ? amountMs : amountMs + BigInt(nowMs);
+  if (!isInt64(amountMs) || !isInt64(deadlineMs)) throw invalidExpireTime(name);
+  return Math.min(Number(deadlineMs), nowMs + TTL_MS_MAX);
+}

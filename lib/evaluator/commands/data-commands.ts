@@ -1,0 +1,106 @@
+/** The commands that run on a view. Each serves a lone call, MULTI and Lua alike. */
+import { HASH_COMMANDS } from './hashes.ts';
+import { SET_COMMANDS } from './sets.ts';
+import { SORTED_SET_COMMANDS } from './sorted-sets.ts';
+import type { Words } from '../resp/words.ts';
+import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
+import {
+  type Arguments,
+  type DataCommand,
+  NO_KEYS,
+  keysOf,
+  nameOf,
+  argumentsOf,
+  parseInteger,
+  wrongArity,
+} from './command.ts';
+import type { View } from '../view/view.ts';
+import { COUNTER_COMMANDS } from './counters.ts';
+import { KEY_COMMANDS } from './keys.ts';
+import { LISTING_COMMANDS } from './listings.ts';
+import { STRING_COMMANDS } from './strings.ts';
+
+export const PING: DataCommand = { arity: -1, flags: [], keys: NO_KEYS, run: (_view, args) => ping(args) };
+/** Inside MULTI this does nothing, because EXEC ends all watches. */
+export const UNWATCH: DataCommand = { arity: 1, flags: ['noscript'], keys: NO_KEYS, run: () => OK };
+const EVAL: DataCommand = {
+  arity: -3,
+  flags: ['write', 'script_runner', 'noscript'],
+  keys: keysOfScript,
+  run: evaluateScript,
+};
+const EVAL_RO: DataCommand = { ...EVAL, flags: ['readonly', 'script_runner', 'noscript'] };
+const SHA1_LENGTH = 40;
+const NO_SCRIPT: Reply = { error: 'NOSCRIPT No matching script.' };
+
+export const COLLECTION_COMMANDS = { ...HASH_COMMANDS, ...SET_COMMANDS, ...SORTED_SET_COMMANDS };
+
+export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
+  Object.entries<DataCommand>({
+    ...STRING_COMMANDS,
+    ...COUNTER_COMMANDS,
+    ...COLLECTION_COMMANDS,
+    ...KEY_COMMANDS,
+    ...LISTING_COMMANDS,
+    ping: PING,
+    echo: { arity: 2, flags: [], keys: NO_KEYS, run: (_view, [text]) => text },
+    time: { arity: 1, flags: [], keys: NO_KEYS, run: (view) => view.time() },
+    unwatch: UNWATCH,
+    eval: EVAL,
+    eval_ro: EVAL_RO,
+    // A connection turns EVALSHA into EVAL if the gateway knows the script.
+    evalsha: { ...EVAL, run: refuseUnknownScript },
+    evalsha_ro: { ...EVAL_RO, run: refuseUnknownScript },
+  }),
+);
+
+/** The command has to be known. */
+export function dataCommandOf(words: Words): DataCommand {
+  return DATA_COMMANDS.get(nameOf(words))!;
+}
+
+/** Runs a known command whose arity is right. */
+export function runCommand(view: View, words: Words): Reply {
+  const command = dataCommandOf(words);
+  if (command.flags.includes('readonly') && !command.flags.includes('script_runner')) {
+    for (const key of keysOf(command, words)) view.counts[view.has(key) ? 'hits' : 'misses'] += 1;
+  }
+  try {
+    return command.run(view, argumentsOf(words), nameOf(words));
+  } catch (error) {
+    if (!(error instanceof ReplyError)) throw error;
+    return { error: error.message };
+  }
+}
+
+export function ping(args: Words): Reply {
+  if (args.length > 1) throw wrongArity('ping');
+  return args[0] ?? { status: 'PONG' };
+}
+
+function keysOfScript([, count, ...rest]: Words): Words {
+  return Number(count) >= 0 && Number(count) <= rest.length ? rest.slice(0, Number(count)) : [];
+}
+
+function evaluateScript(view: View, [source, count, ...rest]: Arguments, name: string): Reply {
+  const keyCount = parseKeyCount(count, rest);
+  return view.runScript({
+    source,
+    keys: rest.slice(0, keyCount),
+    args: rest.slice(keyCount),
+    isReadOnly: name === 'eval_ro',
+  });
+}
+
+/** Valkey judges the number of keys before it looks for the script, unless the name can't be a SHA-1. */
+function refuseUnknownScript(_view: View, [sha, count, ...rest]: Arguments): Reply {
+  if (sha.length === SHA1_LENGTH) parseKeyCount(count, rest);
+  return NO_SCRIPT;
+}
+
+function parseKeyCount(count: Bytes, rest: Words): number {
+  const keyCount = Number(parseInteger(count));
+  if (keyCount > rest.length) throw new ReplyError("ERR Number of keys can't be greater than number of args");
+  if (keyCount < 0) throw new ReplyError("ERR Number of keys can't be negative");
+  return keyCount;
+}

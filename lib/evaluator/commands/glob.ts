@@ -1,0 +1,52 @@
+import { COMMAND_LIMITS } from '../limits.ts';
+import { type Bytes, ReplyError } from '../resp/reply.ts';
+
+const TOKEN = /\[\^?(?:\\.|[^\]])*\]?|\\.|./gs;
+const CLASS_MEMBER = /\\(.)|([^\]])-([^\]])|([^\]])/gs;
+
+/** A pattern of KEYS and SCAN. A regular expression in its place could take exponential time. */
+export class Glob {
+  /** Every matching key begins with this ASCII text. */
+  readonly prefix: string;
+  readonly #tokens: readonly ('*' | ((byte: string) => boolean))[];
+
+  constructor(pattern: Bytes) {
+    if (pattern.length > COMMAND_LIMITS.patternBytesMax) {
+      throw new ReplyError(`ERR the pattern has more than ${COMMAND_LIMITS.patternBytesMax} bytes`);
+    }
+    this.prefix = /^[^*?[\\\x80-\xff]{0,256}/.exec(pattern)![0];
+    this.#tokens = Array.from(pattern.matchAll(TOKEN), ([token]) => (token === '*' ? token : testOf(token)));
+  }
+
+  matches(key: Bytes): boolean {
+    let index = 0;
+    // After a mismatch, only the last star has to take one more byte.
+    let star: { readonly nextIndex: number; offset: number } | undefined;
+    for (let offset = 0; offset < key.length;) {
+      const token = this.#tokens[index];
+      index += 1;
+      if (token === '*') {
+        star = { nextIndex: index, offset };
+      } else if (token?.(key[offset]!) === true) {
+        offset += 1;
+      } else if (star === undefined) {
+        return false;
+      } else {
+        star.offset += 1;
+        ({ nextIndex: index, offset } = star);
+      }
+    }
+    return this.#tokens.slice(index).every((token) => token === '*');
+  }
+}
+
+function testOf(token: string): (byte: string) => boolean {
+  if (token === '?') return () => true;
+  if (!token.startsWith('[')) return (byte) => byte === token.at(-1);
+  const isNegated = token.startsWith('[^');
+  const members = token.slice(isNegated ? 2 : 1).matchAll(CLASS_MEMBER);
+  const ranges = Array.from(members, ([, escaped, from, to, single = escaped]) =>
+    [from ?? single!, to ?? single!].sort(),
+  );
+  return (byte) => ranges.some(([low, high]) => low! <= byte && byte <= high!) !== isNegated;
+}

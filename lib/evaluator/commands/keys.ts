@@ -1,0 +1,130 @@
+import type { Words } from '../resp/words.ts';
+import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
+import { blindTouch } from './blind-writes.ts';
+import {
+  type Arguments,
+  type DataCommand,
+  type DataCommands,
+  type TimeUnit,
+  ALL_KEYS,
+  READ,
+  TWO_KEYS,
+  WRITE,
+  deadlineOf,
+  parseInteger,
+  syntaxError,
+} from './command.ts';
+import type { View } from '../view/view.ts';
+
+const NO_KEY = -2;
+const NO_DEADLINE = -1;
+
+/** Each says whether a deadline may change. A key without one has the deadline Infinity here. */
+const EXPIRE_CONDITIONS: Readonly<Record<string, (oldMs: number, newMs: number) => boolean>> = {
+  NX: (oldMs) => oldMs === Infinity,
+  XX: (oldMs) => oldMs !== Infinity,
+  GT: (oldMs, newMs) => newMs > oldMs,
+  LT: (oldMs, newMs) => newMs < oldMs,
+};
+
+const DELETE: DataCommand = {
+  arity: -2,
+  flags: ['write', 'divisible'],
+  keys: ALL_KEYS,
+  run: (view, keys) => keys.filter((key) => view.delete(key)).length,
+  blind: (keys) => keys.map((key) => ({ kind: 'del', key })),
+};
+
+export const KEY_COMMANDS: DataCommands = {
+  del: DELETE,
+  unlink: DELETE,
+  exists: {
+    arity: -2,
+    flags: ['readonly', 'divisible'],
+    keys: ALL_KEYS,
+    run: (view, keys) => keys.filter((key) => view.has(key)).length,
+  },
+  type: { arity: 2, flags: READ, run: (view, [key]) => ({ status: view.typeOf(key) }) },
+  rename: { arity: 3, flags: WRITE, keys: TWO_KEYS, run: rename },
+  renamenx: { arity: 3, flags: WRITE, keys: TWO_KEYS, run: renameIfNew },
+  copy: { arity: -3, flags: WRITE, keys: TWO_KEYS, run: copy },
+  expire: expireIn('EX'),
+  pexpire: expireIn('PX'),
+  expireat: expireIn('EXAT'),
+  pexpireat: expireIn('PXAT'),
+  persist: { arity: 2, flags: WRITE, run: persist },
+  ttl: { arity: 2, flags: READ, run: (view, [key]) => timeToDeadline(view, key, view.nowMs, 1_000) },
+  pttl: { arity: 2, flags: READ, run: (view, [key]) => timeToDeadline(view, key, view.nowMs, 1) },
+  expiretime: { arity: 2, flags: READ, run: (view, [key]) => timeToDeadline(view, key, 0, 1_000) },
+  pexpiretime: { arity: 2, flags: READ, run: (view, [key]) => timeToDeadline(view, key, 0, 1) },
+};
+
+function rename(view: View, [from, to]: Arguments): Reply {
+  if (view.typeOf(from) === 'none') throw new ReplyError('ERR no such key');
+  if (from === to) return OK;
+  view.copy(from, to);
+  view.delete(from);
+  return OK;
+}
+
+function renameIfNew(view: View, args: Arguments): Reply {
+  const [from, to] = args;
+  if (view.has(to) && view.has(from)) return 0;
+  rename(view, args);
+  return 1;
+}
+
+/** COPY source destination [REPLACE] */
+function copy(view: View, [from, to, ...words]: Arguments): Reply {
+  const options = words.map((word) => word.toUpperCase());
+  if (options.includes('DB')) {
+    throw new ReplyError("ERR Shiplog's gateway copies only within a database: leave out DB");
+  }
+  if (options.some((option) => option !== 'REPLACE')) throw syntaxError();
+  if (from === to) throw new ReplyError('ERR source and destination objects are the same');
+  const isMissing = view.typeOf(from) === 'none';
+  const isTaken = options.length === 0 && view.has(to);
+  if (isMissing || isTaken) return 0;
+  view.copy(from, to);
+  return 1;
+}
+
+/** EXPIRE key time [NX | XX] [GT | LT] */
+function expireIn(unit: TimeUnit): DataCommand {
+  return {
+    arity: -3,
+    flags: WRITE,
+    run(view, [key, time, ...options], name) {
+      const conditions = parseConditions(options);
+      const deadlineMs = deadlineOf(view, parseInteger(time), unit, name);
+      const isAllowed = conditions.every((condition) =>
+        EXPIRE_CONDITIONS[condition]!(view.deadlineMsOf(key) ?? Infinity, deadlineMs),
+      );
+      return Number(isAllowed && view.replaceDeadline(key, deadlineMs));
+    },
+    blind: ([key, time, ...options]) => (options.length > 0 ? undefined : blindTouch(key, unit, time)),
+  };
+}
+
+function parseConditions(options: Words): readonly string[] {
+  const unknown = options.find((option) => !(option.toUpperCase() in EXPIRE_CONDITIONS));
+  if (unknown !== undefined) throw new ReplyError(`ERR Unsupported option ${unknown}`);
+  const names = new Set(options.map((option) => option.toUpperCase()));
+  if (names.has('NX') && names.size > 1) {
+    throw new ReplyError('ERR NX and XX, GT or LT options at the same time are not compatible');
+  }
+  if (names.has('GT') && names.has('LT')) {
+    throw new ReplyError('ERR GT and LT options at the same time are not compatible');
+  }
+  return [...names];
+}
+
+function persist(view: View, [key]: Arguments): Reply {
+  return Number(view.deadlineMsOf(key) !== undefined && view.replaceDeadline(key, undefined));
+}
+
+function timeToDeadline(view: View, key: Bytes, fromMs: number, unitMs: number): Reply {
+  const deadlineMs = view.deadlineMsOf(key);
+  if (deadlineMs === undefined) return view.has(key) ? NO_DEADLINE : NO_KEY;
+  return Math.round((deadlineMs - fromMs) / unitMs);
+}

@@ -1,0 +1,46 @@
+/** SCAN and KEYS as a transaction or a script sees them. */
+import type { Words } from '../resp/words.ts';
+import type { Reply } from '../resp/reply.ts';
+import type { Listing, ListingRequest, View } from '../view/view.ts';
+import { type DataCommands, NO_KEYS, READ, parseInteger, syntaxError } from './command.ts';
+import { Glob } from './glob.ts';
+
+export const LISTING_COMMANDS = {
+  scan: {
+    arity: -2,
+    flags: READ,
+    keys: NO_KEYS,
+    run: (view, args) => scanReply(list(view, parseScan(args))),
+  },
+  keys: { arity: 2, flags: READ, keys: NO_KEYS, run: (view, [pattern]) => list(view, { pattern }).keys },
+} satisfies DataCommands;
+
+/** SCAN cursor [MATCH pattern] [COUNT count] [TYPE type] */
+export function parseScan([cursor, ...options]: Words): ListingRequest {
+  let pattern = '*';
+  let type: string | undefined;
+  for (let index = 0; index < options.length; index += 2) {
+    const [name, value] = [options[index]!.toUpperCase(), options[index + 1]];
+    if (value === undefined) throw syntaxError();
+    if (name === 'MATCH') pattern = value;
+    else if (name === 'TYPE') type = value.toLowerCase();
+    else if (name !== 'COUNT' || parseInteger(value) < 1) throw syntaxError();
+  }
+  return { cursor: cursor!, pattern, type };
+}
+
+export function scanReply({ cursor, keys }: Listing): Reply {
+  return [cursor, keys];
+}
+
+/** The keys that the view has written come on the last page. */
+function list(view: View, request: ListingRequest): Listing {
+  const glob = new Glob(request.pattern);
+  const { cursor, keys } = view.list(request);
+  const unchanged = keys.filter((key) => !view.writes.has(key));
+  if (cursor !== '0') return { cursor, keys: unchanged };
+  const written = [...view.writes.keys()]
+    .filter((key) => view.has(key) && glob.matches(key))
+    .filter((key) => request.type === undefined || view.typeOf(key) === request.type);
+  return { cursor, keys: [...unchanged, ...written] };
+}

@@ -1,0 +1,137 @@
+import {
+  ALL_KEYS,
+  type Arguments,
+  type DataCommand,
+  type DataCommands,
+  READ,
+  TWO_KEYS,
+  WRITE,
+  parseInteger,
+  syntaxError,
+} from './command.ts';
+import type { Words } from '../resp/words.ts';
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import type { View } from '../view/view.ts';
+import { reading, removeMembers, removing, scanning } from './members.ts';
+import type { MemberMap } from '../stored/member-map.ts';
+
+/** SRANDMEMBER with a negative count repeats members, so the size of the set does not bound its reply. */
+const DRAWS_MAX = 100_000;
+const NOT_POSITIVE = 'ERR value is out of range, must be positive';
+
+type Combine = (first: Bytes[], others: readonly MemberMap<'set'>[]) => Bytes[];
+
+const union: Combine = (first, others) => [...new Set(first.concat(others.flatMap((other) => other.keys())))];
+const intersection: Combine = (first, others) =>
+  first.filter((name) => others.every((other) => other.has(name)));
+const difference: Combine = (first, others) =>
+  first.filter((name) => !others.some((other) => other.has(name)));
+
+export const SET_COMMANDS: DataCommands = {
+  sadd: { arity: -3, flags: WRITE, run: (view, [key, ...names]) => add(view, key, names) },
+  srem: removing('set'),
+  spop: { arity: -2, flags: WRITE, run: pop },
+  smove: { arity: 4, flags: WRITE, keys: TWO_KEYS, run: move },
+  smembers: reading('set', 2, (members) => ({ set: members.keys() })),
+  sismember: reading('set', 3, (members, [name]) => Number(members.has(name))),
+  smismember: reading('set', -3, (members, names) => names.map((name) => Number(members.has(name)))),
+  scard: reading('set', 2, (members) => members.size),
+  srandmember: { arity: -2, flags: READ, run: draw },
+  sscan: scanning('set'),
+  sunion: combining(union),
+  sinter: combining(intersection),
+  sdiff: combining(difference),
+  sunionstore: storing(union),
+  sinterstore: storing(intersection),
+  sdiffstore: storing(difference),
+};
+
+function add(view: View, key: Bytes, names: Words): number {
+  const members = view.members(key, 'set');
+  const countBefore = members.size;
+  for (const name of names) {
+    if (!members.has(name)) members.set(name, true);
+  }
+  if (members.size > countBefore) view.saveMembers(key, members);
+  return members.size - countBefore;
+}
+
+/** SPOP key [count] */
+function pop(view: View, [key, ...options]: Arguments): Reply {
+  const count = parseCount(options, NOT_POSITIVE);
+  if (count !== undefined && count < 0) throw new ReplyError(NOT_POSITIVE);
+  const names = drawDistinct(view, key, count ?? 1);
+  removeMembers(view, key, 'set', names);
+  return count === undefined ? (names[0] ?? null) : { set: names };
+}
+
+/** SRANDMEMBER key [count] */
+function draw(view: View, [key, ...options]: Arguments): Reply {
+  const count = parseCount(options);
+  if (count === undefined) return drawDistinct(view, key, 1)[0] ?? null;
+  if (count >= 0) return drawDistinct(view, key, count);
+  if (count < -DRAWS_MAX) throw new ReplyError(`ERR value is out of range, must be at least ${-DRAWS_MAX}`);
+  const members = view.members(key, 'set');
+  if (members.size === 0) return [];
+  return members.keysAt(Array.from({ length: -count }, () => view.randomBelow(members.size)));
+}
+
+function parseCount([count, ...rest]: Words, message?: string): number | undefined {
+  if (rest.length > 0) throw syntaxError();
+  return count === undefined ? undefined : Number(parseInteger(count, message));
+}
+
+/** Makes the first `count` steps of a Fisher-Yates shuffle, and remembers only the places that have moved. */
+function drawDistinct(view: View, key: Bytes, count: number): Bytes[] {
+  const members = view.members(key, 'set');
+  if (count >= members.size) return members.keys();
+  const moved = new Map<number, number>();
+  const places = Array.from({ length: count }, (_, index) => {
+    const drawn = index + view.randomBelow(members.size - index);
+    const place = moved.get(drawn) ?? drawn;
+    moved.set(drawn, moved.get(index) ?? index);
+    return place;
+  });
+  return members.keysAt(places);
+}
+
+function move(view: View, [from, to, name]: Arguments): Reply {
+  const source = view.members(from, 'set');
+  if (source.size === 0) return 0;
+  // This read refuses a target of another type before the source changes.
+  view.members(to, 'set');
+  if (from === to || !source.has(name)) return Number(source.has(name));
+  add(view, to, [name]);
+  return removeMembers(view, from, 'set', [name]);
+}
+
+function combining(combine: Combine): DataCommand {
+  return {
+    arity: -2,
+    flags: READ,
+    keys: ALL_KEYS,
+    run: (view, keys) => ({ set: combined(view, keys, combine) }),
+  };
+}
+
+/** SUNIONSTORE, SINTERSTORE and SDIFFSTORE: destination key [key ...] */
+function storing(combine: Combine): DataCommand {
+  return {
+    arity: -3,
+    flags: WRITE,
+    keys: ALL_KEYS,
+    run(view, [destination, ...keys]) {
+      const names = combined(view, keys, combine);
+      view.replaceMembers(destination, 'set', new Map(names.map((name) => [name, true])));
+      return names.length;
+    },
+  };
+}
+
+function combined(view: View, [firstKey, ...otherKeys]: Words, combine: Combine): Bytes[] {
+  const first = view.members(firstKey!, 'set').keys();
+  return combine(
+    first,
+    [...new Set(otherKeys)].map((key) => view.members(key, 'set')),
+  );
+}

@@ -1,0 +1,152 @@
+import {
+  type Arguments,
+  type DataCommand,
+  type DataCommands,
+  READ,
+  WRITE,
+  syntaxError,
+  wrongArity,
+} from './command.ts';
+import type { Words } from '../resp/words.ts';
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import type { View } from '../view/view.ts';
+import { reading, removeMembers, removing, scanning } from './members.ts';
+import {
+  type Range,
+  type RangeKind,
+  type Scored,
+  compare,
+  parseRangeQuery,
+  parseScore,
+  rankRange,
+  scoreRange,
+} from './ranges.ts';
+
+const ADD_OPTIONS = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR']);
+
+export const SORTED_SET_COMMANDS: DataCommands = {
+  zadd: { arity: -4, flags: WRITE, run: (view, [key, ...words]) => add(view, key, words) },
+  zincrby: { arity: 4, flags: WRITE, run: (view, [key, ...words]) => add(view, key, ['INCR', ...words]) },
+  zrem: removing('zset'),
+  zremrangebyscore: removingRange(scoreRange),
+  zremrangebyrank: removingRange(rankRange),
+  zscore: reading('zset', 3, (members, [name]) => scoreReply(members.get(name))),
+  zmscore: reading('zset', -3, (members, names) => names.map((name) => scoreReply(members.get(name)))),
+  zcard: reading('zset', 2, (members) => members.size),
+  zcount: { arity: 4, flags: READ, readsOneValue: true, run: count },
+  zrank: { arity: -3, flags: READ, readsOneValue: true, run: rank },
+  zrevrank: { arity: -3, flags: READ, readsOneValue: true, run: rank },
+  zrange: readingRange(undefined),
+  zrevrange: readingRange({ isByScore: false, isReversed: true }),
+  zrangebyscore: readingRange({ isByScore: true, isReversed: false }),
+  zrevrangebyscore: readingRange({ isByScore: true, isReversed: true }),
+  zscan: scanning('zset'),
+};
+
+function add(view: View, key: Bytes, words: Words): Reply {
+  const { options, entries } = parseAdd(words);
+  const members = view.members(key, 'zset');
+  const countBefore = members.size;
+  let changedCount = 0;
+  let lastScore: number | undefined;
+  for (const [name, given] of entries) {
+    const before = members.get(name);
+    lastScore = nextScore(options, before, given);
+    if (lastScore === undefined || lastScore === before) continue;
+    // The stored form has no negative zero.
+    members.set(name, lastScore === 0 ? 0 : lastScore);
+    changedCount += 1;
+  }
+  if (changedCount > 0) view.saveMembers(key, members);
+  if (options.has('INCR')) return scoreReply(lastScore);
+  return options.has('CH') ? changedCount : members.size - countBefore;
+}
+
+/** [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...] */
+function parseAdd(words: Words): {
+  readonly options: ReadonlySet<string>;
+  readonly entries: readonly Scored[];
+} {
+  const optionCount = words.findIndex((word) => !ADD_OPTIONS.has(word.toUpperCase()));
+  const pairs = words.slice(optionCount);
+  if (optionCount < 0 || pairs.length % 2 !== 0) throw syntaxError();
+  const options = new Set(words.slice(0, optionCount).map((word) => word.toUpperCase()));
+  if (options.has('NX') && options.has('XX')) {
+    throw new ReplyError('ERR XX and NX options at the same time are not compatible');
+  }
+  if (['GT', 'LT', 'NX'].filter((option) => options.has(option)).length > 1) {
+    throw new ReplyError('ERR GT, LT, and/or NX options at the same time are not compatible');
+  }
+  if (options.has('INCR') && pairs.length > 2) {
+    throw new ReplyError('ERR INCR option supports a single increment-element pair');
+  }
+  const entries: Scored[] = [];
+  for (let index = 0; index < pairs.length; index += 2) {
+    entries.push([pairs[index + 1]!, parseScore(pairs[index]!)]);
+  }
+  return { options, entries };
+}
+
+/** Returns undefined if the options forbid the change. */
+function nextScore(
+  options: ReadonlySet<string>,
+  before: number | undefined,
+  given: number,
+): number | undefined {
+  if (before === undefined) return options.has('XX') ? undefined : given;
+  if (options.has('NX')) return undefined;
+  const score = options.has('INCR') ? before + given : given;
+  if (Number.isNaN(score)) throw new ReplyError('ERR resulting score is not a number (NaN)');
+  const isRefused = (options.has('GT') && score <= before) || (options.has('LT') && score >= before);
+  return isRefused ? undefined : score;
+}
+
+function scoreReply(score: number | undefined): Reply {
+  return score === undefined ? null : { double: score };
+}
+
+function removingRange(parseRange: (from: Bytes, through: Bytes) => Range): DataCommand {
+  return {
+    arity: 4,
+    flags: WRITE,
+    run(view, [key, from, through]) {
+      const range = parseRange(from, through);
+      const names = range(view.members(key, 'zset')).map(([name]) => name);
+      return removeMembers(view, key, 'zset', names);
+    },
+  };
+}
+
+function count(view: View, [key, min, max]: Arguments): Reply {
+  const range = scoreRange(min, max);
+  return range(view.members(key, 'zset')).length;
+}
+
+/** ZRANK key member [WITHSCORE] */
+function rank(view: View, [key, member, ...options]: Arguments, commandName: string): Reply {
+  if (options.length > 1) throw wrongArity(commandName);
+  const hasScore = options.length > 0;
+  if (hasScore && options[0].toUpperCase() !== 'WITHSCORE') throw syntaxError();
+  const members = view.members(key, 'zset');
+  const score = members.get(member);
+  if (score === undefined) return hasScore ? { isNullArray: true } : null;
+  const lowerCount = members
+    .entriesAround(-Infinity, score)
+    .filter((other) => compare(other, [member, score]) < 0).length;
+  const index = commandName === 'zrank' ? lowerCount : members.size - 1 - lowerCount;
+  return hasScore ? [index, scoreReply(score)] : index;
+}
+
+function readingRange(kind: RangeKind | undefined): DataCommand {
+  return {
+    arity: -4,
+    flags: READ,
+    readsOneValue: true,
+    run(view, [key, ...words]) {
+      const { range, hasScores } = parseRangeQuery(words, kind);
+      const selected = range(view.members(key, 'zset'));
+      if (!hasScores) return selected.map(([name]) => name);
+      return { pairs: selected.map(([name, score]) => [name, scoreReply(score)]) };
+    },
+  };
+}

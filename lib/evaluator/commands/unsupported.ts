@@ -1,0 +1,35 @@
+import type { Words } from '../resp/words.ts';
+import type { Bytes } from '../resp/reply.ts';
+
+const NAME_LENGTH_MAX = 64;
+
+/** The gateway serves these commands itself, because they need a connection or a whole database. */
+export const SESSION_COMMAND_NAMES: ReadonlySet<string> = new Set([
+  ...['hello', 'auth', 'select', 'client', 'readonly', 'readwrite', 'quit'],
+  ...['multi', 'exec', 'discard', 'watch'],
+  ...['dbsize', 'flushdb', 'flushall', 'script', 'info', 'config', 'command', 'wait'],
+]);
+
+const FAMILIES: Readonly<Record<string, RegExp>> = {
+  'lists or queues': /^(b?[lr]m?(push|pop)|b?zm?pop|b?lmove|l(range|len|index|insert|rem|set|trim|pos))/,
+  streams: /^x/,
+  'pub/sub': /^(s?publish|pubsub|[ps]?(un)?subscribe)$/,
+};
+
+const FEATURE_PROBES = [
+  /^client (maint_notifications|capa|list)$/i,
+  /^(cluster|sentinel|module|slowlog|latency) /i,
+  /^subscribe __Booksleeve_MasterChanged$/i,
+];
+
+/** Returns true for a command that clients and monitors try by themselves, and can do without. */
+export function isFeatureProbe([name, first = '']: Words): boolean {
+  return FEATURE_PROBES.some((probe) => probe.test(`${name} ${first}`));
+}
+
+/** Returns the error for a command that the gateway lacks. Libraries recognize it by its first words. */
+export function unknownCommand(name: string): Bytes {
+  const family = Object.keys(FAMILIES).find((each) => FAMILIES[each]!.test(name));
+  const reason = family === undefined ? "Shiplog's gateway lacks this command" : `Shiplog has no ${family}`;
+  return `ERR unknown command '${name.slice(0, NAME_LENGTH_MAX)}': ${reason}`;
+}

@@ -1,0 +1,22 @@
+import { KIB, MIB } from '../base/limits.ts';
+
+/** The limits of Redis commands, wherever they run. docs/redis-commands.md states them. */
+export const COMMAND_LIMITS = {
+  /** This bounds the replies of one evaluation. */
+  replyBytesMax: 64 * MIB,
+  /** The default limit for the stored form of a hash, set or sorted set. */
+  collectionBytes: 64 * MIB,
+  /** The same for a collection that can't have pages, of which each change logs the whole value. */
+  unpagedCollectionBytes: MIB,
+  collectionMembersMax: 1_000_000,
+  /** The size that a page of members may reach. A collection of up to twice this size stays one value. */
+  leafBytes: 16 * KIB,
+  patternBytesMax: KIB,
+  scriptBytesMax: MIB,
+  cachedScriptBytesMax: 16 * MIB,
+} as const;
+
+export interface ScriptLimits {
+  readonly stepsMax: number;
+  readonly msMax: number;
+}

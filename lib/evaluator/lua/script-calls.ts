@@ -1,0 +1,28 @@
+import { LIMITS } from '../../base/limits.ts';
+import { fitsArity, nameOf } from '../commands/command.ts';
+import { DATA_COMMANDS, runCommand } from '../commands/data-commands.ts';
+import { SESSION_COMMAND_NAMES, unknownCommand } from '../commands/unsupported.ts';
+import type { Words } from '../resp/words.ts';
+import { type Reply, sizeOfReply } from '../resp/reply.ts';
+import type { View } from '../view/view.ts';
+
+/** Runs the command of a `redis.call`. */
+export function runFromScript(view: View, words: Words, isReadOnly: boolean): Reply {
+  if (words.length === 0) return { error: 'ERR Please specify at least one argument for this call' };
+  const name = nameOf(words);
+  const command = DATA_COMMANDS.get(name);
+  if (command === undefined || command.flags.includes('noscript')) {
+    const isKnown = command !== undefined || SESSION_COMMAND_NAMES.has(name);
+    const error = isKnown ? `ERR '${name}' is not allowed from script` : unknownCommand(name);
+    view.warnings.add(error);
+    return { error };
+  }
+  if (!fitsArity(command, words)) return { error: 'ERR Wrong number of args calling command from script' };
+  if (isReadOnly && command.flags.includes('write')) {
+    return { error: 'ERR Write commands are not allowed from read-only scripts.' };
+  }
+  const reply = runCommand(view, words);
+  return sizeOfReply(reply) > LIMITS.valueBytesMax
+    ? { error: 'ERR the reply is too large for a script' }
+    : reply;
+}

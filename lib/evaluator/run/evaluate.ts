@@ -1,0 +1,74 @@
+/** Works out what transactions reply and write. This module is pure, so it can run in any thread, and again. */
+import { COMMAND_LIMITS } from '../limits.ts';
+import type { Words } from '../resp/words.ts';
+import { SplitAndRetry } from '../resp/split-and-retry.ts';
+import { type Bytes, type Reply, type RespVersion, sizeOfReply } from '../resp/reply.ts';
+import { runCommand } from '../commands/data-commands.ts';
+import { type Interpreter, type Rows, View } from '../view/view.ts';
+
+export interface Transaction {
+  readonly commands: readonly Words[];
+  /** The position of each watched key at the time of its WATCH. */
+  readonly watched?: ReadonlyMap<Bytes, string | undefined> | undefined;
+  /** True if the commands need not be atomic, so that their caller splits them after `SplitAndRetry`. */
+  readonly isDivisible?: boolean | undefined;
+  /** The queue draws this number, from which the scripts get their seeds. */
+  readonly seed?: number;
+  /** The protocol of the client, in which a thread encodes large replies. */
+  readonly version?: RespVersion | undefined;
+}
+
+/** One reply for each command, or undefined if a watched key has changed. */
+export type TransactionResult = Reply[] | undefined;
+
+export interface Evaluation extends Pick<
+  View,
+  'reads' | 'writes' | 'removals' | 'needsValues' | 'missingListings' | 'missingPages' | 'warnings' | 'counts'
+> {
+  readonly results: readonly TransactionResult[];
+  /** True if a row, a value or a listing was missing. */
+  readonly isVoid: boolean;
+  readonly hasWholeRead: boolean;
+  readonly usesTime: boolean;
+}
+
+/**
+ * Runs the transactions one after another, so that each sees the writes of those before it.
+ * @throws SplitAndRetry if the replies are too large.
+ */
+export function evaluate(
+  transactions: readonly Transaction[],
+  rows: Rows,
+  interpreter?: Interpreter,
+): Evaluation {
+  const view = new View(rows, interpreter);
+  let replyBytes = 0;
+  const run = (words: Words): Reply => {
+    const reply = runCommand(view, words);
+    view.nowUs += 1;
+    replyBytes += sizeOfReply(reply);
+    if (replyBytes <= COMMAND_LIMITS.replyBytesMax) return reply;
+    throw new SplitAndRetry(`ERR the replies have more than ${COMMAND_LIMITS.replyBytesMax} bytes`);
+  };
+  const results = transactions.map(({ commands, watched = [], seed = 0 }) => {
+    view.seed = seed;
+    return [...watched].every(([key, position]) => view.isAt(key, position)) ? commands.map(run) : undefined;
+  });
+  view.encodeCollections();
+  const { reads, writes, removals, needsValues, missingListings, missingPages, warnings, counts } = view;
+  const { unread, hasWholeRead, usesTime } = view;
+  return {
+    results,
+    reads,
+    writes,
+    removals,
+    needsValues,
+    missingListings,
+    missingPages,
+    warnings,
+    counts,
+    isVoid: unread.size > 0,
+    hasWholeRead,
+    usesTime,
+  };
+}

@@ -1,0 +1,76 @@
+/** The thread of `ScriptThread`. Any error ends it, because the interpreter may be damaged then. */
+import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
+import { KIB } from '../../base/limits.ts';
+import { type Reply, type RespVersion, encodeReply, isErrorReply, sizeOfReply } from '../resp/reply.ts';
+import { evaluate } from './evaluate.ts';
+import type { Rows } from '../view/view.ts';
+import { loadInterpreter } from '../lua/interpreter.ts';
+import type { Fetched, Miss, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
+
+const SMALL_REPLY_BYTES_MAX = 16 * KIB;
+
+const port = parentPort!;
+const { isAnswered, stepsMax } = workerData as WorkerData;
+
+/** A map that tries to fetch an entry before it says that there is none. */
+class FetchingMap<Value> extends Map<string, Value> {
+  fetch = (_key: string): void => {};
+
+  override get(key: string): Value | undefined {
+    if (!this.has(key)) this.fetch(key);
+    return super.get(key);
+  }
+}
+
+void loadInterpreter(stepsMax).then((interpreter) => {
+  port.on('message', ({ transactions, rows, waitsForRows }: ScriptRequest) => {
+    const evaluation = evaluate(transactions, waitsForRows ? fetching(rows) : rows, interpreter);
+    const results = evaluation.results.map((replies, index) =>
+      replies?.map((reply) => encodedIfLarge(reply, transactions[index]!.version)),
+    );
+    send({ evaluation: { ...evaluation, results } });
+  });
+  port.postMessage('ready');
+});
+
+/** The main thread would take long to receive and encode a reply of many items, but not to pass on one string. */
+function encodedIfLarge(reply: Reply, version: RespVersion | undefined): Reply {
+  if (version === undefined || isErrorReply(reply) || sizeOfReply(reply) <= SMALL_REPLY_BYTES_MAX) {
+    return reply;
+  }
+  return { encoded: encodeReply(reply, version) };
+}
+
+function fetching(rows: ScriptRequest['rows']): Rows {
+  const items = new FetchingMap(rows.items);
+  const listings = new FetchingMap(rows.listings);
+  const pages = new Map(rows.pages);
+  let mayAsk = true;
+  const ask = (miss: Miss): Fetched => {
+    const fetched = mayAsk ? waitForAnswer(miss) : {};
+    mayAsk = Object.keys(fetched).length > 0;
+    return fetched;
+  };
+  items.fetch = (key) => ask({ key }).items?.forEach((item, each) => items.set(each, item));
+  listings.fetch = (name) => {
+    const { listing } = ask({ listing: name });
+    if (listing !== undefined) listings.set(name, listing);
+  };
+  const awaitPages: Rows['awaitPages'] = (key, ids) => {
+    const pageIds = ids.filter((id) => !pages.has(id));
+    if (pageIds.length > 0) ask({ key, pageIds }).pages?.forEach((value, id) => pages.set(id, value));
+  };
+  return { ...rows, items, listings, pages, awaitPages };
+}
+
+/** Lua's calls of the host are synchronous, so the whole thread sleeps. */
+function waitForAnswer(miss: Miss): Fetched {
+  Atomics.store(isAnswered, 0, 0);
+  send({ miss });
+  Atomics.wait(isAnswered, 0, 0);
+  return receiveMessageOnPort(port)!.message as Fetched;
+}
+
+function send(message: WorkerMessage): void {
+  port.postMessage(message);
+}

@@ -1,0 +1,354 @@
+/**
+ * The keys as the commands of one transaction see them: the rows that were read, under the writes so far.
+ *
+ * A row that has not been fetched looks missing, and a value, a page or a listing looks empty. The view notes what the
+ * commands have asked for, so that the caller can fetch it and start over.
+ */
+import { hash } from 'node:crypto';
+import type { CollectionType } from '../../protocol/collection-mark.ts';
+import { MemberMap } from '../stored/member-map.ts';
+import { isHead } from '../stored/page-refs.ts';
+import { type Decoder, PageTree } from '../stored/page-tree.ts';
+import { type Members, decodeString, encodeString, typeOf, wrongType } from '../stored/stored-value.ts';
+import { type WrittenCollection, writeTree } from '../stored/tree-writer.ts';
+import type { Words } from '../resp/words.ts';
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import { KeyLayout } from '../stored/key-layout.ts';
+
+export interface Item {
+  /** The value in its stored form, which tells its type. */
+  readonly value: Bytes;
+  readonly deadlineMs?: number | undefined;
+}
+
+export interface StoredItem extends Item {
+  readonly position: string;
+}
+
+export interface WrittenItem extends Item, Partial<Omit<WrittenCollection, 'value'>> {
+  /** True if only the deadline changes. */
+  readonly keepsValue: boolean;
+}
+
+/** What has to stay as it was read until the commit: that the key exists or not, or its whole row. */
+export type Dependency = 'existence' | 'row';
+
+export interface ListingRequest {
+  readonly pattern: Bytes;
+  /** Without a cursor, the listing has all keys that match. */
+  readonly cursor?: Bytes;
+  readonly type?: string | undefined;
+}
+
+export interface Listing {
+  readonly cursor: Bytes;
+  readonly keys: Bytes[];
+}
+
+export type ListingResult = Listing | { readonly error: Bytes };
+
+export interface Paging {
+  /** False until all readers of the cluster's data know pages. A collection that has pages keeps them. */
+  readonly isAllowed: boolean;
+  readonly leafBytes: number;
+  /** The prefix of the database, which takes a part of each stored key. */
+  readonly prefix: string;
+}
+
+/** The rows at one moment. A key that does not exist maps to undefined. */
+export interface Rows {
+  readonly items: ReadonlyMap<Bytes, StoredItem | undefined>;
+  /** The cluster's time. It is before the deadline of each item. */
+  readonly nowMs: number;
+  /** True if the items were read without their values, which then look empty. */
+  readonly lacksValues?: boolean;
+  /** The time that TIME tells the first command. By default, this is `nowMs`. */
+  readonly nowUs?: number;
+  /** The listings by their names in `View.missingListings`. They are no part of a transaction's conditions. */
+  readonly listings?: ReadonlyMap<string, ListingResult>;
+  /** The pages that are at hand, by their ids. They never change, so they need no conditions either. */
+  readonly pages?: { get(id: string): Bytes | undefined };
+  /** Adds these pages of a key to `pages` before it returns, if it can. Only a script's thread can wait like that. */
+  readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
+  /** True in the thread that serves the connections. A whole read gets no pages there. */
+  readonly isMainThread?: boolean;
+  /** Decodes the collections. It may share its results between views, so it is only for commands that read. */
+  readonly decoder?: Decoder | undefined;
+  /** Commands that write collections need this. */
+  readonly paging?: Paging;
+}
+
+export interface ScriptCall {
+  readonly source: Bytes;
+  readonly keys: Words;
+  readonly args: Words;
+  readonly isReadOnly?: boolean;
+  /** Seeds `math.random` with 31 bits. It is the same in each attempt, so that a script asks for the same keys. */
+  readonly seed: number;
+}
+
+export type Interpreter = (view: View, call: ScriptCall) => Reply;
+
+export const SEED_COUNT = 2 ** 31;
+/** This odd step keeps the seeds of a transaction's scripts far apart. */
+const SEED_STEP = 0x4f1bbcdd;
+
+/** A command that asks for more pages than this at once is a whole read. So many leaves have up to 1 MiB. */
+const SMALL_READ_PAGES_MAX = 64;
+
+export function mayHavePages(key: Bytes, paging: Paging | undefined): boolean {
+  return paging?.isAllowed === true && new KeyLayout(paging.prefix).hasRoomForPages(key);
+}
+
+export class View {
+  /** The keys on which the replies or the writes depend. */
+  readonly reads = new Map<Bytes, Dependency>();
+  /** A deleted key maps to undefined. */
+  readonly writes = new Map<Bytes, WrittenItem | undefined>();
+  readonly missingListings = new Map<string, ListingRequest>();
+  /** The ids of the pages that were not at hand, by the keys of their heads. */
+  readonly missingPages = new Map<Bytes, Set<string>>();
+  /** The keys and listings for which the view had no real answer. */
+  readonly unread = new Set<string>();
+  /** The keys that a command has deleted, or would have deleted if they existed. */
+  readonly removals = new Set<Bytes>();
+  /** What the gateway should log, such as a script's call of a command that it lacks. */
+  readonly warnings = new Set<Bytes>();
+  readonly counts = { hits: 0, misses: 0 };
+  readonly nowMs: number;
+  /** What TIME replies. It stands still within a script, and advances after each command of a client. */
+  nowUs: number;
+  /** True if a command has looked at a stored value. */
+  needsValues = false;
+  /** True if a command has asked for the time. */
+  usesTime = false;
+  /** True if a whole read was refused its pages. */
+  hasWholeRead = false;
+  pageMissCount = 0;
+  seed = 0;
+  /** Each collection is decoded once, however many commands use it. */
+  readonly #collections = new Map<Bytes, MemberMap>();
+  /** The keys whose changed collections have no value in `writes` yet. */
+  readonly #unencoded = new Set<Bytes>();
+  readonly #rows: Rows;
+  readonly #interpreter: Interpreter | undefined;
+
+  constructor(rows: Rows, interpreter: Interpreter | undefined) {
+    this.#rows = rows;
+    this.nowMs = rows.nowMs;
+    this.nowUs = rows.nowUs ?? 1_000 * rows.nowMs;
+    this.#interpreter = interpreter;
+  }
+
+  /** True once something was missing, so that neither the replies nor the writes count. */
+  get isVoid(): boolean {
+    return this.unread.size > 0 || this.pageMissCount > 0;
+  }
+
+  /** Returns the reply of TIME. */
+  time(): Reply {
+    this.usesTime = true;
+    return [Math.floor(this.nowUs / 1_000_000), this.nowUs % 1_000_000].map(String);
+  }
+
+  typeOf(key: Bytes): CollectionType | 'string' | 'none' {
+    const opened = this.#collections.get(key);
+    if (opened !== undefined) return opened.tree.type;
+    const item = this.#get(key);
+    return item === undefined ? 'none' : typeOf(item.value);
+  }
+
+  /** @throws ReplyError if the key has another type. */
+  getString(key: Bytes): Bytes | undefined {
+    if (this.#collections.has(key)) throw wrongType();
+    const item = this.#get(key);
+    return item && decodeString(item.value);
+  }
+
+  /**
+   * Returns a collection's members, and none for a missing key. After a change to them, call `saveMembers`.
+   * @throws ReplyError if the key has another type, or is damaged.
+   */
+  members<Type extends CollectionType>(key: Bytes, type: Type): MemberMap<Type> {
+    const found = this.typeOf(key);
+    if (found === 'none') return this.#open(key, type, new Map());
+    if (found !== type) throw wrongType();
+    if (!this.#collections.has(key)) this.#collections.set(key, this.#open(key, type, this.#get(key)!.value));
+    return this.#collections.get(key) as MemberMap<Type>;
+  }
+
+  /** Writes a collection that `members` has returned, and keeps the deadline. One without members is deleted. */
+  saveMembers(key: Bytes, members: MemberMap): void {
+    this.#setCollection(key, members, this.deadlineMsOf(key));
+  }
+
+  /** Replaces whatever the key holds, and its deadline. */
+  replaceMembers<Type extends CollectionType>(key: Bytes, type: Type, members: Members<Type>): void {
+    this.#setCollection(key, this.#open(key, type, members), undefined);
+  }
+
+  /** Gives the key `to` the value and the deadline of `from`, which has to exist. */
+  copy(from: Bytes, to: Bytes): void {
+    const item = this.#get(from)!;
+    if (!this.#unencoded.has(from) && !isHead(item.value)) return this.set(to, item);
+    // Pages belong to the key of their head, so the copy needs pages of its own.
+    const type = this.typeOf(from) as CollectionType;
+    this.#setCollection(
+      to,
+      this.#open(to, type, new Map(this.members(from, type).entries())),
+      item.deadlineMs,
+    );
+  }
+
+  /** Completes `writes`. Call this after the last command. */
+  encodeCollections(): void {
+    const { paging } = this.#rows;
+    for (const key of this.#unencoded) {
+      if (this.missingPages.size > 0) return;
+      const written = writeTree(
+        this.#collections.get(key)!.tree,
+        paging!.leafBytes,
+        mayHavePages(key, paging),
+      );
+      this.writes.set(key, { ...this.writes.get(key)!, ...written });
+    }
+  }
+
+  has(key: Bytes): boolean {
+    if (!this.writes.has(key) && !this.reads.has(key)) this.reads.set(key, 'existence');
+    return this.#peek(key) !== undefined;
+  }
+
+  /** Returns undefined if the key is missing, or has no deadline. */
+  deadlineMsOf(key: Bytes): number | undefined {
+    if (!this.writes.has(key)) this.reads.set(key, 'row');
+    return this.#peek(key)?.deadlineMs;
+  }
+
+  /** A deadline that has passed deletes the key. */
+  set(key: Bytes, { value, deadlineMs }: Item): void {
+    this.#forgetCollection(key);
+    this.#write(key, { value, deadlineMs, keepsValue: false });
+  }
+
+  /** Sets the value, and keeps the deadline. */
+  replaceString(key: Bytes, value: Bytes): void {
+    this.set(key, { value: encodeString(value), deadlineMs: this.deadlineMsOf(key) });
+  }
+
+  /** Sets the deadline, and keeps the value. Returns whether the key existed. */
+  replaceDeadline(key: Bytes, deadlineMs: number | undefined): boolean {
+    if (!this.has(key)) return false;
+    this.#write(key, { value: this.#peek(key)!.value, deadlineMs, keepsValue: this.#showsStoredValue(key) });
+    return true;
+  }
+
+  /** Returns whether the key existed. */
+  delete(key: Bytes): boolean {
+    this.removals.add(key);
+    // A script does not wait for this row, because one that deletes thousands of keys would wait for each.
+    if (!this.writes.has(key) && !this.#rows.items.has(key)) {
+      if (!this.reads.has(key)) this.reads.set(key, 'existence');
+      this.unread.add(key);
+      return false;
+    }
+    if (!this.has(key)) return false;
+    this.#forgetCollection(key);
+    this.writes.set(key, undefined);
+    return true;
+  }
+
+  /** Returns whether the key's last write has this position. Undefined stands for a missing key. */
+  isAt(key: Bytes, position: string | undefined): boolean {
+    if (this.writes.has(key)) return false;
+    this.reads.set(key, 'row');
+    return this.#rows.items.get(key)?.position === position;
+  }
+
+  /** Returns the stored keys, without the writes of this view. */
+  list(request: ListingRequest): Listing {
+    const name = JSON.stringify(request);
+    const listing = this.#rows.listings?.get(name);
+    if (listing === undefined) {
+      this.missingListings.set(name, request);
+      this.unread.add(name);
+      return { cursor: '0', keys: [] };
+    }
+    if ('error' in listing) throw new ReplyError(listing.error);
+    return listing;
+  }
+
+  /** Only a view in the thread for scripts has an interpreter. */
+  runScript(call: Omit<ScriptCall, 'seed'>): Reply {
+    return this.#interpreter!(this, { ...call, seed: this.#nextSeed() });
+  }
+
+  /** Draws a whole number. Each attempt of a transaction draws the same ones. */
+  randomBelow(count: number): number {
+    return hash('sha1', String(this.#nextSeed()), 'buffer').readUInt32LE() % count;
+  }
+
+  #nextSeed(): number {
+    this.seed = (this.seed + SEED_STEP) % SEED_COUNT;
+    return this.seed;
+  }
+
+  #get(key: Bytes): Item | undefined {
+    if (this.#showsStoredValue(key)) {
+      this.reads.set(key, 'row');
+      this.needsValues = true;
+      if (this.#rows.lacksValues === true) this.unread.add(key);
+    }
+    return this.#peek(key);
+  }
+
+  #open<Type extends CollectionType>(key: Bytes, type: Type, content: Bytes | Members): MemberMap<Type> {
+    return new MemberMap(
+      new PageTree(key, type, content, (ids) => this.#pagesOf(key, ids), this.#rows.decoder),
+    );
+  }
+
+  #pagesOf(key: Bytes, ids: readonly string[]): Bytes[] | undefined {
+    const { pages, awaitPages, isMainThread = false } = this.#rows;
+    this.hasWholeRead ||= isMainThread && ids.length > SMALL_READ_PAGES_MAX;
+    awaitPages?.(key, ids);
+    const values = ids.map((id) => (this.hasWholeRead ? undefined : pages?.get(id)));
+    if (values.every((value) => value !== undefined)) return values;
+    const missingIds = this.missingPages.get(key) ?? new Set();
+    ids.filter((_, index) => values[index] === undefined).forEach((id) => missingIds.add(id));
+    this.missingPages.set(key, missingIds);
+    this.pageMissCount += 1;
+    return undefined;
+  }
+
+  #setCollection(key: Bytes, members: MemberMap, deadlineMs: number | undefined): void {
+    if (members.size === 0) {
+      this.delete(key);
+      return;
+    }
+    this.set(key, { value: '', deadlineMs });
+    this.#collections.set(key, members);
+    this.#unencoded.add(key);
+  }
+
+  #forgetCollection(key: Bytes): void {
+    this.#collections.delete(key);
+    this.#unencoded.delete(key);
+  }
+
+  #peek(key: Bytes): Item | undefined {
+    if (this.writes.has(key)) return this.writes.get(key);
+    const item = this.#rows.items.get(key);
+    if (item === undefined && !this.#rows.items.has(key)) this.unread.add(key);
+    return item;
+  }
+
+  #showsStoredValue(key: Bytes): boolean {
+    return !this.writes.has(key) || this.writes.get(key)?.keepsValue === true;
+  }
+
+  #write(key: Bytes, item: WrittenItem): void {
+    if ((item.deadlineMs ?? Infinity) > this.nowMs) this.writes.set(key, item);
+    else this.delete(key);
+  }
+}

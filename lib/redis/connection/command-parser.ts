@@ -1,0 +1,139 @@
+/** Splits the bytes of a connection into commands. A command is an array of bulk strings, or a line of words. */
+import { LIMITS } from '../../base/limits.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
+import { type Bytes, ReplyError } from '../../evaluator/resp/reply.ts';
+import { WORD_BYTES, type Words } from '../../evaluator/resp/words.ts';
+
+const HEADER_DIGITS_MAX = 9;
+const ZERO = '0'.charCodeAt(0);
+const INLINE_WORD = /"((?:[^"\\]|\\.)*)"(?=[ \t]|$)|'([^']*)'(?=[ \t]|$)|[^ \t]+/g;
+const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
+
+export class CommandParser {
+  #input: Bytes = '';
+  #words: Bytes[] = [];
+  #missingCount = 0;
+  #commandBytes = 0;
+  /** The length of the word whose header has been read. */
+  #wordLength: number | undefined;
+
+  /** The size of the unread input, and of the words that wait for the rest of their command. */
+  get heldBytes(): number {
+    if (this.#missingCount <= 0) return this.#input.length;
+    const announcedBytes = this.#missingCount * WORD_BYTES + (this.#wordLength ?? 0);
+    return this.#input.length + this.#commandBytes - announcedBytes;
+  }
+
+  push(chunk: Bytes): void {
+    this.#input += chunk;
+  }
+
+  /**
+   * Returns the next command, or undefined if it is not complete yet.
+   * @throws ReplyError if the input is invalid. The parser is useless afterwards.
+   */
+  next(commandBytesMax: number): Words | undefined {
+    while (this.#missingCount <= 0) {
+      const count = this.#takePlainHeader('*');
+      if (count !== undefined) {
+        this.#beginArray(count, commandBytesMax);
+        continue;
+      }
+      const line = this.#takeLine();
+      if (line === undefined) return undefined;
+      if (line.startsWith('*')) {
+        this.#beginArray(/^\*-?\d+$/.test(line) ? Number(line.slice(1)) : Infinity, commandBytesMax);
+      } else {
+        const words = inlineWords(line);
+        if (words.length > 0) return words;
+      }
+    }
+    for (; this.#missingCount > 0; this.#missingCount -= 1) {
+      const word = this.#takeWord(commandBytesMax);
+      if (word === undefined) return undefined;
+      this.#words.push(word);
+    }
+    return this.#words.splice(0);
+  }
+
+  #beginArray(count: number, commandBytesMax: number): void {
+    if (count * WORD_BYTES > commandBytesMax) throw protocolError('invalid multibulk length');
+    this.#missingCount = count;
+    this.#commandBytes = count * WORD_BYTES;
+  }
+
+  #takeWord(commandBytesMax: number): Bytes | undefined {
+    this.#wordLength ??= this.#takeLength(commandBytesMax);
+    const length = this.#wordLength;
+    if (length === undefined || this.#input.length < length + 2) return undefined;
+    if (!this.#input.startsWith('\r\n', length)) throw protocolError('invalid CRLF in request');
+    const word = this.#input.slice(0, length);
+    this.#input = this.#input.slice(length + 2);
+    this.#wordLength = undefined;
+    return word;
+  }
+
+  #takeLength(commandBytesMax: number): number | undefined {
+    const length = this.#takePlainHeader('$') ?? this.#takeUnusualLength();
+    if (length === undefined) return undefined;
+    if (length > LIMITS.valueBytesMax) {
+      throw protocolError(`invalid bulk length, expected 0 to ${LIMITS.valueBytesMax}`);
+    }
+    this.#commandBytes += length;
+    if (this.#commandBytes > commandBytesMax) {
+      throw protocolError(`the command has more than ${commandBytesMax} bytes`);
+    }
+    return length;
+  }
+
+  /** Returns Infinity for a length that is no number. */
+  #takeUnusualLength(): number | undefined {
+    const line = this.#takeLine();
+    if (line === undefined) return undefined;
+    if (!line.startsWith('$')) throw protocolError(`expected '$', got '${line.slice(0, 1)}'`);
+    return /^\$\d+$/.test(line) ? Number(line.slice(1)) : Infinity;
+  }
+
+  /** Takes a line of the mark, a few digits and CRLF, as every client sends it. Any other input stays. */
+  #takePlainHeader(mark: '*' | '$'): number | undefined {
+    const input = this.#input;
+    if (input[0] !== mark) return undefined;
+    let number = 0;
+    let end = 1;
+    for (; end < input.length && end <= HEADER_DIGITS_MAX; end += 1) {
+      const digit = input.charCodeAt(end) - ZERO;
+      if (digit < 0 || digit > 9) break;
+      number = 10 * number + digit;
+    }
+    if (end === 1 || !input.startsWith('\r\n', end)) return undefined;
+    this.#input = input.slice(end + 2);
+    return number;
+  }
+
+  #takeLine(): Bytes | undefined {
+    const end = this.#input.indexOf('\n');
+    if ((end < 0 ? this.#input.length : end) > GATEWAY_LIMITS.lineBytesMax) {
+      throw protocolError('too big inline request');
+    }
+    if (end < 0) return undefined;
+    const line = this.#input.slice(0, this.#input[end - 1] === '\r' ? end - 1 : end);
+    this.#input = this.#input.slice(end + 1);
+    return line;
+  }
+}
+
+function inlineWords(line: Bytes): Words {
+  return Array.from(line.matchAll(INLINE_WORD), ([word, escaped, quoted]) => {
+    if (escaped !== undefined) return escaped.replaceAll(/\\(x[\da-fA-F]{2}|.)/g, unescaped);
+    if (quoted === undefined && /["']/.test(word)) throw protocolError('unbalanced quotes in request');
+    return quoted ?? word;
+  });
+}
+
+function unescaped(_escape: string, code: string): Bytes {
+  return code.length > 1 ? String.fromCharCode(Number.parseInt(code.slice(1), 16)) : (ESCAPES[code] ?? code);
+}
+
+function protocolError(reason: string): ReplyError {
+  return new ReplyError(`ERR Protocol error: ${reason}`);
+}
